@@ -3,22 +3,26 @@
 use crate::core::time::Moment;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// Now, on a clock that never jumps and counts the time a machine is suspended (`CLOCK_BOOTTIME` on Linux; the system's
-/// monotonic clock elsewhere, which on macOS and Windows counts suspension too).
+/// Now, on a clock that never jumps and counts the time a machine is suspended (`Instant` does so on Windows only).
 pub fn now() -> Moment {
     #[cfg(test)]
     if let Some(now) = STOPPED.get() {
         return now;
     }
-    #[cfg(target_os = "linux")]
+    #[cfg(any(target_os = "linux", target_os = "macos"))]
     {
+        #[cfg(target_os = "linux")]
+        let clock = libc::CLOCK_BOOTTIME;
+        // This is `mach_continuous_time`.
+        #[cfg(target_os = "macos")]
+        let clock = libc::CLOCK_MONOTONIC_RAW;
         let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
         // SAFETY: the pointer is to a local of the right type, which the call fills in.
-        let status = unsafe { libc::clock_gettime(libc::CLOCK_BOOTTIME, &mut time) };
-        assert_eq!(status, 0, "CLOCK_BOOTTIME exists since Linux 2.6.39");
+        let status = unsafe { libc::clock_gettime(clock, &mut time) };
+        assert_eq!(status, 0, "the clock exists since Linux 2.6.39 and macOS 10.12");
         Moment(time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64)
     }
-    #[cfg(not(target_os = "linux"))]
+    #[cfg(not(any(target_os = "linux", target_os = "macos")))]
     {
         use std::sync::OnceLock;
         use std::time::Instant;

@@ -24,6 +24,6 @@ pub mod lock_file;
 pub mod options;
 pub mod runtime;
 pub mod secret;
-#[cfg(target_os = "linux")]
+#[cfg(any(target_os = "linux", target_os = "macos", windows))]
 pub mod shared_table;
 pub mod url;

@@ -2,25 +2,20 @@
 import { test } from "node:test"
 import assert from "node:assert/strict"
 import { once } from "node:events"
-import { chmodSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs"
-import { tmpdir } from "node:os"
+import { chmodSync, mkdirSync, readdirSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
+import { fileURLToPath } from "node:url"
 import { Worker } from "node:worker_threads"
 import { startChild } from "../support/children.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
+import { onUnix } from "../support/lock-folder.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import Mutex from "../../index.js"
+import { member, place } from "./members.mjs"
 
 watchLeaks()
 
-const options = { skip: process.platform !== "linux" && "lpm: exists on Linux only" }
-const contender = new URL("contender.mjs", import.meta.url).pathname
-
-function place (t) {
-    const folder = mkdtempSync(join(tmpdir(), "ipc-mutex-lpm-"))
-    t.after(() => rmSync(folder, { recursive: true, force: true }))
-    return { folder, url: `lpm:crash?dir=${encodeURIComponent(folder)}` }
-}
+const contender = new URL("contender.mjs", import.meta.url)
 
 async function opened (t, url, given) {
     const mutex = new Mutex(url, given)
@@ -29,7 +24,7 @@ async function opened (t, url, given) {
     return mutex
 }
 
-test("processes that are killed at any moment never make two holders, an older token or a forgotten waiter", options, async (t) => {
+test("processes that are killed at any moment never make two holders, an older token or a forgotten waiter", async (t) => {
     const { folder, url } = place(t)
     const witness = join(folder, "witness")
     writeFileSync(witness, "")
@@ -53,7 +48,7 @@ test("processes that are killed at any moment never make two holders, an older t
     assert.deepEqual(await mutex.query(), { held: [], pending: [] })
 })
 
-test("the lock of a killed process goes to the first that waits, and query() shows other processes", options, async (t) => {
+test("the lock of a killed process goes to the first that waits, and query() shows other processes", async (t) => {
     const { url } = place(t)
     const holder = await startChild(t, "data:text/javascript," + encodeURIComponent(`
         import Mutex from ${JSON.stringify(new URL("../../index.mjs", import.meta.url).href)}
@@ -75,11 +70,11 @@ test("the lock of a killed process goes to the first that waits, and query() sho
     await lock.release()
 })
 
-test("a thread that is terminated frees what it held", options, async (t) => {
+test("a thread that is terminated frees what it held", async (t) => {
     const { url } = place(t)
     const mutex = await opened(t, url)
     const worker = new Worker(`
-        const Mutex = require(${JSON.stringify(new URL("../../index.js", import.meta.url).pathname)})
+        const Mutex = require(${JSON.stringify(fileURLToPath(new URL("../../index.js", import.meta.url)))})
         const mutex = new Mutex(${JSON.stringify(url)})
         mutex.open().then(() => mutex.acquire()).then(() => require("node:worker_threads").parentPort.postMessage("held"))
         setInterval(() => {}, 1e6)`, { eval: true })
@@ -90,7 +85,7 @@ test("a thread that is terminated frees what it held", options, async (t) => {
     await mutex.release()
 })
 
-test("a deleted folder ends all holds, which is told, and the mutex goes on with a new table", options, async (t) => {
+test("a deleted folder ends all holds, which is told, and the mutex goes on with a new table", onUnix, async (t) => {
     const { folder, url } = place(t)
     const mutex = await opened(t, url)
     const lock = await mutex.lock()
@@ -102,7 +97,7 @@ test("a deleted folder ends all holds, which is told, and the mutex goes on with
     mkdirSync(folder)
     const [ error ] = await lost
     assert.equal(error.code, "ERR_LOCK_LOST")
-    assert.match(error.message, /"crash"/)
+    assert.match(error.message, /"place"/)
     assert.equal(lock.signal.reason, error)
     await assert.rejects(lock.release(), error)
     const next = await mutex.lock()
@@ -110,7 +105,7 @@ test("a deleted folder ends all holds, which is told, and the mutex goes on with
     await next.release()
 })
 
-test("files are for all who can write to the folder and nobody else, whatever the umask", options, async (t) => {
+test("files are for all who can write to the folder and nobody else, whatever the umask", onUnix, async (t) => {
     const { folder, url } = place(t)
     chmodSync(folder, 0o775)
     const before = process.umask(0o077)
@@ -124,7 +119,7 @@ test("files are for all who can write to the folder and nobody else, whatever th
     assert.deepEqual(modes.sort(), [ "gate 660", "table-3 660", "wake-1 660" ])
 })
 
-test("a folder that does not exist is an error of open() that names it and the way out", options, async (t) => {
+test("a folder that does not exist is an error of open() that names it and the way out", async (t) => {
     const { folder } = place(t)
     await assert.rejects(new Mutex(`lpm:a?dir=${folder}/missing`).open(), (error) => {
         assert.equal(error.code, "ERR_SERVER")
@@ -133,11 +128,33 @@ test("a folder that does not exist is an error of open() that names it and the w
     })
 })
 
-test("two ids of one folder, and one id of two folders, are different locks", options, async (t) => {
+test("two ids of one folder, and one id of two folders, are different locks", async (t) => {
     const first = place(t), second = place(t)
-    const mutexes = await Promise.all([ first.url, first.url.replace("crash", "other"), second.url ].map((url) => opened(t, url)))
+    const mutexes = await Promise.all([ first.url, first.url.replace("place", "other"), second.url ].map((url) => opened(t, url)))
     for (const mutex of mutexes)
         assert.equal(await mutex.tryAcquire(), true)
     await Promise.all(mutexes.map((mutex) => mutex.release()))
     await waitFor(async () => (await mutexes[0].query()).held.length === 0, { what: "nobody at the lock" })
+})
+
+test("on Windows, a table in use cannot be deleted or truncated", { skip: process.platform !== "win32" }, async (t) => {
+    const { folder, url } = place(t)
+    const lock = await (await opened(t, url)).lock()
+    assert.throws(() => rmSync(join(folder, "table-3")))
+    assert.throws(() => truncateSync(join(folder, "table-3")))
+    await lock.release()
+})
+
+test("processes that come one after another, with nobody between them, get growing tokens", async (t) => {
+    const { url } = place(t)
+    let last = 0n
+    for (let round = 0; round < 3; round++) {
+        const one = await member(t, url)
+        await one.call("open")
+        assert.equal((await one.call("tryLock")).result, true)
+        const { result: token } = await one.call("token")
+        assert.ok(token > last)
+        last = token
+        await one.child.kill("SIGKILL")
+    }
 })

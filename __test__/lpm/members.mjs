@@ -4,16 +4,16 @@ import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { startChild } from "../support/children.mjs"
+import { lockFolder } from "../support/lock-folder.mjs"
 
-const program = new URL("member.mjs", import.meta.url).pathname
+const program = new URL("member.mjs", import.meta.url)
 
-export const onLinux = { skip: process.platform !== "linux" && "lpm: exists on Linux only" }
+export const onLinux = { skip: process.platform !== "linux" && "needs /proc, namespaces or mounts of Linux" }
 /** For what only root can set up. */
 export const asRoot = { skip: onLinux.skip || process.getuid() !== 0 && "root alone can set this up" }
 
 export function place (t) {
-    const folder = mkdtempSync(join(tmpdir(), "ipc-mutex-lpm-"))
-    t.after(() => rmSync(folder, { recursive: true, force: true }))
+    const folder = lockFolder(t)
     return { folder, url: urlIn(folder) }
 }
 

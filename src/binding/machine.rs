@@ -2,9 +2,10 @@
 //! thread's listener is called, and asks for the news: an array of numbers, in which a ticket says that its request was granted, and minus a handle that
 //! a hold of this mutex was stolen, the one whose ticket follows, or that by the word if 0 follows. Calls that may bring news give them as well.
 
-use super::environment::{self, at_exit, find};
+use super::environment::{self, find};
 use super::event::{snapshot_json, snapshots_json};
 use super::local::ticket;
+use super::memberships::{PRIVATE, member_at};
 use super::raw::{Function, Js, Value, entry};
 use super::wakeup::Wakeup;
 use crate::core::attempt::Attempt;
@@ -13,14 +14,12 @@ use crate::core::mode::Mode;
 use crate::core::table::Outcome;
 use crate::error::{Error, Kind, Result};
 use crate::runtime;
-use crate::shared_table::{Crowd, Handle, Member, News, Seen, Session, effective_user};
-use crate::url::{self, Target};
+use crate::shared_table::{Crowd, Handle, News, Seen, Session};
 use napi::sys;
 use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::path::{Path, PathBuf};
 use std::ptr;
-use std::sync::{Arc, LazyLock, Once};
+use std::sync::{Arc, LazyLock};
 
 pub const FUNCTIONS: &[Function] = &[
     ("machinePrivate", private),
@@ -56,77 +55,10 @@ struct Sessions {
 }
 
 static SESSIONS: LazyLock<Mutex<Sessions>> = LazyLock::new(Mutex::default);
-static MEMBERS: LazyLock<Mutex<HashMap<Place, Arc<Member>>>> = LazyLock::new(Mutex::default);
-
-/// The folder of the table that this process shares with its cluster's workers. Decided once, as two tables would not exclude each other; `None` where
-/// there is no such table.
-static PRIVATE: LazyLock<Option<String>> = LazyLock::new(|| {
-    let (folder, member) = (!is_off()).then(Member::join_new)??;
-    let path = folder.to_str()?.to_owned();
-    keep(&mut MEMBERS.lock(), Place::Private(folder), &member);
-    Some(path)
-});
 
 /// Whether this process does without shared memory in JavaScript, and the event loop: for tests of what happens where they cannot be had.
 pub fn is_off() -> bool {
     std::env::var_os("IPC_MUTEX_SHARED_TABLE").is_some_and(|value| value == "off")
-}
-
-/// What has one membership each.
-#[derive(PartialEq, Eq, Hash)]
-enum Place {
-    Folder(PathBuf),
-    /// Of a cluster.
-    Private(PathBuf),
-    /// A process can become another user.
-    User(u32),
-}
-
-/// The membership of this process in a folder's table; a new one if that table was deleted.
-fn member_of(place: Place) -> Result<Arc<Member>> {
-    let mut members = MEMBERS.lock();
-    if let Some(member) = members.get(&place)
-        && !member.is_lost()
-    {
-        return Ok(Arc::clone(member));
-    }
-    let member = match &place {
-        Place::Folder(folder) => Member::join(Some(folder)),
-        Place::Private(folder) if members.contains_key(&place) => Member::join_private(folder),
-        Place::Private(folder) => Member::join_told(folder),
-        Place::User(_) => Member::join(None),
-    }?;
-    members.retain(|place, member| matches!(place, Place::Private(_)) || !member.is_lost());
-    keep(&mut members, place, &member);
-    Ok(member)
-}
-
-fn keep(members: &mut HashMap<Place, Arc<Member>>, place: Place, member: &Arc<Member>) {
-    static LISTENS: Once = Once::new();
-    if let Place::Private(_) = place {
-        LISTENS.call_once(|| at_exit(remove_private));
-    }
-    members.insert(place, Arc::clone(member));
-}
-
-extern "C" fn remove_private() {
-    for (place, member) in MEMBERS.try_lock().iter().flat_map(|members| members.iter()) {
-        if let Place::Private(_) = place {
-            member.remove_private();
-        }
-    }
-}
-
-/// Where a table is, by the URL of a lock or the path of a private folder.
-fn place_of(text: &str) -> Result<Place> {
-    if Path::new(text).is_absolute() {
-        return Ok(Place::Private(text.into()));
-    }
-    match url::parse(text)?.target {
-        Target::Lpm { dir: Some(dir), .. } => Ok(Place::Folder(dir)),
-        Target::Lpm { dir: None, .. } => Ok(Place::User(effective_user())),
-        _ => Err(Error::new(Kind::InvalidUrl, "not the URL of a lock of the machine")),
-    }
 }
 
 /// Frees all that a thread has.
@@ -146,7 +78,7 @@ fn find_session(js: Js, number: Value) -> Result<Arc<Joined>> {
 }
 
 fn join_table(js: Js, environment: u32, text: &str, listener: Value, is_node: bool) -> Result<u32> {
-    let member = member_of(place_of(text)?)?;
+    let member = member_at(text)?;
     let is_here = |joined: &Joined| joined.environment == environment && Arc::ptr_eq(&joined.session.member, &member);
     if let Some((number, _)) = SESSIONS.lock().all.iter().find(|(_, joined)| is_here(joined)) {
         return Ok(*number);
@@ -194,7 +126,7 @@ entry! {
     private(0) |js, _args| {
         let Some(folder) = &*PRIVATE else { return ptr::null_mut() };
         // Whoever is told does not make it again if somebody has deleted it.
-        let _ = member_of(Place::Private(folder.into()));
+        let _ = member_at(folder);
         js.text(folder)
     }
 }
@@ -202,7 +134,7 @@ entry! {
 entry! {
     /// `machineEvict(pid)`: ends all that the threads of a process have in that table.
     evict(1) |js, args| {
-        if let Some(folder) = &*PRIVATE && let Ok(member) = member_of(Place::Private(folder.into())) {
+        if let Some(folder) = &*PRIVATE && let Ok(member) = member_at(folder) {
             let _ = member.evict(js.u32(args[0]));
         }
         ptr::null_mut()

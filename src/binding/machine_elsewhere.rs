@@ -13,7 +13,7 @@ entry! {
 entry! {
     /// `machineJoin(env, url, listener)`: an error as an object.
     join(3) |js, _args| {
-        let error = Error::new(Kind::Server, "lpm: locks need Linux: use an mpm: lock, or a lock on a server");
+        let error = Error::new(Kind::Server, "lpm: locks need Linux, macOS or Windows: use an mpm: lock, or a lock on a server");
         js.error(&error)
     }
 }

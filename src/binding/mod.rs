@@ -17,17 +17,19 @@ mod lane;
 mod local;
 #[cfg(unix)]
 mod lock_file;
-#[cfg(target_os = "linux")]
+#[cfg(any(target_os = "linux", target_os = "macos", windows))]
 mod machine;
-#[cfg(not(target_os = "linux"))]
+#[cfg(not(any(target_os = "linux", target_os = "macos", windows)))]
 #[path = "machine_elsewhere.rs"]
 mod machine;
+#[cfg(any(target_os = "linux", target_os = "macos", windows))]
+mod memberships;
 mod parse;
 mod questions;
 mod raw;
 mod remote;
 mod thread;
-#[cfg(target_os = "linux")]
+#[cfg(any(target_os = "linux", target_os = "macos", windows))]
 mod wakeup;
 
 use napi::bindgen_prelude::{Object, retain_current_module_for_unload_safety};

@@ -5,45 +5,15 @@ use super::layout::{
 };
 use super::memory::Memory;
 use super::mutex::SLEEPERS;
-use super::system;
+use super::system::{self, Folder};
 use super::table::Table;
 use crate::clock;
 use crate::error::{Error, Kind, Result};
-use std::fs::{self, DirBuilder, File, FileType, Metadata, OpenOptions, Permissions};
+use std::fs::File;
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, FileTypeExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
-
-/// File systems whose files several machines or a machine and its guests can write, and whose mapped memory is then not the same for all:
-/// NFS, SMB (three), 9p, FUSE and virtiofs, Ceph, AFS (two), Coda, OCFS2, GFS2, Lustre, GPFS, BeeGFS, PanFS, OrangeFS, ACFS, IBRIX, StorNext, and the shared
-/// folders of VirtualBox, VMware and Parallels.
-const NOT_COHERENT: [u32; 23] = [
-    0x6969,
-    0x517b,
-    0xff53_4d42,
-    0xfe53_4d42,
-    0x0102_1997,
-    0x6573_5546,
-    0x00c3_6400,
-    0x5346_414f,
-    0x6b41_4653,
-    0x7375_7245,
-    0x7461_636f,
-    0x0116_1970,
-    0x0bd0_0bd0,
-    0x4750_4653,
-    0x1983_0326,
-    0xaad7_aaea,
-    0x2003_0528,
-    0x6163_6673,
-    0x0131_11a8,
-    0xbeef_dead,
-    0x786f_4256,
-    0xbacb_acbc,
-    0x7c7c_6673,
-];
 
 /// Bytes of the gate: who comes in, and then one per layout.
 pub const ENTRANCE: u64 = 0;
@@ -51,15 +21,14 @@ pub const LAYOUTS: u64 = 255;
 
 /// The files of one folder, open, with this process inside.
 pub struct Files {
-    pub folder: PathBuf,
-    /// What the files get from the folder.
-    rights: Rights,
+    pub folder: Folder,
     /// Its locks: the lives of the processes.
     pub file: Arc<File>,
     pub table: Table,
     /// By which the table knows this process.
     pub epoch: u32,
     /// Kept open for the lock that says: a process with this layout lives.
+    #[cfg_attr(not(target_os = "linux"), expect(dead_code))]
     pub gate: File,
 }
 
@@ -81,55 +50,16 @@ impl Files {
         if newest.wrapping_sub(self.epoch) & SLEEPERS >> 1 != 0 {
             return false;
         }
-        match (self.file.metadata(), self.path().symlink_metadata()) {
-            // A touch behind the end of a truncated file would kill the process.
-            (Ok(ours), _) if ours.len() != BYTES as u64 => false,
-            (Ok(ours), Ok(there)) => ours.dev() == there.dev() && ours.ino() == there.ino(),
-            (_, Err(error)) => !matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory),
-            _ => true,
+        // A touch behind the end of a truncated file would kill the process.
+        if self.file.metadata().is_ok_and(|ours| ours.len() != BYTES as u64) {
+            return false;
         }
+        system::is_at(&self.file, &self.path())
+            .unwrap_or_else(|error| !matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory))
     }
 
     pub fn path(&self) -> PathBuf {
-        table_in(&self.folder)
-    }
-
-    /// The FIFO of a slot, for both sides.
-    pub fn fifo(&self, slot: u32) -> io::Result<File> {
-        let path = self.folder.join(format!("wake-{slot}"));
-        open_or_make(&path, self.rights, FileType::is_fifo, |path| {
-            system::make_fifo(path, 0o600)?;
-            open_file(path, FileType::is_fifo)
-        })
-    }
-}
-
-/// Who may use the files: whoever may use the folder, whatever the umask of who makes them, and whoever that is.
-#[derive(Clone, Copy)]
-struct Rights {
-    mode: u32,
-    user: u32,
-    group: u32,
-}
-
-impl Rights {
-    fn of(folder: &Metadata) -> Self {
-        Self {
-            // Who may only read the folder gets nothing: a lock on a byte of the gate, for which that is enough, keeps everybody out.
-            mode: (folder.mode() & 0o222) * 3,
-            user: folder.uid(),
-            group: folder.gid(),
-        }
-    }
-
-    fn give(&self, file: &File) -> io::Result<()> {
-        #[cfg(test)]
-        super::tests::step();
-        // Only root gives a file away, and only a member of a group gives it to the group.
-        if fchown(file, Some(self.user), Some(self.group)).is_err() {
-            let _ = fchown(file, None, Some(self.group));
-        }
-        file.set_permissions(Permissions::from_mode(self.mode))
+        table_in(&self.folder.path)
     }
 }
 
@@ -138,50 +68,35 @@ fn table_in(folder: &Path) -> PathBuf {
 }
 
 /// Whether somebody uses the table in a folder.
+#[cfg(target_os = "linux")]
 pub fn is_used(folder: &Path) -> io::Result<bool> {
     has_users(&File::open(table_in(folder))?)
 }
 
 fn has_users(table: &File) -> io::Result<bool> {
-    system::is_locked(table, system::WRITE, LIVES, ENTRY - LIVES)
-}
-
-/// The folder of this process's user: by the effective user alone, so that no difference of environments makes two tables.
-pub fn own_folder() -> io::Result<PathBuf> {
-    let user = system::effective_user();
-    let home = if user >= 1000 { system::home_of(user)? } else { None };
-    Ok(match home {
-        Some(home) => home.join(".local/state/ipc-mutex"),
-        None => PathBuf::from(format!("/dev/shm/ipc-mutex-{user}")),
-    })
+    system::is_locked(table, system::READ, LIVES, ENTRY - LIVES)
 }
 
 /// Opens the table in a folder, and makes it if there is none.
 pub fn open(given: Option<&Path>) -> Result<Files> {
-    let folder = given.map_or_else(own_folder, |given| Ok(given.to_path_buf()));
+    let folder = given.map_or_else(system::own_folder, |given| Ok(given.to_path_buf()));
     let folder =
         folder.map_err(|error| Error::new(Kind::Server, "cannot look up this user's home folder").because(error))?;
     let failed = |what: &str, error: io::Error| refused(&folder, what).because(error);
     if given.is_none() {
-        make_folder(&folder, 0o700).map_err(|error| failed("cannot be created", error))?;
+        Folder::make(&folder, 0o700).map_err(|error| failed("cannot be created", error))?;
     }
-    let opened = OpenOptions::new()
-        .read(true)
-        .custom_flags(libc::O_DIRECTORY | libc::O_NOFOLLOW)
-        .open(&folder)
-        .map_err(|error| failed("cannot be opened", error))?;
-    let status = opened.metadata().map_err(|error| failed("cannot be read", error))?;
-    if given.is_none() && (status.uid() != system::effective_user() || status.mode() & 0o077 != 0) {
+    let opened = Folder::open(&folder).map_err(|error| failed("cannot be opened", error))?;
+    if given.is_none() && !opened.is_private() {
         return Err(refused(&folder, "must belong to this user and have mode 0700"));
     }
-    let kind = system::file_system(&opened).map_err(|error| failed("cannot be read", error))?;
-    if NOT_COHERENT.contains(&kind) {
+    if !opened.is_coherent {
         return Err(refused(
             &folder,
-            "is on a network or guest file system, which cannot share memory",
+            "is on a file system that cannot share memory, such as a network drive",
         ));
     }
-    enter(&folder, Rights::of(&status)).map_err(|error| match error.kind() {
+    enter(opened).map_err(|error| match error.kind() {
         io::ErrorKind::AddrInUse => {
             // Does not offer another folder, whose locks would not exclude those processes.
             let message = format!(
@@ -194,14 +109,13 @@ pub fn open(given: Option<&Path>) -> Result<Files> {
     })
 }
 
-fn enter(folder: &Path, rights: Rights) -> io::Result<Files> {
+fn enter(folder: Folder) -> io::Result<Files> {
     let gate = loop {
-        let path = folder.join("gate");
-        let gate = open_or_make_file(&path, rights)?;
+        let path = folder.path.join("gate");
+        let gate = folder.file(&path)?;
         system::lock(&gate, system::WRITE, ENTRANCE)?;
         // The folder may have been deleted while this one waited.
-        let (ours, there) = (gate.metadata()?, path.symlink_metadata()?);
-        if ours.dev() == there.dev() && ours.ino() == there.ino() {
+        if system::is_at(&gate, &path)? {
             break gate;
         }
     };
@@ -212,13 +126,12 @@ fn enter(folder: &Path, rights: Rights) -> io::Result<Files> {
             return Err(io::ErrorKind::AddrInUse.into());
         }
     }
-    let file = Arc::new(open_or_make_file(&table_in(folder), rights)?);
+    let file = Arc::new(folder.file(&table_in(&folder.path))?);
     let (table, epoch) = prepare(&file)?;
     system::lock(&gate, system::READ, layout)?;
     system::lock(&gate, system::NONE, ENTRANCE)?;
     Ok(Files {
-        folder: folder.to_path_buf(),
-        rights,
+        folder,
         file,
         table,
         epoch,
@@ -233,9 +146,7 @@ fn prepare(file: &Arc<File>) -> io::Result<(Table, u32)> {
     let is_used = has_users(file)?;
     if !is_used {
         // Nobody lives who knows what is in there. The first page stays for the last token, as the file ends there for a moment.
-        let kept = file.metadata()?.len().min(4096);
-        file.set_len(kept)?;
-        file.set_len(BYTES as u64)?;
+        system::clear(file, file.metadata()?.len().min(4096))?;
         system::reserve(file, 0, FIXED_WORDS * 4)?;
     } else if file.metadata()?.len() != BYTES as u64 {
         return Err(io::ErrorKind::InvalidData.into());
@@ -296,73 +207,6 @@ impl<'a> Locked<'a> {
 impl Drop for Locked<'_> {
     fn drop(&mut self) {
         let _ = system::lock(self.0, system::NONE, ENTRY);
-    }
-}
-
-fn open_or_make_file(path: &Path, rights: Rights) -> io::Result<File> {
-    open_or_make(path, rights, FileType::is_file, |path| {
-        let file = options().create_new(true).mode(0o600).open(path)?;
-        system::write_in_place(&file);
-        Ok(file)
-    })
-}
-
-/// Opens a file for this process and all others that may use the folder. A new one gets its name last: if its maker is killed before others may use it, it
-/// keeps nobody out.
-fn open_or_make(
-    path: &Path,
-    rights: Rights,
-    is_right: fn(&FileType) -> bool,
-    make: impl FnOnce(&Path) -> io::Result<File>,
-) -> io::Result<File> {
-    match open_file(path, is_right) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-        opened => return opened,
-    }
-    let new = path.with_extension(format!("{:08x}", getrandom::u32()?));
-    let named = make(&new)
-        .and_then(|file| rights.give(&file))
-        .and_then(|()| fs::hard_link(&new, path));
-    let _ = fs::remove_file(&new);
-    match named {
-        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
-        _ => open_file(path, is_right),
-    }
-}
-
-fn open_file(path: &Path, is_right: fn(&FileType) -> bool) -> io::Result<File> {
-    let file = options().open(path)?;
-    if is_right(&file.metadata()?.file_type()) {
-        Ok(file)
-    } else {
-        Err(io::ErrorKind::InvalidData.into())
-    }
-}
-
-/// To read and write, never through a link.
-fn options() -> OpenOptions {
-    let mut options = OpenOptions::new();
-    options
-        .read(true)
-        .write(true)
-        .custom_flags(libc::O_NOFOLLOW | libc::O_NONBLOCK);
-    options
-}
-
-pub fn make_folder(folder: &Path, mode: u32) -> io::Result<()> {
-    if folder.symlink_metadata().is_ok() {
-        return Ok(());
-    }
-    let mut builder = DirBuilder::new();
-    builder.mode(0o700);
-    if let Some(parent) = folder.parent() {
-        builder.recursive(true).create(parent)?;
-    }
-    match builder.recursive(false).create(folder) {
-        // What somebody else made in this moment may be a link to a folder whose rights must stay; it is looked at afterwards.
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
-        // Whatever the umask.
-        made => made.and_then(|()| fs::set_permissions(folder, Permissions::from_mode(mode))),
     }
 }
 

@@ -1,12 +1,9 @@
 //! The thread that hears of deaths, and of the end of the table, for a process, so that a blocked event loop delays nobody else.
 
 use super::member::Member;
-use super::system;
+use super::system::{Watch, Watcher};
 use std::collections::{HashMap, HashSet};
-use std::fs::File;
 use std::io;
-use std::os::fd::AsRawFd;
-use std::os::unix::fs::MetadataExt;
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
 use std::thread::{self, Builder};
@@ -16,14 +13,6 @@ use std::time::{Duration, Instant};
 const CHECK: Duration = Duration::from_secs(2);
 /// The same, while somebody before them cannot be watched.
 const CLOSE_CHECK: Duration = Duration::from_millis(100);
-
-/// How many processes of a table use inotify, of which Linux has only 128 for all programs of a user together. The others look at the folder from time to time.
-const WATCHERS: usize = 32;
-
-/// The number of this process's pid namespace: pids of others mean nothing here.
-pub fn pid_space() -> u64 {
-    std::fs::metadata("/proc/self/ns/pid").map_or(0, |status| status.ino())
-}
 
 /// Starts the thread, which waits until it is told for whom it works.
 pub fn start() -> io::Result<Sender<Arc<Member>>> {
@@ -38,36 +27,23 @@ pub fn start() -> io::Result<Sender<Arc<Member>>> {
 fn keep(member: &Member) {
     let slots = member.act(0, |table, _| table.slots()).unwrap_or_default();
     let others: HashSet<u32> = slots.into_iter().map(|(_, epoch)| epoch).collect();
-    let path = (others.len() < WATCHERS)
-        .then(|| system::watch_path(&member.files.path()).ok())
-        .flatten();
-    let (path, is_heard) = path.map_or((None, false), |(path, all)| (Some(path), all));
-    // Says so when something is mounted, which may be over the folder.
-    let mounts = File::open("/proc/self/mountinfo").ok();
-    // By epoch; without a descriptor those that cannot be watched.
-    let mut watches: HashMap<u32, Option<File>> = HashMap::new();
+    let watcher = Watcher::new(&member.files.path(), others.len());
+    // By epoch; `None` for those that cannot be watched.
+    let mut watches: HashMap<u32, Option<Watch>> = HashMap::new();
     // It may have gone before it was watched.
     let mut due = Some(Instant::now());
     loop {
-        let number = |file: &Option<File>| file.as_ref().map_or(-1, AsRawFd::as_raw_fd);
-        let mut files = vec![
-            (number(&mounts), libc::POLLPRI),
-            (member.alarm.as_raw_fd(), libc::POLLIN),
-            (number(&path), libc::POLLIN),
-        ];
-        let heard = watches.iter().filter(|(_, file)| file.is_some());
-        let order: Vec<u32> = heard.map(|(epoch, _)| *epoch).collect();
-        files.extend(order.iter().map(|epoch| (number(&watches[epoch]), libc::POLLIN)));
-        let left = due.map(|due| due.saturating_duration_since(Instant::now()).as_millis() as i32 + 1);
-        let ready = system::poll_for(&files, left.unwrap_or(-1));
-        system::drain(&member.alarm);
-        if let Some(path) = &path {
-            system::drain(path);
-        }
+        let heard = watches
+            .iter()
+            .filter_map(|(epoch, watch)| Some((*epoch, watch.as_ref()?)));
+        let (order, processes): (Vec<u32>, Vec<&Watch>) = heard.unzip();
+        let left = due.map(|due| due.saturating_duration_since(Instant::now()));
+        let ready = watcher.wait(&member.alarm, &processes, left);
+        member.alarm.reset();
         let ended: Vec<u32> = order
             .into_iter()
-            .zip(&ready[3..])
-            .filter(|(_, ended)| **ended)
+            .zip(ready)
+            .filter(|(_, ended)| *ended)
             .map(|(epoch, _)| epoch)
             .collect();
         for epoch in &ended {
@@ -77,7 +53,7 @@ fn keep(member: &Member) {
         let is_due = due.is_some_and(|due| Instant::now() >= due);
         // The folder is looked at whatever has happened.
         if member.is_lost() || (is_due || !ended.is_empty()) && member.check().is_err() && member.is_lost() {
-            // The next table has the same FIFOs, so another process may have read what told a thread of this one.
+            // The next table has the same events, so another process may have reset what told a thread of this one.
             while member.ring_all() {
                 thread::sleep(CLOSE_CHECK);
             }
@@ -90,11 +66,11 @@ fn keep(member: &Member) {
             watches.entry(*epoch).or_insert_with(|| {
                 // Nobody hears of its own death.
                 is_new |= *process != member.process;
-                (process.space == member.process.space).then(|| system::watch_process(process.pid).ok())?
+                (process.space == member.process.space).then(|| watcher.watch(process.pid))?
             });
         }
         let pause = match watched.is_empty() {
-            true if is_heard => None,
+            true if watcher.hears_of_path() => None,
             // A process that ended before it was watched, and whose pid may be another's by now, is found by a check.
             false if is_new => Some(Duration::ZERO),
             false if watches.values().any(Option::is_none) => Some(CLOSE_CHECK),

@@ -4,32 +4,30 @@ use super::files::{self, Files};
 use super::keeper;
 use super::memory::{self, Fault};
 use super::mutex::Inside;
-use super::system;
+use super::system::{self, Event};
 use super::table::{Alive, Process, Table};
 use crate::error::{Error, Kind, Result};
 use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::fs::File;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// How many FIFOs of other threads are kept open.
-const FIFOS: usize = 256;
+/// How many events of other threads are kept open.
+const EVENTS: usize = 256;
 
 /// This process as a member of a table, until the table is deleted.
 pub struct Member {
     pub(super) files: Files,
     pub(super) process: Process,
-    /// The FIFOs of this process's threads, by slot.
-    pub(super) threads: Mutex<HashMap<u32, File>>,
+    /// The events of this process's threads, by slot.
+    pub(super) threads: Mutex<HashMap<u32, Event>>,
     /// Those of others; never empty, as this process may have no descriptor left when it has to wake somebody.
-    fifos: Mutex<HashMap<u32, File>>,
+    events: Mutex<HashMap<u32, Event>>,
     /// The processes whose death the keeper hears of, by epoch. Whoever locks this does not enter the table meanwhile, but may be there already.
     pub(super) watched: Mutex<HashMap<u32, Process>>,
     /// Wakes the keeper.
-    pub(super) alarm: File,
+    pub(super) alarm: Event,
     is_lost: AtomicBool,
 }
 
@@ -38,20 +36,20 @@ impl Member {
     pub fn join(folder: Option<&Path>) -> Result<Arc<Self>> {
         let unusable = |error| Error::new(Kind::Server, "cannot start a thread for lpm: locks").because(error);
         // Before the table, whose memory is not given back.
-        let alarm = system::alarm().map_err(unusable)?;
+        let alarm = Event::new().map_err(unusable)?;
         let spare = alarm.try_clone().map_err(unusable)?;
         let keeper = keeper::start().map_err(unusable)?;
         let files = files::open(folder)?;
         let process = Process {
             epoch: files.epoch,
             pid: std::process::id(),
-            space: keeper::pid_space(),
+            space: system::pid_space(),
         };
         let member = Arc::new(Self {
             files,
             process,
             threads: Mutex::default(),
-            fifos: Mutex::new(HashMap::from([(0, spare)])),
+            events: Mutex::new(HashMap::from([(0, spare)])),
             watched: Mutex::default(),
             alarm,
             is_lost: AtomicBool::new(false),
@@ -65,18 +63,13 @@ impl Member {
         self.files.path()
     }
 
-    /// Whether the table was deleted, or a FIFO by which others wake this process, so that it has nothing any more. Looks at the folder.
+    /// Whether the table was deleted, or an event by which others wake this process, so that it has nothing any more. Looks at the folder.
     pub fn is_lost(&self) -> bool {
-        let is_in_order = || self.files.are_in_place() && self.has_fifos();
+        let is_in_order = || self.files.are_in_place() && !self.threads.lock().values().any(Event::is_deleted);
         if !(self.is_lost.load(Ordering::SeqCst) || is_in_order()) {
             self.lose();
         }
         self.is_lost.load(Ordering::SeqCst)
-    }
-
-    fn has_fifos(&self) -> bool {
-        let is_deleted = |fifo: &File| fifo.metadata().is_ok_and(|status| status.nlink() == 0);
-        !self.threads.lock().values().any(is_deleted)
     }
 
     /// Ends all that this process has here, because others begin a new table in the folder.
@@ -97,7 +90,7 @@ impl Member {
     /// Wakes all threads of this process. `false` if there are none.
     pub(super) fn ring_all(&self) -> bool {
         let threads = self.threads.lock();
-        threads.values().for_each(system::ring);
+        threads.values().for_each(Event::set);
         !threads.is_empty()
     }
 
@@ -138,20 +131,20 @@ impl Member {
     }
 
     pub(super) fn ring(&self, slot: u32) {
-        if let Some(fifo) = self.threads.lock().get(&slot) {
-            return system::ring(fifo);
+        if let Some(event) = self.threads.lock().get(&slot) {
+            return event.set();
         }
-        let mut fifos = self.fifos.lock();
-        if !fifos.contains_key(&slot) {
-            let mut fifo = self.files.fifo(slot);
-            if fifo.is_err() || fifos.len() >= FIFOS {
-                fifos.clear();
-                fifo = fifo.or_else(|_| self.files.fifo(slot));
+        let mut events = self.events.lock();
+        if !events.contains_key(&slot) {
+            let mut event = self.files.folder.event(slot);
+            if event.is_err() || events.len() >= EVENTS {
+                events.clear();
+                event = event.or_else(|_| self.files.folder.event(slot));
             }
-            fifos.extend(fifo.map(|fifo| (slot, fifo)));
+            events.extend(event.map(|event| (slot, event)));
         }
-        if let Some(fifo) = fifos.get(&slot) {
-            system::ring(fifo);
+        if let Some(event) = events.get(&slot) {
+            event.set();
         }
     }
 
@@ -166,7 +159,7 @@ impl Member {
         let before = watched.len();
         watched.extend(processes.into_iter().map(|process| (process.epoch, process)));
         if watched.len() > before {
-            system::ring(&self.alarm);
+            self.alarm.set();
         }
     }
 
@@ -187,6 +180,8 @@ impl Member {
                 // Whoever granted something may have died before it could ring.
                 if table.has_news(slot)? {
                     news.push(slot);
+                    // Until it has heard: another program may reset its event.
+                    watched.insert(self.process.epoch, self.process);
                 }
             }
             Ok(())

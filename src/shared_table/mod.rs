@@ -8,9 +8,9 @@
 //!   process has left unfinished. A grant that was committed is in force; a grant that was not has never been.
 //! - **Life**: each process holds a lock of the kernel on a byte of its own, which belongs to its epoch. If nobody has that lock, the process is
 //!   dead, and anybody may end its requests.
-//! - **Wake-up**: whoever grants a request of another thread puts it into the list of that thread's news, and then writes to the thread's FIFO ([`session`]). A
+//! - **Wake-up**: whoever grants a request of another thread puts it into the list of that thread's news, and then sets the thread's event ([`session`]). A
 //!   process that waits watches those that are before it ([`keeper`]); when one dies, it ends the dead one's requests. So a process that dies
-//!   between its commit and its write delays nobody.
+//!   between its commit and the wake-up delays nobody.
 //!
 //! Memory that others can write is not trusted: each index read from it is checked, and each loop has an end.
 
@@ -24,6 +24,7 @@ mod memory;
 mod mutex;
 mod news;
 mod places;
+#[cfg(target_os = "linux")]
 mod private;
 mod session;
 mod slots;

@@ -24,7 +24,7 @@ impl Member {
     /// Joins a new table, and says where it is. `None` where there can be none.
     pub fn join_new() -> Option<(PathBuf, Arc<Self>)> {
         let user = system::effective_user();
-        let own = files::own_folder().map(|own| {
+        let own = system::own_folder().map(|own| {
             let mut own = OsString::from(own);
             own.push("-clusters");
             PathBuf::from(own)
@@ -83,7 +83,7 @@ impl Member {
         // The processes of a cluster often end together. Each says so before it looks, so that the last one finds nobody.
         let _ = system::lock(gate, system::NONE, u64::from(LAYOUT));
         for _ in 0..LOOKS {
-            match remove(&self.files.folder, Some(gate)) {
+            match remove(&self.files.folder.path, Some(gate)) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => thread::sleep(Duration::from_millis(1)),
                 _ => break,
             }
@@ -94,7 +94,7 @@ impl Member {
 
 /// A folder in which nobody else can make or list anything.
 fn make_base(base: &Path) -> io::Result<()> {
-    files::make_folder(base, 0o711)?;
+    system::Folder::make(base, 0o711)?;
     let status = base.symlink_metadata()?;
     if status.is_dir() && status.uid() == system::effective_user() && status.mode() & 0o066 == 0 {
         Ok(())
@@ -149,8 +149,7 @@ fn remove(folder: &Path, gate: Option<&File>) -> io::Result<()> {
         return Ok(());
     }
     // The folder may have been deleted and made again.
-    let (ours, there) = (gate.metadata()?, path.symlink_metadata()?);
-    if (ours.dev(), ours.ino()) != (there.dev(), there.ino()) {
+    if !system::is_at(gate, &path)? {
         return Ok(());
     }
     // The gate goes last: whoever waits there finds a folder without anything old.

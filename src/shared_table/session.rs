@@ -1,4 +1,4 @@
-//! What a JavaScript thread has with one table: its slot, and the FIFO that wakes it.
+//! What a JavaScript thread has with one table: its slot, and the event that wakes it.
 
 use super::layout::REQUESTS;
 use super::looks::Crowd;
@@ -6,7 +6,7 @@ use super::member::Member;
 use super::memory::{self, Fault};
 use super::news::News;
 use super::places::Opened;
-use super::system;
+use super::system::Event;
 use super::table::{Ask, Table};
 use super::words::Handle;
 use crate::core::attempt::Attempt;
@@ -14,27 +14,25 @@ use crate::core::ids::{Ticket, Token};
 use crate::core::mode::Mode;
 use crate::core::table::Outcome;
 use crate::error::{Error, Kind, Result};
-use std::fs::File;
-use std::os::fd::{AsRawFd, RawFd};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 
 /// See [`Session::listener`].
 pub struct Listener {
-    fifo: File,
-    end: File,
+    event: Event,
+    end: Event,
 }
 
 impl Listener {
     /// Waits until there is something to hear. `false` once the listener has been ended.
     pub fn wait(&self) -> bool {
-        let ready = system::poll(&[self.end.as_raw_fd(), self.fifo.as_raw_fd()], -1);
-        system::drain(&self.fifo);
+        let ready = Event::wait(&[&self.end, &self.event], None);
+        self.event.reset();
         !ready[0]
     }
 
     pub fn end(&self) {
-        system::ring(&self.end);
+        self.end.set();
     }
 }
 
@@ -42,7 +40,8 @@ impl Listener {
 pub struct Session {
     pub member: Arc<Member>,
     pub(super) slot: u32,
-    fifo: File,
+    /// Is set when there is something to [hear](Self::hear).
+    pub event: Event,
 }
 
 impl Session {
@@ -55,27 +54,26 @@ impl Session {
             let path = member.path();
             Error::new(Kind::Server, format!("lock table {} cannot be used", path.display())).because(error)
         };
-        let fifo = member.files.fifo(slot).and_then(|fifo| Ok((fifo.try_clone()?, fifo)));
-        let (fifo, to_ring) = fifo.map_err(|error| {
+        let event = member
+            .files
+            .folder
+            .event(slot)
+            .and_then(|event| Ok((event.try_clone()?, event)));
+        let (event, to_ring) = event.map_err(|error| {
             let _ = member.act(0, |table, news| table.leave(slot, news));
             unusable(error)
         })?;
-        // What was written for a thread that had the slot before.
-        system::drain(&fifo);
+        // It may have been set for a thread that had the slot before.
+        event.reset();
         member.threads.lock().insert(slot, to_ring);
-        Ok(Self { member, slot, fifo })
+        Ok(Self { member, slot, event })
     }
 
-    /// What becomes readable when there is something to [hear](Self::hear).
-    pub fn descriptor(&self) -> RawFd {
-        self.fifo.as_raw_fd()
-    }
-
-    /// For a thread that waits for that in the place of this one.
+    /// For a thread that waits for the event in the place of this one.
     pub fn listener(&self) -> std::io::Result<Listener> {
         Ok(Listener {
-            fifo: self.fifo.try_clone()?,
-            end: system::alarm()?,
+            event: self.event.try_clone()?,
+            end: Event::new()?,
         })
     }
 
@@ -166,9 +164,9 @@ impl Session {
         self.act(|_, _| Ok(())).map(|(_, heard)| heard)
     }
 
-    /// The same when the [descriptor](Self::descriptor) is readable.
+    /// The same when the event is set.
     pub fn hear_ring(&self) -> Result<Vec<News>> {
-        system::drain(&self.fifo);
+        self.event.reset();
         let (before, heard) = self.enter(self.slot, |table, news| {
             let heard = table.hear(self.slot, news)?;
             // A ring without a grant is that of a thief, who is before all who wait now.

@@ -1,9 +1,11 @@
 //! The table against `core::table`, cut off at every step, and used by processes that are killed.
 
 mod damage;
+#[cfg(unix)]
 mod folders;
 mod fuse;
 mod joined;
+#[cfg(unix)]
 mod killed;
 mod stealing;
 mod steps;

@@ -20,7 +20,7 @@ fn a_deleted_folder_ends_holds_and_waits_and_the_next_table_has_larger_tokens() 
     own.queue();
     std::fs::remove_dir_all(&folder.0).unwrap();
     // Heard without a call, and nothing is believed in any more.
-    assert_eq!(system::poll(&[own.session.descriptor()], 60_000), [true]);
+    assert!(own.is_woken_within(60));
     let words = own.words();
     assert!(!own.word().take(&words));
     assert!(own.session.member.is_lost());
@@ -37,9 +37,22 @@ fn a_thread_hears_of_the_deletion_though_another_process_reads_its_fifo() {
     let own = Joined::new(&folder.0);
     std::fs::remove_file(own.session.member.path()).unwrap();
     for _ in 0..3 {
-        assert_eq!(system::poll(&[own.session.descriptor()], 10_000), [true]);
+        assert!(own.is_woken_within(10));
         // As a thread that has the same place in the next table.
-        system::drain(&own.session.member.files.fifo(own.session.slot).unwrap());
+        own.session.member.files.folder.event(own.session.slot).unwrap().reset();
+    }
+}
+
+#[test]
+fn a_thread_hears_of_its_grant_though_another_program_reads_its_fifo() {
+    let folder = Folder::new("read-grant");
+    let (holder, own) = (Joined::new(&folder.0), Joined::new(&folder.0));
+    let held = holder.take(Mode::Exclusive);
+    own.queue();
+    holder.give(held);
+    for _ in 0..3 {
+        assert!(own.is_woken_within(10));
+        own.session.member.files.folder.event(own.session.slot).unwrap().reset();
     }
 }
 
@@ -51,7 +64,7 @@ fn whoever_waits_is_not_forgotten_when_its_fifo_was_deleted() {
     let own = Joined::new(&folder.0);
     std::fs::remove_file(folder.0.join(format!("wake-{}", own.session.slot))).unwrap();
     own.queue();
-    assert_eq!(system::poll(&[own.session.descriptor()], 10_000), [true]);
+    assert!(own.is_woken_within(10));
     assert_eq!(own.session.hear().unwrap_err().kind, Kind::LockLost);
 }
 
@@ -63,10 +76,10 @@ fn a_path_that_leads_elsewhere_ends_all_holds() {
     symlink(&first, &link).unwrap();
     let by_link = Joined::new(&link.join("locks"));
     std::fs::remove_file(&link).unwrap();
-    assert_eq!(system::poll(&[by_link.session.descriptor()], 10_000), [true]);
+    assert!(by_link.is_woken_within(10));
     let own = Joined::new(&first.join("locks"));
     std::fs::rename(&first, &second).unwrap();
-    assert_eq!(system::poll(&[own.session.descriptor()], 10_000), [true]);
+    assert!(own.is_woken_within(10));
     assert!(!own.word().take(&own.words()));
 }
 
@@ -82,7 +95,7 @@ fn what_a_process_gives_back_late_is_no_hold_of_the_table_that_began_anew() {
     let (word, words) = (own.word(), own.words());
     assert!(word.take(&words));
     std::fs::rename(&folder, &away).unwrap();
-    assert_eq!(system::poll(&[own.session.descriptor()], 10_000), [true]);
+    assert!(own.is_woken_within(10));
     let begin = Instant::now();
     // The table begins anew for others once it has ended its life there, which is a moment later.
     while files::is_used(&away).unwrap() {
@@ -135,8 +148,8 @@ fn a_process_that_dies_while_it_makes_a_file_keeps_nobody_out() {
         std::fs::set_permissions(&folder.0, Permissions::from_mode(0o777)).unwrap();
         assert!(cut(steps, || files::open(Some(&folder.0))).is_none());
         let files = files::open(Some(&folder.0)).unwrap();
-        assert!(cut(0, || files.fifo(1)).is_none());
-        files.fifo(1).unwrap();
+        assert!(cut(0, || files.folder.event(1)).is_none());
+        files.folder.event(1).unwrap();
         for name in ["gate", &format!("table-{LAYOUT}"), "wake-1"] {
             let mode = std::fs::metadata(folder.0.join(name)).unwrap().mode();
             assert_eq!(mode & 0o777, 0o666, "{name} after {steps} steps");

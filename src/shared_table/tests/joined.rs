@@ -22,6 +22,10 @@ pub struct Joined {
 }
 
 impl Joined {
+    pub fn is_woken_within(&self, seconds: u64) -> bool {
+        system::Event::wait(&[&self.session.event], Some(std::time::Duration::from_secs(seconds)))[0]
+    }
+
     pub fn new(folder: &Path) -> Self {
         let session = Session::join(Member::join(Some(folder)).unwrap(), 0, "host").unwrap();
         Self {
@@ -55,7 +59,7 @@ impl Joined {
         let begin = Instant::now();
         while !self.heard.borrow().contains(&ticket) {
             assert!(begin.elapsed() < LONG, "a waiter is forgotten");
-            system::poll(&[self.session.descriptor()], 1000);
+            self.is_woken_within(1);
             self.note(self.session.hear_ring().unwrap());
         }
         self.heard.borrow_mut().retain(|heard| *heard != ticket);

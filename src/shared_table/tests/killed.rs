@@ -178,7 +178,7 @@ fn a_thief_that_dies_before_it_tells_anybody_is_noticed_by_a_process_that_waits_
     own.take(Mode::Exclusive);
     let waiting = own.queue();
     child(&folder, "steal", 0).wait().unwrap();
-    assert_eq!(system::poll(&[own.session.descriptor()], 10_000), [true]);
+    assert!(own.is_woken_within(10));
     own.give(own.wait(waiting));
 }
 

@@ -1,18 +1,26 @@
-//! What Linux gives: locks of files, shared memory, sleep, FIFOs, and word of a process's end. The only unsafe code of the lock table.
+//! What Linux and macOS have in common: locks of open files, mapped memory, and FIFOs.
 
-use super::layout::{BYTES, WORDS};
-use std::ffi::CString;
+mod event;
+mod folder;
+#[cfg_attr(target_os = "linux", path = "linux.rs")]
+#[cfg_attr(target_os = "macos", path = "macos.rs")]
+mod kernel;
+
+pub use event::Event;
+pub use folder::{Folder, is_at};
+pub use kernel::*;
+
+use crate::shared_table::layout::{BYTES, WORDS};
 use std::fs::File;
-use std::io::{self, Error, Read, Write};
+use std::io::{self, Error};
 use std::mem;
-use std::os::fd::{AsRawFd, FromRawFd, RawFd};
+use std::os::fd::AsRawFd;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::FileExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::ptr;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicPtr, AtomicU32, AtomicUsize, Ordering};
-use std::time::Duration;
 
 pub type Lock = libc::c_int;
 pub const WRITE: Lock = libc::F_WRLCK as Lock;
@@ -155,72 +163,13 @@ extern "C" fn replace(signal: libc::c_int, info: *mut libc::siginfo_t, context: 
     }
 }
 
-/// Sleeps until somebody calls [`wake_one`], at most that long, unless the word is something else already.
-pub fn sleep_on(word: &AtomicU32, value: u32, limit: Duration) {
-    let limit = libc::timespec {
-        tv_sec: limit.as_secs() as _,
-        tv_nsec: limit.subsec_nanos() as _,
-    };
-    // SAFETY: pointers to memory that outlives the call. Why it returns is of no interest.
-    unsafe { libc::syscall(libc::SYS_futex, word.as_ptr(), libc::FUTEX_WAIT, value, &limit) };
-}
-
-pub fn wake_one(word: &AtomicU32) {
-    // SAFETY: as above.
-    unsafe { libc::syscall(libc::SYS_futex, word.as_ptr(), libc::FUTEX_WAKE, 1) };
-}
-
-/// Gives a part of a file room on the disk.
-pub fn reserve(file: &File, start: usize, length: usize) -> io::Result<()> {
-    // SAFETY: only takes numbers.
-    let reserved = again(|| checked(unsafe { libc::fallocate(file.as_raw_fd(), 0, start as _, length as _) }));
-    match reserved {
-        // Where the file system cannot do this by itself: what is there is written once more. Nobody else does so now.
-        Err(error) if error.raw_os_error() == Some(libc::EOPNOTSUPP) => {
-            let mut bytes = vec![0; length];
-            file.read_exact_at(&mut bytes, start as u64)?;
-            file.write_all_at(&bytes, start as u64)
-        }
-        reserved => reserved.map(drop),
-    }
-}
-
-/// Btrfs writes what has changed to another part of the disk, for which there may be no room: an empty file can be excepted. Others have no such flag.
-pub fn write_in_place(file: &File) {
-    const FS_NOCOW_FL: libc::c_int = 0x0080_0000;
-    let mut flags: libc::c_int = 0;
-    // SAFETY: pointers to a local of the type that Linux uses here, whatever the numbers of the calls say.
-    unsafe {
-        if libc::ioctl(file.as_raw_fd(), libc::FS_IOC_GETFLAGS, &mut flags) == 0 {
-            flags |= FS_NOCOW_FL;
-            libc::ioctl(file.as_raw_fd(), libc::FS_IOC_SETFLAGS, &flags);
-        }
-    }
-}
-
-/// The kind of file system a file is on, as statfs(2) numbers it.
-pub fn file_system(file: &File) -> io::Result<u32> {
-    // SAFETY: zeros are a value of this type, and the pointer is to a local.
-    unsafe {
-        let mut status: libc::statfs = mem::zeroed();
-        again(|| checked(libc::fstatfs(file.as_raw_fd(), &mut status)))?;
-        Ok(status.f_type as u32)
-    }
-}
-
-pub fn make_fifo(path: &Path, mode: u32) -> io::Result<()> {
-    let path = CString::new(path.as_os_str().as_bytes())?;
-    // SAFETY: text that ends with NUL.
-    checked(unsafe { libc::mkfifo(path.as_ptr(), mode as libc::mode_t) }).map(drop)
-}
-
 pub fn effective_user() -> u32 {
     // SAFETY: only gives a number.
     unsafe { libc::geteuid() }
 }
 
 /// The home folder of a user as the system's list of users has it. `None` if the user is not in there, which is not the same as an error.
-pub fn home_of(user: u32) -> io::Result<Option<PathBuf>> {
+fn home_of(user: u32) -> io::Result<Option<PathBuf>> {
     let mut buffer = vec![0; 16 * 1024];
     // SAFETY: zeros are a value of this type; the buffer is as long as the call is told, and outlives the text in it.
     unsafe {
@@ -239,80 +188,24 @@ pub fn home_of(user: u32) -> io::Result<Option<PathBuf>> {
     }
 }
 
-/// A descriptor that becomes readable when a process has ended.
-pub fn watch_process(pid: u32) -> io::Result<File> {
-    // SAFETY: only takes numbers, and gives a new descriptor.
+/// Gives a file the length of a table, with zeros behind its first bytes.
+pub fn clear(file: &File, kept: u64) -> io::Result<()> {
+    file.set_len(kept)?;
+    file.set_len(BYTES as u64)
+}
+
+/// Gives a part of a file room on the disk by writing what is there once more. Nobody else may write there now.
+fn rewrite(file: &File, start: usize, length: usize) -> io::Result<()> {
+    let mut bytes = vec![0; length];
+    file.read_exact_at(&mut bytes, start as u64)?;
+    file.write_all_at(&bytes, start as u64)
+}
+
+fn file_system(file: &File) -> io::Result<libc::statfs> {
+    // SAFETY: zeros are a value of this type, and the pointer is to a local.
     unsafe {
-        let descriptor = libc::syscall(libc::SYS_pidfd_open, pid as libc::pid_t, 0) as libc::c_int;
-        Ok(File::from_raw_fd(checked(descriptor)?))
+        let mut status: libc::statfs = mem::zeroed();
+        again(|| checked(libc::fstatfs(file.as_raw_fd(), &mut status)))?;
+        Ok(status)
     }
-}
-
-/// A descriptor that becomes readable when a file is deleted, moved or cut off, or its path leads elsewhere. `false`: not in every case.
-pub fn watch_path(path: &Path) -> io::Result<(File, bool)> {
-    // SAFETY: a new descriptor.
-    let watch = unsafe { File::from_raw_fd(checked(libc::inotify_init1(libc::IN_NONBLOCK | libc::IN_CLOEXEC))?) };
-    let add = |path: &Path, what| {
-        let path = CString::new(path.as_os_str().as_bytes())?;
-        // SAFETY: text that ends with NUL.
-        checked(unsafe { libc::inotify_add_watch(watch.as_raw_fd(), path.as_ptr(), what | libc::IN_MASK_ADD) })
-    };
-    add(path, libc::IN_ATTRIB | libc::IN_MODIFY)?;
-    // All folders and links on the way. Of folders no more, as that would bring word of every file in them.
-    let way = libc::IN_DELETE_SELF | libc::IN_MOVE_SELF | libc::IN_DONT_FOLLOW;
-    let real = path.canonicalize()?;
-    let failed = path
-        .ancestors()
-        .chain(real.ancestors())
-        .filter(|path| add(path, way).is_err())
-        .count();
-    Ok((watch, failed == 0))
-}
-
-/// Waits until one of these is readable, or so many milliseconds; -1 is for ever. Says which ones are.
-pub fn poll(files: &[RawFd], timeout: i32) -> Vec<bool> {
-    poll_for(
-        &files.iter().map(|&file| (file, libc::POLLIN)).collect::<Vec<_>>(),
-        timeout,
-    )
-}
-
-/// The same for files of which some are to say something else.
-pub fn poll_for(files: &[(RawFd, libc::c_short)], timeout: i32) -> Vec<bool> {
-    let mut entries: Vec<libc::pollfd> = files
-        .iter()
-        .map(|&(fd, events)| libc::pollfd { fd, events, revents: 0 })
-        .collect();
-    // SAFETY: as many entries as the call is told. What it fails with says only that nothing is known, as a timeout does.
-    let status = unsafe { libc::poll(entries.as_mut_ptr(), entries.len() as libc::nfds_t, timeout) };
-    entries.iter().map(|entry| status > 0 && entry.revents != 0).collect()
-}
-
-/// What threads of one process wake each other with.
-pub fn alarm() -> io::Result<File> {
-    // SAFETY: only takes numbers, and gives a new descriptor.
-    unsafe {
-        Ok(File::from_raw_fd(checked(libc::eventfd(
-            0,
-            libc::EFD_NONBLOCK | libc::EFD_CLOEXEC,
-        ))?))
-    }
-}
-
-/// Empties a descriptor that does not block. `false` if it was empty.
-pub fn drain(mut file: &File) -> bool {
-    let mut bytes = [0; 4096];
-    let mut was_empty = true;
-    while let Ok(length @ 1..) = file.read(&mut bytes) {
-        was_empty = false;
-        if length < bytes.len() {
-            break;
-        }
-    }
-    !was_empty
-}
-
-/// Makes a FIFO or an alarm readable. If it is full, it is already.
-pub fn ring(mut file: &File) {
-    let _ = file.write(&1_u64.to_ne_bytes());
 }

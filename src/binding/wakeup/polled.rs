@@ -1,17 +1,15 @@
-//! Calls a function of a JavaScript thread when there is news from the machine's lock table: by the thread's own event loop, so that no other thread has to
-//! wake it. Where that loop is out of reach, as in runtimes other than Node.js, a thread does it.
+//! The thread's own event loop polls its event, so that no other thread has to wake it.
 
-use super::machine::is_off;
-use super::raw::{Js, Value};
-use crate::shared_table::{Listener, Session};
+use crate::binding::machine::is_off;
+use crate::binding::raw::{Js, Value};
+use crate::shared_table::Session;
 use napi::sys;
 use std::alloc::{Layout, alloc_zeroed, dealloc};
 use std::ffi::CStr;
 use std::mem::transmute;
+use std::os::fd::AsRawFd;
 use std::os::raw::{c_int, c_void};
 use std::ptr;
-use std::sync::Arc;
-use std::thread::{self, JoinHandle};
 
 type Size = unsafe extern "C" fn(c_int) -> usize;
 type Init = unsafe extern "C" fn(*mut c_void, *mut c_void, c_int) -> c_int;
@@ -21,7 +19,7 @@ type Close = unsafe extern "C" fn(*mut c_void, unsafe extern "C" fn(*mut c_void)
 
 /// The functions of libuv, which Node.js exports; other runtimes may not. Their types are those of `uv.h`.
 #[derive(Clone, Copy)]
-pub struct Loop {
+struct Loop {
     size: Size,
     init: Init,
     start: Start,
@@ -56,17 +54,8 @@ impl Loop {
     }
 }
 
-/// Ends the calls when it is dropped, which must happen on the thread that made it.
-pub enum Wakeup {
-    /// A `uv_poll_t`, whose first member is a pointer to a [`Target`].
-    Polled(Loop, *mut c_void),
-    Watched(Arc<Listener>, Option<JoinHandle<()>>, sys::napi_threadsafe_function),
-}
-
-// SAFETY: made, used and dropped by one thread, though others see the list in which it is.
-unsafe impl Send for Wakeup {}
-// SAFETY: as above; it has no methods that others could call.
-unsafe impl Sync for Wakeup {}
+/// A `uv_poll_t`, whose first member is a pointer to a [`Target`].
+pub struct Polled(Loop, *mut c_void);
 
 struct Target {
     uv: Loop,
@@ -75,15 +64,8 @@ struct Target {
     context: sys::napi_async_context,
 }
 
-impl Wakeup {
-    /// Does not keep the process alive. `None` if the system refuses what that takes. Other runtimes than Node.js may have the functions of libuv, but
-    /// these end the process.
-    pub fn new(js: Js, session: &Session, listener: Value, is_node: bool) -> Option<Self> {
-        let polled = is_node.then(|| Self::poll(js, session, listener)).flatten();
-        polled.or_else(|| Self::watch(js, session.listener().ok()?, listener))
-    }
-
-    fn poll(js: Js, session: &Session, listener: Value) -> Option<Self> {
+impl Polled {
+    pub fn new(js: Js, session: &Session, listener: Value) -> Option<Self> {
         if is_off() {
             return None;
         }
@@ -98,7 +80,7 @@ impl Wakeup {
             if handle.is_null() {
                 return None;
             }
-            if (uv.init)(event_loop.cast(), handle, session.descriptor()) != 0 {
+            if (uv.init)(event_loop.cast(), handle, session.event.as_raw_fd()) != 0 {
                 dealloc(handle.cast(), uv.layout());
                 return None;
             }
@@ -112,76 +94,26 @@ impl Wakeup {
             sys::napi_async_init(js.env, ptr::null_mut(), js.text("IPC_MUTEX"), &mut target.context);
             handle.cast::<*mut Target>().write(Box::into_raw(Box::new(target)));
             (uv.unref)(handle);
-            let wakeup = Self::Polled(uv, handle);
+            let wakeup = Self(uv, handle);
             ((uv.start)(handle, READABLE, readable) == 0).then_some(wakeup)
         }
     }
-
-    fn watch(js: Js, watcher: Listener, listener: Value) -> Option<Self> {
-        let (watcher, mut function) = (Arc::new(watcher), ptr::null_mut());
-        let none = ptr::null_mut();
-        // SAFETY: handles of the running call, and a pointer to a local.
-        unsafe {
-            let name = js.text("ipc-mutex");
-            let made = sys::napi_create_threadsafe_function(
-                js.env,
-                listener,
-                none,
-                name,
-                0,
-                2,
-                none.cast(),
-                None,
-                none.cast(),
-                None,
-                &mut function,
-            );
-            if made != sys::Status::napi_ok {
-                return None;
-            }
-            sys::napi_unref_threadsafe_function(js.env, function);
-        }
-        let (waiting, address) = (Arc::clone(&watcher), function as usize);
-        let watch = move || {
-            let function = address as sys::napi_threadsafe_function;
-            // SAFETY: this thread has one of the two uses of the function, and gives it back at its end.
-            unsafe {
-                while waiting.wait() {
-                    let call = sys::ThreadsafeFunctionCallMode::nonblocking;
-                    sys::napi_call_threadsafe_function(function, ptr::null_mut(), call);
-                }
-                sys::napi_release_threadsafe_function(function, sys::ThreadsafeFunctionReleaseMode::release);
-            }
-        };
-        let thread = thread::Builder::new().name("ipc-mutex news".into()).spawn(watch).ok()?;
-        Some(Self::Watched(watcher, Some(thread), function))
-    }
 }
 
-impl Drop for Wakeup {
+impl Drop for Polled {
     fn drop(&mut self) {
         // SAFETY: on the thread of the event loop, while its environment is there; closed once.
         unsafe {
-            match self {
-                Self::Polled(uv, handle) => {
-                    let target = &**handle.cast::<*mut Target>();
-                    sys::napi_delete_reference(target.env, target.listener);
-                    sys::napi_async_destroy(target.env, target.context);
-                    (uv.close)(*handle, closed);
-                }
-                Self::Watched(watcher, thread, function) => {
-                    watcher.end();
-                    // Its use of the function must end before the environment does.
-                    let _ = thread.take().map(JoinHandle::join);
-                    sys::napi_release_threadsafe_function(*function, sys::ThreadsafeFunctionReleaseMode::release);
-                }
-            }
+            let target = &**self.1.cast::<*mut Target>();
+            sys::napi_delete_reference(target.env, target.listener);
+            sys::napi_async_destroy(target.env, target.context);
+            (self.0.close)(self.1, closed);
         }
     }
 }
 
 unsafe extern "C" fn closed(handle: *mut c_void) {
-    // SAFETY: what `Wakeup::new` made, which nobody uses any more.
+    // SAFETY: what `Polled::new` made, which nobody uses any more.
     unsafe {
         let target = Box::from_raw(*handle.cast::<*mut Target>());
         dealloc(handle.cast(), target.uv.layout());

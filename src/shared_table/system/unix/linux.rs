@@ -1,0 +1,181 @@
+//! Linux: futexes, eventfd, pidfd and inotify.
+
+use super::event::poll;
+use super::{Event, again, checked, effective_user, file_system, home_of, rewrite};
+use std::ffi::CString;
+use std::fs::File;
+use std::io;
+use std::os::fd::{AsRawFd, FromRawFd};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicU32;
+use std::time::Duration;
+
+/// File systems whose files several machines or a machine and its guests can write, and whose mapped memory is then not the same for all:
+/// NFS, SMB (three), 9p, FUSE and virtiofs, Ceph, AFS (two), Coda, OCFS2, GFS2, Lustre, GPFS, BeeGFS, PanFS, OrangeFS, ACFS, IBRIX, StorNext, and the shared
+/// folders of VirtualBox, VMware and Parallels.
+const NOT_COHERENT: [u32; 23] = [
+    0x6969,
+    0x517b,
+    0xff53_4d42,
+    0xfe53_4d42,
+    0x0102_1997,
+    0x6573_5546,
+    0x00c3_6400,
+    0x5346_414f,
+    0x6b41_4653,
+    0x7375_7245,
+    0x7461_636f,
+    0x0116_1970,
+    0x0bd0_0bd0,
+    0x4750_4653,
+    0x1983_0326,
+    0xaad7_aaea,
+    0x2003_0528,
+    0x6163_6673,
+    0x0131_11a8,
+    0xbeef_dead,
+    0x786f_4256,
+    0xbacb_acbc,
+    0x7c7c_6673,
+];
+
+/// How many processes of a table use inotify, of which Linux has only 128 for all programs of a user together.
+const WATCHERS: usize = 32;
+
+pub(super) fn is_coherent(folder: &File) -> io::Result<bool> {
+    Ok(!NOT_COHERENT.contains(&(file_system(folder)?.f_type as u32)))
+}
+
+/// The folder of this process's user: by the effective user alone, so that no difference of environments makes two tables.
+pub fn own_folder() -> io::Result<PathBuf> {
+    let user = effective_user();
+    let home = if user >= 1000 { home_of(user)? } else { None };
+    Ok(match home {
+        Some(home) => home.join(".local/state/ipc-mutex"),
+        None => PathBuf::from(format!("/dev/shm/ipc-mutex-{user}")),
+    })
+}
+
+/// The number of this process's pid namespace: pids of others mean nothing here.
+pub fn pid_space() -> u64 {
+    std::fs::metadata("/proc/self/ns/pid").map_or(0, |status| status.ino())
+}
+
+/// Sleeps until somebody calls [`wake_one`], at most that long, unless the word is something else already.
+pub fn sleep_on(word: &AtomicU32, value: u32, limit: Duration) {
+    let limit = libc::timespec {
+        tv_sec: limit.as_secs() as _,
+        tv_nsec: limit.subsec_nanos() as _,
+    };
+    // SAFETY: pointers to memory that outlives the call. Why it returns is of no interest.
+    unsafe { libc::syscall(libc::SYS_futex, word.as_ptr(), libc::FUTEX_WAIT, value, &limit) };
+}
+
+pub fn wake_one(word: &AtomicU32) {
+    // SAFETY: as above.
+    unsafe { libc::syscall(libc::SYS_futex, word.as_ptr(), libc::FUTEX_WAKE, 1) };
+}
+
+/// Gives a part of a file room on the disk.
+pub fn reserve(file: &File, start: usize, length: usize) -> io::Result<()> {
+    // SAFETY: only takes numbers.
+    match again(|| checked(unsafe { libc::fallocate(file.as_raw_fd(), 0, start as _, length as _) })) {
+        Err(error) if error.raw_os_error() == Some(libc::EOPNOTSUPP) => rewrite(file, start, length),
+        reserved => reserved.map(drop),
+    }
+}
+
+/// Btrfs writes what has changed to another part of the disk, for which there may be no room: an empty file can be excepted. Others have no such flag.
+pub(super) fn write_in_place(file: &File) {
+    const FS_NOCOW_FL: libc::c_int = 0x0080_0000;
+    let mut flags: libc::c_int = 0;
+    // SAFETY: pointers to a local of the type that Linux uses here, whatever the numbers of the calls say.
+    unsafe {
+        if libc::ioctl(file.as_raw_fd(), libc::FS_IOC_GETFLAGS, &mut flags) == 0 {
+            flags |= FS_NOCOW_FL;
+            libc::ioctl(file.as_raw_fd(), libc::FS_IOC_SETFLAGS, &flags);
+        }
+    }
+}
+
+impl Event {
+    /// One for the threads of this process.
+    pub fn new() -> io::Result<Self> {
+        let flags = libc::EFD_NONBLOCK | libc::EFD_CLOEXEC;
+        // SAFETY: only takes numbers, and gives a new descriptor.
+        Ok(unsafe { File::from_raw_fd(checked(libc::eventfd(0, flags))?) }.into())
+    }
+}
+
+/// A process whose end a [`Watcher`] can wait for.
+pub struct Watch(File);
+
+/// Hears of the ends of processes, and of what happens to the table's file.
+pub struct Watcher {
+    path: Option<(Event, bool)>,
+    /// Says so when something is mounted, which may be over the folder.
+    mounts: Option<File>,
+}
+
+impl Watcher {
+    /// For a table that so many processes use.
+    pub fn new(table: &Path, processes: usize) -> Self {
+        Self {
+            path: (processes < WATCHERS).then(|| watch_path(table).ok()).flatten(),
+            mounts: File::open("/proc/self/mountinfo").ok(),
+        }
+    }
+
+    /// Whether a wait ends whenever the table is deleted or its path leads elsewhere.
+    pub fn hears_of_path(&self) -> bool {
+        matches!(self.path, Some((_, true)))
+    }
+
+    pub fn watch(&self, pid: u32) -> Option<Watch> {
+        // SAFETY: only takes numbers, and gives a new descriptor.
+        unsafe {
+            let descriptor = libc::syscall(libc::SYS_pidfd_open, pid as libc::pid_t, 0) as libc::c_int;
+            Some(Watch(File::from_raw_fd(checked(descriptor).ok()?)))
+        }
+    }
+
+    /// Waits until the event is set or something has happened, at most that long. Says which of the processes have ended.
+    pub fn wait(&self, event: &Event, processes: &[&Watch], limit: Option<Duration>) -> Vec<bool> {
+        let path = self.path.as_ref().map(|(path, _)| path);
+        let others = [
+            (self.mounts.as_ref().map_or(-1, AsRawFd::as_raw_fd), libc::POLLPRI),
+            (path.map_or(-1, AsRawFd::as_raw_fd), libc::POLLIN),
+            (event.as_raw_fd(), libc::POLLIN),
+        ];
+        let ends = processes.iter().map(|process| (process.0.as_raw_fd(), libc::POLLIN));
+        let mut ready = poll(ends.chain(others), limit);
+        if let Some(path) = path {
+            path.reset();
+        }
+        ready.truncate(processes.len());
+        ready
+    }
+}
+
+/// An event that is set when a file is deleted, moved or cut off, or its path leads elsewhere. `false`: not in every case.
+fn watch_path(path: &Path) -> io::Result<(Event, bool)> {
+    // SAFETY: a new descriptor.
+    let watch = unsafe { File::from_raw_fd(checked(libc::inotify_init1(libc::IN_NONBLOCK | libc::IN_CLOEXEC))?) };
+    let add = |path: &Path, what| {
+        let path = CString::new(path.as_os_str().as_bytes())?;
+        // SAFETY: text that ends with NUL.
+        checked(unsafe { libc::inotify_add_watch(watch.as_raw_fd(), path.as_ptr(), what | libc::IN_MASK_ADD) })
+    };
+    add(path, libc::IN_ATTRIB | libc::IN_MODIFY)?;
+    // All folders and links on the way. Of folders no more, as that would bring word of every file in them.
+    let way = libc::IN_DELETE_SELF | libc::IN_MOVE_SELF | libc::IN_DONT_FOLLOW;
+    let real = path.canonicalize()?;
+    let failed = path
+        .ancestors()
+        .chain(real.ancestors())
+        .filter(|path| add(path, way).is_err())
+        .count();
+    Ok((watch.into(), failed == 0))
+}
