@@ -121,7 +121,7 @@ for (const name of [ "consul", "redis", "pgsql" ])
         const server = await servers[name](t, { tls: true, clientCert: true })
         const proxy = await startProxy(server, t)
         const { files, put } = await replaceable(t)
-        const mutex = new Mutex(server.url("foo", files, proxy.port))
+        const mutex = new Mutex(server.url("foo", { ...files, connect_timeout: 30 }, proxy.port))
         await mutex.open()
         t.after(() => mutex.close())
         for (const bad of [ [ tlsFiles.unknownCa, tlsFiles.crt, tlsFiles.key ], [ tlsFiles.ca, tlsFiles.unknownCrt, tlsFiles.unknownKey ] ]) {

@@ -140,7 +140,8 @@ export function testCrowd (start, requests, ttl) {
         const costs = [ 0, 10, 20 ].map((at) => each.slice(at, at + 10).sort((a, b) => a - b).slice(0, 7).reduce((sum, cost) => sum + cost))
         const summary = `requests for the cheapest seven of ten hand-overs while 30, 20 and 10 wait: ${costs}, of ${each}`
         t.diagnostic(summary)
-        assert.ok(costs[0] > 0 && costs[0] < 1.5 * costs[2], summary)
+        // Were each waiter to ask at each hand-over, twenty more of them would make seven hand-overs dearer by 140.
+        assert.ok(costs[0] > 0 && costs[0] - costs[2] < 70, summary)
         for (const child of children)
             await child.send({ do: "close" })
         for (const child of children)

@@ -1,22 +1,15 @@
 //! Work that ends with an error where it panics.
 
 use crate::error::{Error, Kind};
-use std::future::poll_fn;
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::pin::pin;
-use std::task::Poll;
+use futures_util::future::FutureExt;
+use std::panic::AssertUnwindSafe;
 
 /// What `work` gives, or an error if it panics: drivers do so at answers that no server gives, and a task that is gone would leave everybody
 /// waiting who needs what it was to bring.
 pub async fn contained<T, E: From<Error>>(work: impl Future<Output = Result<T, E>>) -> Result<T, E> {
-    let mut work = pin!(work);
-    poll_fn(|cx| {
-        catch_unwind(AssertUnwindSafe(|| work.as_mut().poll(cx))).unwrap_or_else(|_| {
-            let message = "internal error at an answer of the server, please report it";
-            Poll::Ready(Err(Error::new(Kind::Server, message).into()))
-        })
-    })
-    .await
+    let message = "internal error at an answer of the server, please report it";
+    let outcome = AssertUnwindSafe(work).catch_unwind().await;
+    outcome.unwrap_or_else(|_| Err(Error::new(Kind::Server, message).into()))
 }
 
 #[cfg(test)]

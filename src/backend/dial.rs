@@ -5,7 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -29,6 +29,14 @@ pub async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
     // Where the system refuses that, the connection is good all the same.
     let _ = SockRef::from(&stream).set_tcp_keepalive(&probes);
     Ok(stream)
+}
+
+/// The addresses of a name. Each `turn` begins with another one: one that accepts a connection and says nothing is used only once.
+pub async fn resolve(host: &str, port: u16, turn: usize) -> io::Result<Vec<SocketAddr>> {
+    let mut found: Vec<_> = lookup_host((host, port)).await?.collect();
+    let count = found.len().max(1);
+    found.rotate_left(turn % count);
+    Ok(found)
 }
 
 /// The first connection that comes about to any of these addresses: one that swallows what is sent there costs a moment only.

@@ -247,16 +247,12 @@ pub struct Identity {
 impl Identity {
     /// Who this process is, on the machine that calls itself `host`, with a fresh random instance.
     pub fn of_this_process(host: String) -> Self {
-        let mut random = [0_u8; 16];
-        if getrandom::fill(&mut random).is_err() {
-            // Without a source of randomness, process and time still tell instances of one machine apart.
-            random[..8].copy_from_slice(&crate::clock::now().0.to_le_bytes());
-            random[8..12].copy_from_slice(&std::process::id().to_le_bytes());
-        }
+        // Without a source of randomness, process and time still tell instances of one machine apart.
+        let random = || getrandom::u64().unwrap_or_else(|_| crate::clock::now().0 ^ u64::from(std::process::id()));
         Self {
             host,
             pid: std::process::id(),
-            instance: random.iter().map(|byte| format!("{byte:02x}")).collect(),
+            instance: format!("{:016x}{:016x}", random(), random()),
         }
     }
 }

@@ -18,7 +18,7 @@ const MOST_LATE_GRANTS: u32 = 3;
 /// Asks until the server grants, refuses for good, or the request is stopped.
 pub async fn ask(entry: Rc<Entry>, request: Rc<Request>) {
     let mut pause = Pause::new();
-    let mut late = 0;
+    let (mut late, mut was_cut) = (0, false);
     // A try that has waited before, in the express lane or for others of its process, has only the rest of its time.
     let deadline = (request.ask.attempt == Attempt::Try).then(|| request.ends(entry.server.options.connect_timeout));
     loop {
@@ -52,6 +52,13 @@ pub async fn ask(entry: Rc<Entry>, request: Rc<Request>) {
             },
             Err(Refusal::Away(error)) if request.ask.attempt != Attempt::Try => {
                 request.trouble.replace(Some(error));
+            }
+            // A connection that was cut unnoticed says nothing about the server: a new one does.
+            Err(Refusal::Away(_))
+                if !was_cut && clock::now().since(asked) < entry.server.options.connect_timeout / 2 =>
+            {
+                was_cut = true;
+                continue;
             }
             Err(Refusal::Failed(error)) if outlives(&entry, &request, &error, asked) => {
                 request.trouble.replace(Some(error));

@@ -1,0 +1,140 @@
+// A host name with two addresses, one of which accepts connections and says nothing.
+import assert from "node:assert/strict"
+import { execFile } from "node:child_process"
+import { connect, createServer } from "node:net"
+import { mkdtemp, rm, writeFile } from "node:fs/promises"
+import { createRequire } from "node:module"
+import { tmpdir } from "node:os"
+import { join } from "node:path"
+import { test } from "node:test"
+import { promisify } from "node:util"
+import { opened } from "../support/contenders.mjs"
+import { watchLeaks } from "../support/leaks.mjs"
+import { redis, servers } from "../support/servers.mjs"
+import { waitFor } from "../support/waiting.mjs"
+
+watchLeaks()
+
+const run = promisify(execFile)
+const packageFile = JSON.stringify(createRequire(import.meta.url).resolve("../../index.js"))
+/** Both are loopback addresses. */
+const HOSTS = "127.0.0.1 localhost\n127.0.0.1 two.example\n127.0.0.2 two.example\n"
+
+/** What a program prints that runs with `hosts` as its /etc/hosts; undefined where that cannot be had. */
+async function withHosts (t, hosts, program, env) {
+    const folder = await mkdtemp(join(tmpdir(), "hosts-"))
+    t.after(() => rm(folder, { recursive: true }))
+    await writeFile(join(folder, "hosts"), hosts)
+    const script = "mount --bind \"$0/hosts\" /etc/hosts && exec \"$@\""
+    const inside = (...command) => run("unshare", [ "-m", "sh", "-c", script, folder, ...command ], { env: { ...process.env, ...env } })
+    const isPossible = await inside("true").then(() => true, () => false)
+    return isPossible ? (await inside(process.execPath, "-e", program)).stdout.trim() : undefined
+}
+
+async function listening (t, port, host, accept) {
+    const sockets = new Set()
+    const server = createServer((socket) => {
+        sockets.add(socket)
+        socket.on("error", () => {}) // a client may leave by a reset
+        accept(socket)
+    })
+    await new Promise((resolve, reject) => server.once("error", reject).listen(port, host, resolve))
+    t.after(() => new Promise((resolve) => {
+        server.close(resolve)
+        for (const socket of sockets)
+            socket.destroy()
+    }))
+    return server.address().port
+}
+
+/** Passes on what comes at `host`, until `silence()`: from then on it says nothing, on old and new connections. */
+async function forwarding (t, server, port, host) {
+    const links = new Set()
+    let isSilent = false
+    const at = await listening(t, port, host, (socket) => {
+        const onward = connect(server.port, "127.0.0.1")
+        onward.on("error", () => socket.destroy())
+        socket.on("close", () => onward.destroy())
+        onward.on("close", () => socket.destroy())
+        links.add(onward)
+        if (!isSilent)
+            socket.pipe(onward).pipe(socket)
+    })
+    const silence = () => {
+        isSilent = true
+        for (const onward of links)
+            onward.unpipe()
+    }
+    return { port: at, links, silence }
+}
+
+test("each address of a name has its share of the time, and the one that answered is tried first from then on", async (t) => {
+    const server = await redis(t)
+    let count = 0
+    const port = await listening(t, 0, "127.0.0.1", () => { count++ })
+    await forwarding(t, server, port, "127.0.0.2")
+    const program = `const { Mutex } = require(${packageFile})
+        const mutex = new Mutex(process.env.MUTEX_URL)
+        mutex.open().then(() => mutex.lock()).then((lock) => lock.release()).then(() => mutex.lock({ shared: true })).then((lock) => lock.release())
+            .then(() => mutex.close()).then(() => "done", (error) => error.message).then(console.log)`
+    const url = server.url("foo", { connect_timeout: 6 }, port).replace("127.0.0.1", "two.example")
+    const said = await withHosts(t, HOSTS, program, { MUTEX_URL: url })
+    if (said === undefined)
+        return t.skip("no right to change what a name means")
+    assert.equal(said, "done")
+    assert.equal(count, 1, "the silent one was tried first, and not again")
+})
+
+for (const name of Object.keys(servers))
+    test(`${name}: a process goes on at another address when the one in use goes silent`, async (t) => {
+        const server = await servers[name](t)
+        const first = await forwarding(t, server, 0, "127.0.0.1")
+        await forwarding(t, server, first.port, "127.0.0.2")
+        const ttl = 10
+        const program = `const { Mutex } = require(${packageFile})
+            const mutex = new Mutex(process.env.MUTEX_URL)
+            mutex.open().then(() => mutex.lock({ shared: true, timeout: 60_000 })).then(async (lock) => {
+                await new Promise((resolve) => setTimeout(resolve, ${ttl * 1500}))
+                const isLost = lock.signal.aborted
+                await lock.release().catch(() => {})
+                await mutex.withLock({ timeout: 60_000 }, () => {})
+                await mutex.close()
+                return isLost ? "lost" : "held"
+            }).catch((error) => error.message).then(console.log)`
+        const url = server.url("foo", { ttl, connect_timeout: 8 }, first.port).replace("127.0.0.1", "two.example")
+        const saying = withHosts(t, HOSTS, program, { MUTEX_URL: url })
+        const watcher = await opened(t, server.url("foo"))
+        // Where renewals have a connection of their own, it is there.
+        const isHeld = async () => (name === "pgsql" || first.links.size > 1) && (await watcher.query()).held.length === 1
+        await Promise.race([ saying, waitFor(isHeld, { what: "the holder", timeout: 60_000 }) ])
+        first.silence()
+        const said = await saying
+        if (said === undefined)
+            return t.skip("no right to change what a name means")
+        // PostgreSQL's locks belong to a connection.
+        assert.ok(said === "held" || name === "pgsql" && said === "lost", said)
+    })
+
+test("pgsql: a process does not keep returning to an address that leads to a replica", async (t) => {
+    const [ primary, replica ] = await Promise.all([ servers.pgsql(t), servers.pgsql(t, { standby: true }) ])
+    // The primary lets the process in at the first address, and then moves to the second.
+    const first = { port: primary.port }
+    const { port, links } = await forwarding(t, first, 0, "127.0.0.1")
+    await forwarding(t, primary, port, "127.0.0.2")
+    const move = await listening(t, 0, "127.0.0.1", (socket) => {
+        first.port = replica.port
+        links.forEach((link) => link.destroy())
+        socket.end()
+    })
+    const url = primary.url("foo", { connect_timeout: 30, ttl: 60 }, port).replace("127.0.0.1", "two.example")
+    const printed = await withHosts(t, HOSTS, `
+        const mutex = new (require(${packageFile}))(${JSON.stringify(url)})
+        mutex.open().then(async () => {
+            await require("node:events").once(require("node:net").connect(${move}, "127.0.0.1").resume(), "close")
+            await mutex.withLock({ timeout: 60_000 }, () => console.log("held"))
+            await mutex.close()
+        })`)
+    if (printed === undefined)
+        return t.skip("needs a mount namespace")
+    assert.equal(printed, "held")
+})
