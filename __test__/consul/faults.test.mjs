@@ -213,6 +213,28 @@ test("with no connection left, holds are renewed, waits go on, and all recovers"
     await (await (await opened(t, server.url("bar"))).lock()).release()
 })
 
+test("a hold lasts at an agent that lets only three requests a second pass", async (t) => {
+    const server = await consul(t, { params: { ttl: 20, connect_timeout: 30 } })
+    let [ isLimited, next ] = [ false, 0 ]
+    const port = await startFront(t, server, ({ url }, reply) => {
+        if (!isLimited || url.includes("index="))
+            return
+        const now = performance.now()
+        if (now < next)
+            Object.assign(reply, { status: 429, body: "" })
+        else
+            next = now + 333
+    })
+    const mutex = await opened(t, server.url("foo", {}, port))
+    const lock = await mutex.lock()
+    isLimited = true
+    const start = performance.now()
+    await waitFor(() => lock.signal.aborted || performance.now() - start > 30_000, { timeout: 60_000 })
+    assert.equal(lock.signal.aborted, false)
+    isLimited = false
+    await lock.release()
+})
+
 test("nobody else is shut out by locks that are held, waited for and given up again and again", async (t) => {
     const server = await consul(t, { config: { limits: { http_max_conns_per_client: 24 } }, params })
     const mutex = await opened(t, server.url("foo"))

@@ -4,8 +4,8 @@ import { test } from "node:test"
 import { testWaiting } from "../servers/waiting.mjs"
 import { contender, freed, opened, pending } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
-import { startProxy } from "../support/proxy.mjs"
 import { consul, noLeftovers } from "../support/servers.mjs"
+import { startFront } from "./front.mjs"
 
 watchLeaks()
 
@@ -17,7 +17,8 @@ testWaiting((t) => consul(t, { params }), { timeouts: 20 })
 test("30 waiting processes get the lock in order, and a waiter far back hears nothing of the hand-overs before it", async (t) => {
     const server = await consul(t, { params })
     const url = server.url("foo")
-    const proxy = await startProxy(server, t)
+    let looks = 0
+    const port = await startFront(t, server, (asked) => { looks += asked.url.includes("/foo/?") ? 1 : 0 })
     const mutex = await opened(t, url)
     const lock = await mutex.lock()
     const children = await Promise.all(Array.from({ length: 30 }, () => contender(t, url)))
@@ -25,21 +26,18 @@ test("30 waiting processes get the lock in order, and a waiter far back hears no
         await child.send({ do: "lock" })
         await pending(mutex, index + 1)
     }
-    const last = await opened(t, server.url("foo", { readwait: 600, ttl: 40 }, proxy.port))
+    const last = await opened(t, server.url("foo", { readwait: 600, ttl: 40 }, port))
     const waiting = last.lock()
     await pending(mutex, 31)
     await lock.release()
     let token = lock.token
-    let before
     for (const [ index, child ] of children.entries()) {
         const held = await child.message("held", { timeout: 60_000 })
         assert.ok(held.token > token)
         token = held.token
-        if (index === 0)
-            before = proxy.bytes.requests
+        // It looks at the queue after 2 s, 4 s more, and so on, but not for each of 20 hand-overs.
         if (index === 20)
-            // perhaps a renewal, but no look at the queue for each of 20 hand-overs
-            assert.ok(proxy.bytes.requests - before < 20 * 200, `${proxy.bytes.requests - before} bytes`)
+            assert.ok(looks > 0 && looks < 15, `${looks} looks`)
         await freed(child)
     }
     const own = await waiting

@@ -105,6 +105,8 @@ class ConsulNode {
     }
 
     get pid () { return this.#daemon.pid }
+    async start () { await this.#daemon.start() }
+    async kill () { await this.#daemon.kill() }
     async pause () { await this.#daemon.pause() }
     async resume () { this.#daemon.resume() }
 

@@ -76,11 +76,11 @@ pub fn legacy_session(id: &str) -> String {
     format!("{ROOT}/{id}/session")
 }
 
-/// Where to read a key or, with `below`, every key that begins with it. A leader that was only just elected answers at once, from what it knows so
-/// far, unless it is asked for a consistent answer: what it does not know yet would be taken for gone.
-pub fn path(key: &str, below: bool) -> String {
-    let key = utf8_percent_encode(key, PATH);
-    format!("/v1/kv/{key}?consistent{}", if below { "&recurse" } else { "" })
+/// Where to read a key or, if that ends with a slash, every key below it. A leader that was only just elected answers at once, from what it knows so
+/// far, unless it is asked for a consistent answer: what it does not know yet would be taken for gone, and what is over for true.
+pub fn path(key: &str) -> String {
+    let below = if key.ends_with('/') { "&recurse" } else { "" };
+    format!("/v1/kv/{}?consistent{below}", utf8_percent_encode(key, PATH))
 }
 
 /// The value of a place in the queue, of a reader's key, and of the leader key under an exclusive hold.
@@ -100,7 +100,7 @@ pub struct Record {
     pub unbroken: Option<u64>,
 }
 
-/// Who occupies a locked leader key.
+/// Who occupies a leader key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Occupant {
@@ -109,6 +109,10 @@ pub enum Occupant {
     Readers {
         readers: String,
         unbroken: Option<u64>,
+    },
+    /// Nobody: it was left unlocked for 1.1.2 processes to take.
+    Room {
+        room: bool,
     },
     /// Somebody who does not say: 1.1.2, whose value is the word `leader`, or a person.
     Stranger,

@@ -10,11 +10,11 @@
 //! `acquire()` rejects when there is no such key. It is refused only while the key is locked, so a while after the key was unlocked none of
 //! them is reading it any more: they wait half a second and try to lock it, which makes it anew where need be.
 
-use super::http::Link;
 use super::http::txn::Op;
+use super::http::{Lane, Link};
 use super::keys;
 use super::session;
-use super::view::{Leader, View};
+use super::view::View;
 use crate::clock;
 use crate::core::time::Moment;
 use futures_util::future::join_all;
@@ -22,10 +22,9 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
 
-/// How long the first in line leaves a leader key alone that was left for 1.1.2 processes, see [`super::view::ROOM`].
-const STAND_BACK: Duration = Duration::from_millis(800);
+/// How long the first in line leaves a leader key alone that was left for 1.1.2 processes.
+pub const STAND_BACK: Duration = Duration::from_millis(800);
 /// How long the lock may go from waiter to waiter before somebody asks.
 const UNBROKEN_MS: u64 = 2000;
 /// How long an unlocked leader key is left alone.
@@ -46,55 +45,29 @@ pub async fn unbroken(link: &Link, id: &str, view: &View) -> Option<u64> {
     }
 }
 
-/// The room that one waiter has seen: the leader key's index, and how long it is left alone.
-#[derive(Default)]
-pub struct StandBack(Option<(u64, Instant)>);
-
-impl StandBack {
-    /// Until when the waiter at `place` leaves the lock to 1.1.2 processes, if it should.
-    pub fn until(&mut self, view: &View, place: Option<usize>) -> Option<Instant> {
-        let (Leader::Free { index, room: true }, Some(0)) = (&view.leader, place) else {
-            return None;
-        };
-        let until = match self.0 {
-            Some((known, until)) if known == *index => until,
-            _ => Instant::now() + STAND_BACK,
-        };
-        self.0 = Some((*index, until));
-        (Instant::now() < until).then_some(until)
-    }
-}
-
-/// The leader keys that this process was the last to unlock.
+/// The locks that this process was the last to unlock, as it left them.
 #[derive(Debug, Default)]
-pub struct Unlocked(HashMap<Arc<str>, Left>);
-
-#[derive(Debug)]
-struct Left {
-    index: u64,
-    since: Moment,
-    /// For 1.1.2 processes, not for this one to take again.
-    room: bool,
-}
+pub struct Unlocked(HashMap<Arc<str>, (View, Moment)>);
 
 impl Unlocked {
-    pub fn insert(&mut self, id: Arc<str>, index: u64, room: bool) {
-        let since = clock::now();
-        self.0.insert(id, Left { index, since, room });
+    /// Remembers a lock if its leader key is there and nobody has it locked or waits for it.
+    pub fn insert(&mut self, id: &Arc<str>, view: View) {
+        let is_free = view.leader.is_some() && view.locked().is_none();
+        if is_free && (view.queue.is_empty() || view.room().is_some()) {
+            self.0.insert(id.clone(), (view, clock::now()));
+        }
     }
 
-    /// The index at which the key was left unlocked, if this process left it for anybody.
-    pub fn take(&mut self, id: &str) -> Option<u64> {
-        if self.0.get(id)?.room {
-            return None;
-        }
-        self.0.remove(id).map(|left| left.index)
+    /// The lock as this process left it for anybody, if nobody is known to have been there since.
+    pub fn take(&mut self, id: &str) -> Option<View> {
+        let (view, _) = self.0.get(id)?;
+        view.room().is_none().then(|| self.0.remove(id))?.map(|(view, _)| view)
     }
 
     /// Takes out those that have been left alone for a while.
     pub fn rested(&mut self) -> Self {
         let now = clock::now();
-        let is_rested = |_: &Arc<str>, left: &mut Left| now.since(left.since) >= REST;
+        let is_rested = |_: &Arc<str>, (_, since): &mut (View, Moment)| now.since(*since) >= REST;
         Self(self.0.extract_if(is_rested).collect())
     }
 }
@@ -111,9 +84,10 @@ pub async fn delete_unwatched(link: &Rc<Link>, mut unlocked: Unlocked) {
 
 /// Deletes each of these keys if it still is as it was left.
 pub async fn delete(link: &Rc<Link>, unlocked: Unlocked) {
-    let delete = |(id, left): (Arc<str>, Left)| {
-        let op = Op::DeleteAt(keys::leader(&id), left.index);
-        link.txn_with_others(vec![op])
+    let delete = |(id, (view, _)): (Arc<str>, (View, Moment))| {
+        let mut ops = view.unlock(&id, b"");
+        ops.push(Op::Delete(keys::leader(&id)));
+        link.txn_with_others(Lane::Call, ops)
     };
     // Those that were written since are somebody else's now, and an unlocked key does no harm.
     join_all(unlocked.0.into_iter().map(delete)).await;

@@ -21,7 +21,7 @@
 use super::http::txn::{self, Objection, Op, Outcome};
 use super::http::{Fault, Lane, Link, Reply};
 use super::keys::{self, Record};
-use super::process::{Consul, Life, Suspect, Watched};
+use super::process::{Consul, Suspect, Watched};
 use super::session;
 use crate::backend::Event;
 use crate::clock;
@@ -78,7 +78,8 @@ impl Consul {
                 leads: RefCell::default(),
                 ttl,
                 calm: Cell::new(calm),
-                life: Cell::new(Life::Seen(clock::now())),
+                ping: Cell::default(),
+                since: Cell::new(clock::now()),
             })
         };
         let suspect = suspects.entry(other.process.clone()).or_insert_with(new).clone();
@@ -101,17 +102,16 @@ impl Consul {
             let own = keys::session_of(process);
             let (now, out) = (clock::now(), txn::find(&pairs, &ping).map(|ping| ping.modify_index));
             let mut is_dead = txn::find(&pairs, process).is_none();
-            match (suspect.life.get(), out) {
+            match (suspect.ping.replace(out), out) {
                 _ if is_dead => {}
-                (Life::Pinged { index, since }, Some(out)) if index == out => {
-                    if now.since(since) >= suspect.ttl + GRACE {
+                (before, out) if before != out => suspect.since.set(now),
+                (_, Some(index)) => {
+                    if now.since(suspect.since.get()) >= suspect.ttl + GRACE {
                         let ops = [Op::CheckIndex(ping, index), Op::Delete(process.clone())];
                         is_dead = matches!(self.link.txn(Lane::Call, &ops).await?, Outcome::Done(_));
                     }
                 }
-                (_, Some(index)) => suspect.life.set(Life::Pinged { index, since: now }),
-                (Life::Pinged { .. }, None) => suspect.life.set(Life::Seen(now)),
-                (Life::Seen(_), None) => {
+                (_, None) => {
                     pings.extend([
                         Op::CheckAbsent(ping.clone()),
                         Op::Lock(ping, own.to_owned(), Vec::new()),
@@ -176,10 +176,10 @@ impl Consul {
             session: session.to_owned(),
         };
         let leads = match lasting.max_by_key(|hold| hold.age()) {
-            Some(hold) => keys::path(&keys::leader(&hold.ask.id), false),
+            Some(hold) => keys::path(&keys::leader(&hold.ask.id)),
             None => session::path(&sessions.leads),
         };
-        let own = (!holds.is_empty()).then(|| of(keys::path(&sessions.key, true), &sessions.own));
+        let own = (!holds.is_empty()).then(|| of(sessions.path(), &sessions.own));
         let groups = holds
             .iter()
             .filter_map(|hold| hold.group.as_deref())
@@ -220,11 +220,13 @@ async fn examine_all(me: Weak<Consul>) {
         let suspects: Vec<_> = {
             let mut suspects = consul.suspects.borrow_mut();
             // A ping that is out is waited for in any case: whoever comes next need not begin anew.
-            suspects.retain(|_, one| Rc::strong_count(one) > 1 || matches!(one.life.get(), Life::Pinged { .. }));
+            suspects.retain(|_, one| Rc::strong_count(one) > 1 || one.ping.get().is_some());
             if suspects.is_empty() {
                 return;
             }
-            suspects.values().filter(|one| one.is_due()).cloned().collect()
+            let is_due =
+                |one: &&Rc<Suspect>| one.ping.get().is_some() || clock::now().since(one.since.get()) >= one.calm.get();
+            suspects.values().filter(is_due).cloned().collect()
         };
         for some in suspects.chunks(txn::MOST / 2) {
             // What is not known now will be the next time.
@@ -266,8 +268,8 @@ fn those_there<'a>(
 
 async fn watch(me: Weak<Consul>, link: Rc<Link>, what: Watched) {
     let (mut index, mut is_cut) = (1, false);
-    while let Some(wait) = me.upgrade().map(|consul| consul.read_wait) {
-        let look = link.block(&what.path, index, wait).await;
+    loop {
+        let look = link.block(&what.path, index, link.read_wait).await;
         let Some(consul) = me.upgrade() else { return };
         let dependencies = consul.dependencies();
         if !dependencies.contains(&what) {

@@ -12,22 +12,23 @@
 //!    and after a consistent read that followed it. What is asked or waits for its turn in this process proves nothing ([`renewal`]).
 //! 3. *The end.* Nobody is declared dead before it has stopped to believe: a renewal counts only after the process has answered the ping of
 //!    whoever asks, so a ping without an answer for one `ttl` proves that it did not renew ([`liveness`]).
-//! 4. *No late message.* Nothing is written but in a transaction that checks what its author read, and that the process's own key is
-//!    as it was, the fence. What arrives after its author gave up is refused ([`http::txn`], [`session`]).
+//! 4. *No late message.* Nothing is written but in a transaction that checks what its author read. One that makes a place or a hold
+//!    also checks that the process's own key is as it was, the fence, so it is refused after its author gave up ([`http::txn`], [`session`]).
+//!    An ask that has begun to leave finishes that before it asks again ([`acquire`]).
 //!
 //! Around it:
 //!
 //! * **First come, first served.** The order in which Consul created the places in `queue/` is the queue. Each waiter looks at the place before its
-//!   own, the first one at the leader key or the readers' keys ([`view`], [`watch`]). Whoever leaves moves the leader key to the session of
+//!   own, the first one at the leader key or the readers' keys ([`view`], [`http`]). Whoever leaves moves the leader key to the session of
 //!   the first in line and deletes its place, in one transaction: the lock is never free in between ([`release`]). A thief moves it to its
 //!   own session, whoever has it locked ([`acquire`]).
 //! * **Clearing away** ends when the server has confirmed it, or with the sessions. No failure ends it: the runtime asks again.
-//! * **The agent is spared**: a blocking query runs to its end, because Consul counts it until then ([`watch`]), and a process that is refused
-//!   a connection makes do with fewer ([`http`]).
+//! * **The agent is spared**: a blocking query runs to its end, because Consul counts it until then, and a process that is refused a connection
+//!   makes do with fewer ([`http`]).
 //! * **A fencing token** is an index of Consul's log: the one at which the grant was written.
 //!
 //! [`process`] has what this process knows of its own asks, [`keys`] what stands on the server, [`legacy`] all that only 1.1.2 needs.
-//! The files use each other in one direction: keys, http, session, view, legacy, watch, process, renewal, liveness, release, acquire.
+//! The files use each other in one direction: keys, http, session, view, legacy, process, renewal, liveness, release, acquire.
 //! The tests in `interleavings/` try every order in which the messages of two processes can arrive.
 
 mod acquire;
@@ -42,7 +43,6 @@ mod release;
 mod renewal;
 mod session;
 mod view;
-mod watch;
 
 use super::{Ask, Attempt, Backend, Context, Owner, Refusal, Released, Snapshot, Snapshots, Taken};
 use crate::clock;
@@ -54,6 +54,7 @@ use http::Lane;
 use http::txn::Pair;
 use process::Consul;
 use std::collections::{BTreeMap, BTreeSet};
+use std::future::ready;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -81,10 +82,8 @@ impl Consul {
             self.watch();
             Ok(())
         };
-        let late = || Err(self.no_answer());
-        tokio::time::timeout(self.link.patience, greeting)
-            .await
-            .unwrap_or_else(|_| late())
+        let greeted = tokio::time::timeout(self.link.patience, greeting).await;
+        greeted.unwrap_or_else(|_| Err(self.no_answer()))
     }
 
     fn no_answer(&self) -> Error {
@@ -96,12 +95,14 @@ impl Consul {
 #[async_trait(?Send)]
 impl Backend for Consul {
     fn terms(&self) -> Terms {
-        self.terms
+        let ttl = self.options.ttl;
+        let renew_every = ttl / 2;
+        Terms { ttl, renew_every }
     }
 
     async fn check(&self) -> Result<()> {
-        let recent = self.link.answered().is_some_and(|at| clock::now().since(at) < FRESH);
-        match recent && self.lively_sessions().is_some() {
+        let is_fresh = |at| clock::now().since(at) < FRESH;
+        match self.link.answered.get().is_some_and(is_fresh) && self.lively_sessions().is_some() {
             true => Ok(()),
             false => self.greet().await,
         }
@@ -127,36 +128,36 @@ impl Backend for Consul {
     }
 
     async fn query(&self, id: Arc<str>) -> Result<Snapshot> {
-        Ok(self.view(&id).await?.0.snapshot())
+        Ok(View::new(&id, &self.read(&id).await?).snapshot())
     }
 
     /// In one read, as Consul knows no pages.
     async fn list(&self, _known: BTreeSet<Arc<str>>) -> Result<Snapshots> {
         let mut locks: BTreeMap<Arc<str>, Vec<Pair>> = BTreeMap::new();
-        let read = tokio::time::timeout(self.link.patience, self.link.read(Lane::Call, keys::ALL, true)).await;
-        for pair in read.map_err(|_| self.no_answer())??.0 {
+        let path = keys::path(keys::ALL);
+        let read = tokio::time::timeout(self.link.patience, self.link.read(Lane::Call, &path)).await;
+        for pair in read.map_err(|_| self.no_answer())?? {
             if let Some(id) = keys::lock_of(&pair.key).map(Arc::from) {
                 locks.entry(id).or_default().push(pair);
             }
         }
-        let snapshot = |(id, pairs): (Arc<str>, Vec<Pair>)| {
-            let snapshot = View::new(&id, &pairs).snapshot();
-            (id, snapshot)
-        };
-        Ok(locks.into_iter().map(snapshot).collect())
+        let snapshot = |(id, pairs): (&Arc<str>, &Vec<Pair>)| (id.clone(), View::new(id, pairs).snapshot());
+        Ok(locks.iter().map(snapshot).collect())
     }
 
     /// Leaves nothing behind: unlocked leader keys are deleted unless 1.1.2 processes have sessions for them, the sessions
-    /// end, and with them whatever they still lock.
+    /// end, and with them whatever they still lock. Only a session that others may read under stays.
     async fn close(&self) {
         self.closed.set(true);
         // What does not get done in time, the server does at the end of the sessions' time to live.
         let _ = tokio::time::timeout(self.link.patience, async {
             let sessions = self.sessions.borrow_mut().take();
             legacy::delete_unwatched(&self.link, self.unlocked.take()).await;
+            // Those that are being made are ended by whoever makes them.
+            let _ = self.establishing.join(ready(Err(self.link.closed().into()))).await;
             if let Some(sessions) = sessions {
                 sessions.ended.set(true);
-                sessions.destroy(&self.link, self.reads()).await;
+                sessions.destroy(&self.link).await;
             }
             self.background.done().await;
         })

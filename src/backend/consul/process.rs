@@ -1,17 +1,16 @@
 //! What one process knows and has at one server, and the small steps that several files take with it.
 
-use super::http::txn::{Objection, Op, Outcome};
+use super::http::txn::{Objection, Op, Outcome, Pair};
 use super::http::{Fault, Lane, Link};
 use super::keys;
 use super::legacy::Unlocked;
-use super::session::{self, Sessions};
+use super::session::Sessions;
 use super::view::View;
-use super::watch::Queries;
-use crate::backend::{Ask, Background, Context, Owner};
+use crate::backend::{Ask, Background, Context, Owner, SingleFlight};
 use crate::clock;
-use crate::core::lease::Terms;
 use crate::core::time::Moment;
 use crate::error::{Error, Kind, Result};
+use crate::options::RemoteOptions;
 use crate::url::Server;
 use std::cell::{Cell, RefCell};
 use std::collections::{HashMap, HashSet};
@@ -32,15 +31,11 @@ pub struct Consul {
     /// For the tasks that run beside.
     pub me: Weak<Consul>,
     pub link: Rc<Link>,
-    pub queries: Queries,
     pub context: Context,
-    pub terms: Terms,
-    /// How long a blocking query takes at most.
-    pub read_wait: Duration,
-    pub session_terms: session::Terms,
+    pub options: RemoteOptions,
     pub sessions: RefCell<Option<Rc<Sessions>>>,
-    pub establishing: Arc<Mutex<()>>,
-    /// Sessions that are being made or ended, and keys that are being written or deleted for others.
+    pub establishing: SingleFlight<Result<Rc<Sessions>>>,
+    /// Sessions that are being ended, and keys that are being deleted.
     pub background: Background,
     /// Everything that this process has asked for and not given back.
     pub traces: RefCell<HashMap<Owner, Rc<Trace>>>,
@@ -73,25 +68,10 @@ pub struct Suspect {
     pub ttl: Duration,
     /// How long it is trusted between two pings.
     pub calm: Cell<Duration>,
-    pub life: Cell<Life>,
-}
-
-impl Suspect {
-    /// Whether it is time for a ping, or for the answer to one.
-    pub fn is_due(&self) -> bool {
-        match self.life.get() {
-            Life::Seen(since) => clock::now().since(since) >= self.calm.get(),
-            Life::Pinged { .. } => true,
-        }
-    }
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Life {
-    /// It was there, or had answered.
-    Seen(Moment),
-    /// A ping that was written at `index` is out, at least since then.
-    Pinged { index: u64, since: Moment },
+    /// When the ping was written that is out, by the server's index.
+    pub ping: Cell<Option<u64>>,
+    /// At least since then it is out; or when the process was there, or had answered.
+    pub since: Cell<Moment>,
 }
 
 /// What this process knows of one ask: enough to undo it, and no more than the server would confirm.
@@ -102,6 +82,8 @@ pub struct Trace {
     /// A request that writes got no answer, and may still take effect.
     doubtful: Cell<bool>,
     pub hold: RefCell<Option<Hold>>,
+    /// The lock as it was when this hold began, if that is enough to leave it: nobody else was there or waited, or it is known who comes next.
+    pub view: RefCell<Option<View>>,
     /// Its release is under way, and how that goes says what became of the hold.
     pub leaving: Cell<bool>,
 }
@@ -115,32 +97,19 @@ pub struct Hold {
     pub since: Moment,
     /// For a reader: the session that has the leader key locked for all readers.
     pub group: Option<String>,
-    /// It took the lock when nobody else was there or waited, and wrote the leader key with the same index.
-    pub alone: bool,
 }
 
 impl Consul {
     pub fn new(server: &Server, context: Context) -> Result<Rc<Self>> {
         let link = Rc::new(Link::new(server)?);
-        let options = &server.options;
-        let session_terms = session::Terms {
-            name: format!("ipc-mutex {} {}", context.identity.host, context.identity.pid),
-            ttl: options.ttl,
-            lock_delay: options.lock_delay,
-        };
+        let options = server.options.clone();
         Ok(Rc::new_cyclic(|me| Self {
             me: me.clone(),
-            queries: Queries::new(link.clone(), options.read_wait),
             link,
             context,
-            terms: Terms {
-                ttl: options.ttl,
-                renew_every: options.ttl / 2,
-            },
-            read_wait: options.read_wait,
-            session_terms,
+            options,
             sessions: RefCell::new(None),
-            establishing: Arc::default(),
+            establishing: SingleFlight::default(),
             background: Background::default(),
             traces: RefCell::default(),
             groups: RefCell::default(),
@@ -165,7 +134,7 @@ impl Consul {
 
     /// Whether what was renewed then need not be renewed again before it is used.
     pub fn is_fresh(&self, renewed_at: Moment) -> bool {
-        clock::now().since(renewed_at) < self.terms.renew_every + self.terms.renew_every / 4
+        clock::now().since(renewed_at) < self.options.ttl * 5 / 8
     }
 
     /// The sessions ended: every hold is lost, and whoever waits needs a new place.
@@ -173,20 +142,13 @@ impl Consul {
         if sessions.ended.replace(true) {
             return;
         }
-        let is_shared = self.reads();
         for hold in self.traces.borrow().values().filter_map(|trace| trace.hold.take()) {
             self.lose(&hold.ask, why);
         }
         self.upset.notify_waiters();
         // Where only one of them ended, the others must not go on locking keys.
         let (link, sessions) = (self.link.clone(), sessions.clone());
-        self.background
-            .run(async move { sessions.destroy(&link, is_shared).await });
-    }
-
-    /// Whether this process has shared holds: others may read under its session.
-    pub fn reads(&self) -> bool {
-        self.holds().iter().any(|hold| hold.group.is_some())
+        self.background.run(async move { sessions.destroy(&link).await });
     }
 
     pub fn holds(&self) -> Vec<Hold> {
@@ -216,9 +178,9 @@ impl Consul {
         Ok(())
     }
 
-    pub async fn view(&self, id: &str) -> Result<(View, u64)> {
-        let (pairs, index) = self.link.read(Lane::Call, &keys::folder(id), true).await?;
-        Ok((View::new(id, &pairs), index))
+    /// All keys of a lock.
+    pub async fn read(&self, id: &str) -> Result<Vec<Pair>> {
+        Ok(self.link.read(Lane::Call, &keys::path(&keys::folder(id))).await?)
     }
 
     pub fn trace(&self, owner: &Owner) -> Rc<Trace> {
@@ -231,10 +193,12 @@ impl Consul {
     }
 
     /// Waits for requests of this ask that are under way, and makes sure that none takes effect later.
-    pub async fn settle(&self, trace: &Trace, sessions: &Sessions) -> Result<()> {
+    pub async fn settle(&self, trace: &Trace, sessions: &Rc<Sessions>) -> Result<()> {
         drop(trace.writing.lock().await);
         if trace.doubtful.get() {
-            sessions.write_fence(&self.link, &self.context.identity).await?;
+            if !sessions.write_fence(&self.link, &self.context.identity).await? {
+                self.end(sessions, "the session ended");
+            }
             trace.doubtful.set(false);
         }
         Ok(())
@@ -248,7 +212,7 @@ impl Consul {
         let task = tokio::task::spawn_local(async move {
             let _turn = turn;
             let answer = match is_release {
-                true => link.txn_with_others(ops).await,
+                true => link.txn_with_others(Lane::Call, ops).await,
                 false => link.txn(Lane::Call, &ops).await,
             };
             if matches!(&answer, Err(fault) if fault.unanswered) {

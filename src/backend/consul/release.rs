@@ -2,28 +2,15 @@
 
 use super::http::Lane;
 use super::http::txn::{self, Objection, Op, Outcome};
-use super::keys::{self, Occupant, Record};
+use super::keys::{self, Occupant};
 use super::legacy;
 use super::liveness;
 use super::process::{Consul, Trace};
 use super::session::{self, Sessions};
-use super::view::{Entry, Leader, ROOM, Role, View};
+use super::view::{Entry, Leader, Role, View};
 use crate::backend::{Ask, Released, Stage};
-use crate::core::mode::Mode;
 use crate::error::Result;
 use std::rc::Rc;
-
-/// A transaction on the way out, and what is true after it.
-#[derive(Default)]
-struct Exit {
-    ops: Vec<Op>,
-    /// The ask had the lock.
-    is_freed: bool,
-    /// The leader key is unlocked, because nobody waits or, if true, for 1.1.2 processes.
-    leaves_free: Option<bool>,
-    /// Other readers were in.
-    one_of_many: bool,
-}
 
 impl Consul {
     /// Undoes whatever the ask has left at the server.
@@ -36,56 +23,58 @@ impl Consul {
             return Ok(Released::NotHeld);
         };
         self.settle(&trace, &sessions).await?;
-        if self.leave_shortly(ask, &trace, &sessions).await? {
+        if self.leave_to_others(ask, &trace).await? {
             self.forget(ask);
             return Ok(Released::Freed);
         }
-        // Readers of this process who have gone the short way count on it that somebody closes behind them, and what they have sent may be
-        // slower than what is sent now.
-        for other in self.other_readers(ask, true) {
-            self.settle(&other, &sessions).await?;
-        }
+        let mut known = trace.view.take();
         let (mut is_freed, mut in_vain) = (false, 0);
         loop {
-            let (pairs, _) = self.link.read(Lane::Call, &keys::folder(&ask.id), true).await?;
-            let mut view = View::new(&ask.id, &pairs);
-            self.recognise(ask, &mut view, &sessions);
-            let mut exit = self.way_out(ask, &view, &sessions, is_freed).await?;
-            let note = keys::stolen(&ask.id, &ask.owner.0);
-            if txn::find(&pairs, &note).is_some() {
+            let is_known = known.is_some();
+            let (view, is_stolen) = match known.take() {
+                Some(view) => (view, false),
+                None => {
+                    // Readers of this process who have left it to others count on it that somebody closes behind them, and what they have sent
+                    // may be slower than what is sent now.
+                    for other in self.other_readers(ask, true) {
+                        self.settle(&other, &sessions).await?;
+                    }
+                    let pairs = self.read(&ask.id).await?;
+                    let note = keys::stolen(&ask.id, &ask.owner.0);
+                    (View::new(&ask.id, &pairs), txn::find(&pairs, &note).is_some())
+                }
+            };
+            let (mut ops, is_open) = self.way_out(ask, &view, &sessions, is_freed).await?;
+            if is_stolen {
                 if ask.stage.get() == Stage::Held {
                     ask.lease.end();
                 }
-                exit.ops.push(Op::Delete(note));
+                ops.push(Op::Delete(keys::stolen(&ask.id, &ask.owner.0)));
             }
-            if exit.ops.is_empty() {
+            if ops.is_empty() {
                 let place = keys::place(&ask.id, &ask.owner);
                 let reader = keys::reader(&ask.id, &ask.owner.0);
-                if pairs.is_empty() && !self.link.are_absent([keys::leader(&ask.id), place, reader]).await? {
+                let is_empty = view == View::default();
+                if is_known || is_empty && !self.link.are_absent([keys::leader(&ask.id), place, reader]).await? {
                     continue;
                 }
-                if let (Leader::Free { index, room }, true) = (&view.leader, view.queue.is_empty()) {
-                    // An earlier try may have unlocked it, whose answer was lost.
-                    self.unlocked.borrow_mut().insert(ask.id.clone(), *index, *room);
-                }
+                // An earlier try may have unlocked it, whose answer was lost.
+                self.unlocked.borrow_mut().insert(&ask.id, view);
                 break;
             }
-            let pairs = match self.write(&trace, exit.ops, false).await? {
-                Outcome::Done(pairs) => pairs,
+            let after = match self.write(&trace, ops, is_known).await? {
+                Outcome::Done(pairs) => View::new(&ask.id, &pairs),
                 Outcome::Refused(why) => {
                     self.end_remains(&view, &why).await?;
                     self.read_again(&mut in_vain, &why).await?;
                     continue;
                 }
             };
-            is_freed |= exit.is_freed;
-            if let Some(room) = exit.leaves_free {
-                let index = txn::written_at(&pairs);
-                self.unlocked.borrow_mut().insert(ask.id.clone(), index, room);
-            }
-            let after = View::new(&ask.id, &pairs);
-            // If others left at the same time, everybody thought that somebody else would close: so go on.
-            if !(exit.one_of_many && after.group().is_some() && after.readers.is_empty()) {
+            is_freed |= matches!(view.role(&ask.owner, &sessions.leads), Role::Holder { .. });
+            // If others left at the same time, everybody thought that somebody else would close, or hand the leader key on: so go on.
+            let is_deserted = after.readers.is_empty() && after.locked().is_some();
+            if !(is_open && (is_deserted || after.is_left_by(&sessions.readers))) {
+                self.unlocked.borrow_mut().insert(&ask.id, after);
                 break;
             }
         }
@@ -93,36 +82,17 @@ impl Consul {
         Ok(if is_freed { Released::Freed } else { Released::NotHeld })
     }
 
-    /// The short ways, without a look at the lock. Whoever took it alone unlocks it if it is as it was then: whoever came meanwhile to wait watches
-    /// for that and takes it. One of several readers of this process just goes: another one closes behind them, and waits for that.
-    async fn leave_shortly(&self, ask: &Ask, trace: &Rc<Trace>, sessions: &Sessions) -> Result<bool> {
-        let Some(hold) = trace.hold() else { return Ok(false) };
-        let (leader, reader) = (keys::leader(&ask.id), keys::reader(&ask.id, &ask.owner.0));
-        let is_one_of_many = hold.group.is_some() && !self.other_readers(ask, false).is_empty();
-        let mut ops = Vec::new();
-        if hold.group.is_some() {
-            ops.extend(txn::delete(&reader, hold.index));
-        }
-        let session = hold.group.unwrap_or_else(|| sessions.leads.clone());
-        if is_one_of_many {
-            ops.push(Op::CheckSession(leader, session));
-        } else if hold.alone {
-            ops.extend([
-                Op::CheckIndex(leader.clone(), hold.index),
-                Op::Unlock(leader, session, Vec::new()),
-                Op::Tree(keys::queue(&ask.id)),
-            ]);
-        } else {
-            return Ok(false);
-        }
-        let Outcome::Done(pairs) = self.write(trace, ops, true).await? else {
+    /// One of several readers of this process just goes, without a look at the lock: another one closes behind them, and waits for that.
+    async fn leave_to_others(&self, ask: &Ask, trace: &Rc<Trace>) -> Result<bool> {
+        let Some((index, Some(group))) = trace.hold().map(|hold| (hold.index, hold.group)) else {
             return Ok(false);
         };
-        if !is_one_of_many && View::new(&ask.id, &pairs).queue.is_empty() {
-            let index = txn::written_at(&pairs);
-            self.unlocked.borrow_mut().insert(ask.id.clone(), index, false);
+        if self.other_readers(ask, false).is_empty() {
+            return Ok(false);
         }
-        Ok(true)
+        let mut ops = Vec::from(txn::delete(&keys::reader(&ask.id, &ask.owner.0), index));
+        ops.push(Op::CheckSession(keys::leader(&ask.id), group));
+        Ok(matches!(self.write(trace, ops, true).await?, Outcome::Done(_)))
     }
 
     /// The other readers of this lock in this process: those that stay, or those that are on their way out.
@@ -135,60 +105,52 @@ impl Consul {
         others.map(|(_, trace)| trace.clone()).collect()
     }
 
-    /// Whoever edits a leader key by hand leaves it locked, but by nobody whom the value names. If our session has it locked, it is ours to
-    /// unlock: nobody else would, as long as this process lives.
-    fn recognise(&self, ask: &Ask, view: &mut View, sessions: &Sessions) {
-        if let Leader::Locked { session, occupant, .. } = &mut view.leader
-            && *occupant == Occupant::Stranger
-        {
-            if *session == sessions.leads {
-                let record = sessions.record(ask, &self.context.identity);
-                *occupant = Occupant::One(Box::new(record));
-            } else if *session == sessions.readers || self.groups.borrow().contains_key(session) {
-                let readers = String::new();
-                *occupant = Occupant::Readers {
-                    readers,
-                    unbroken: None,
+    /// The next transaction on the way out, without operations if there is nothing left to do; and whether the leader key may stay locked after it
+    /// although nobody is in, or by a session of this process although only others are.
+    async fn way_out(&self, ask: &Ask, view: &View, sessions: &Sessions, is_freed: bool) -> Result<(Vec<Op>, bool)> {
+        let reader = |index| Vec::from(txn::delete(&keys::reader(&ask.id, &ask.owner.0), index));
+        let all = Op::Tree(keys::folder(&ask.id));
+        Ok(match view.role(&ask.owner, &sessions.leads) {
+            Role::Holder { index, group } => {
+                let mut ops = group.as_ref().map_or_else(Vec::new, |_| reader(index));
+                let Some((heir, group)) = view.heir(&ask.owner).zip(group) else {
+                    ops.extend(self.pass_on(ask, view).await);
+                    return Ok((ops, false));
                 };
+                ops.extend(self.leave_to(heir, ask, view, group, sessions).await?);
+                ops.push(all);
+                (ops, true)
             }
-        }
-    }
-
-    /// The next transaction on the way out; without operations if there is nothing left to do.
-    async fn way_out(&self, ask: &Ask, view: &View, sessions: &Sessions, is_freed: bool) -> Result<Exit> {
-        let mut exit = Exit::default();
-        let reader = keys::reader(&ask.id, &ask.owner.0);
-        match view.role(&ask.owner, &sessions.leads) {
-            Role::Sole { .. } => {
-                exit.is_freed = true;
-                self.pass_on(ask, view, &mut exit).await?;
-            }
-            Role::Reader { index, group } => {
-                exit.is_freed = true;
-                exit.ops = txn::delete(&reader, index).into();
-                match view.heir(&ask.owner) {
-                    None => self.pass_on(ask, view, &mut exit).await?,
-                    Some(heir) => {
-                        exit.one_of_many = true;
-                        exit.ops.extend(self.leave_to(heir, ask, view, group, sessions).await?);
-                        exit.ops.push(Op::Tree(keys::folder(&ask.id)));
-                    }
-                }
-            }
-            Role::Stray { index } => exit.ops = txn::delete(&reader, index).into(),
-            Role::Waiter { place } => {
-                exit.ops
-                    .extend(view.queue.get(place).into_iter().flat_map(Entry::delete));
-            }
-            // Whoever left as one of many, or whose session it is, closes behind the readers.
+            Role::Stray { index } => ([reader(index), vec![all]].concat(), true),
+            Role::Waiter { place } => (Vec::from(view.queue[place].delete()), false),
+            // Whoever left as one of many, or whose session it is, closes behind the readers. So does it where somebody has edited the leader key: it
+            // stays locked, and nobody else would unlock it as long as this process lives.
             Role::Nobody => {
-                let is_ours = |group| is_freed || group == sessions.readers;
-                if view.readers.is_empty() && view.group().is_some_and(|(_, group)| is_ours(group)) {
-                    self.pass_on(ask, view, &mut exit).await?;
+                if view.is_left_by(&sessions.readers)
+                    && let (Some(heir), Some(leader)) = (view.heir(&ask.owner), &view.leader)
+                {
+                    let mut ops = vec![Op::CheckIndex(keys::leader(&ask.id), leader.index)];
+                    ops.extend(
+                        self.leave_to(heir, ask, view, sessions.readers.clone(), sessions)
+                            .await?,
+                    );
+                    return Ok((ops, false));
+                }
+                let is_ours = |session: &str| {
+                    is_freed
+                        || [&sessions.leads, &sessions.readers].iter().any(|own| *own == session)
+                        || self.groups.borrow().contains_key(session)
+                };
+                match view.locked() {
+                    Some((Leader { occupant, .. }, session))
+                        if !matches!(occupant, Occupant::One(_)) && view.readers.is_empty() && is_ours(session) =>
+                    {
+                        (self.pass_on(ask, view).await, false)
+                    }
+                    _ => (Vec::new(), false),
                 }
             }
-        }
-        Ok(exit)
+        })
     }
 
     /// What one of several readers checks or does with their leader key. Nobody may depend on a session of this process when it has left: then
@@ -211,9 +173,11 @@ impl Consul {
         let others = view.holders().into_iter().filter(|other| other.process != sessions.key);
         let mut ops = liveness::alarm(others, &[]);
         ops.extend([
-            match view.group() {
+            match &view.leader {
                 // Somebody may have come meanwhile whose time to live is longer than the heir's.
-                Some((index, _)) if !heir.record.lasts(sessions.ttl) => Op::CheckIndex(leader.clone(), index),
+                Some(Leader { index, .. }) if !heir.record.lasts(sessions.ttl) => {
+                    Op::CheckIndex(leader.clone(), *index)
+                }
                 _ => is_same,
             },
             Op::CheckIndex(heir.key.clone(), heir.index),
@@ -234,43 +198,22 @@ impl Consul {
         Ok(())
     }
 
-    /// Adds the operations that move the leader key to the first in line, or unlock it.
-    async fn pass_on(&self, ask: &Ask, view: &View, exit: &mut Exit) -> Result<()> {
-        let Leader::Locked { index, session, .. } = &view.leader else {
-            return Ok(());
-        };
-        let leader = keys::leader(&ask.id);
+    /// Moves the leader key to the first in line, or unlocks it.
+    async fn pass_on(&self, ask: &Ask, view: &View) -> Vec<Op> {
         let next = view.queue.first();
         let unbroken = match next {
             Some(_) => legacy::unbroken(&self.link, &ask.id, view).await,
             None => None,
         };
-        let left = if next.is_some() && unbroken.is_none() {
-            ROOM
-        } else {
-            b""
-        };
-        exit.ops.push(Op::CheckIndex(leader.clone(), *index));
-        exit.ops
-            .push(Op::Unlock(leader.clone(), session.clone(), left.to_vec()));
-        let (Some(next), Some(_)) = (next, unbroken) else {
-            exit.leaves_free = Some(!left.is_empty());
-            return Ok(());
-        };
-        exit.ops.extend(next.delete());
-        let value = match next.record.info.mode {
-            Mode::Exclusive => keys::to_bytes(&Record {
-                unbroken,
-                ..next.record.clone()
-            }),
-            Mode::Shared => {
-                let reader = keys::reader(&ask.id, &next.record.owner);
-                exit.ops
-                    .push(Op::Lock(reader, next.session.clone(), next.value.clone()));
-                view.readers_value(&next.record.owner, unbroken)
-            }
-        };
-        exit.ops.push(Op::Lock(leader, next.record.session.clone(), value));
-        Ok(())
+        if let (Some(next), Some(_)) = (next, unbroken) {
+            let mut ops = view.unlock(&ask.id, b"");
+            ops.extend(next.delete());
+            ops.extend(view.grant(&ask.id, &next.record, &next.record.session, &next.session, unbroken));
+            return ops;
+        }
+        let room = next.map(|_| keys::to_bytes(&Occupant::Room { room: true }));
+        let mut ops = view.unlock(&ask.id, &room.unwrap_or_default());
+        ops.push(Op::Tree(keys::queue(&ask.id)));
+        ops
     }
 }

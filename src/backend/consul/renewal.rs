@@ -7,60 +7,48 @@
 
 use super::http::txn::{self, Op, Outcome, Pair};
 use super::http::{Fault, Lane, Link};
-use super::keys::{self, Occupant};
+use super::keys;
 use super::legacy;
 use super::process::{Consul, Hold};
 use super::session::{self, Sessions};
+use super::view::View;
 use crate::backend::{Ask, Owner, Stage};
 use crate::clock;
 use crate::core::time::Moment;
 use crate::error::{Kind, Result};
-use futures_util::stream::{self, StreamExt};
+use futures_util::stream::{self, FuturesUnordered, StreamExt};
 use std::collections::HashSet;
 use std::rc::Rc;
 
 /// How often a renewal is repeated at once because the leader changed, or because somebody else's session has come to lock a shared lock.
 const REPEATED: u32 = 3;
-/// How many sessions of others are renewed at a time, and how many transactions that check holds are under way.
+/// How many sessions of others are renewed at a time.
 const AT_ONCE: usize = 8;
 
 impl Consul {
     /// The sessions of this process, made anew if they ended, and with more than half of their life before them.
     pub async fn sessions(&self) -> Result<Rc<Sessions>> {
-        if let Some(sessions) = self.lively_sessions() {
-            return Ok(sessions);
+        match (self.lively_sessions(), self.me.upgrade()) {
+            (Some(sessions), _) => Ok(sessions),
+            // To the end, whoever waits for it: sessions that nobody knows would stay for all their time.
+            (None, Some(me)) => self.establishing.join(me.establish()).await,
+            (None, None) => Err(self.link.closed().into()),
         }
-        let turn = self.establishing.clone().lock_owned().await;
-        if let Some(sessions) = self.lively_sessions() {
-            return Ok(sessions);
-        }
+    }
+
+    async fn establish(self: Rc<Self>) -> Result<Rc<Sessions>> {
         if let Some(sessions) = self.present_sessions()
             && self.renew_sessions(&sessions, Lane::Call).await?
         {
             return Ok(sessions);
         }
-        let (terms, link, identity) = (
-            self.session_terms.clone(),
-            self.link.clone(),
-            self.context.identity.clone(),
-        );
-        let me = self.me.clone();
-        // To the end, whoever waits for it: sessions that nobody knows would stay for all their time.
-        let made = self.background.run(async move {
-            let _turn = turn;
-            let mut made = terms.establish(&link, &identity).await;
-            if let Ok(sessions) = &made {
-                match me.upgrade().filter(|consul| !consul.closed.get()) {
-                    Some(consul) => drop(consul.sessions.replace(Some(sessions.clone()))),
-                    None => {
-                        sessions.destroy(&link, false).await;
-                        made = Err(link.closed().into());
-                    }
-                }
-            }
-            made
-        });
-        made.await.unwrap_or_else(|_| Err(self.link.closed().into()))
+        let sessions = Sessions::make(&self.link, &self.context.identity, &self.options).await?;
+        if self.closed.get() {
+            sessions.destroy(&self.link).await;
+            return Err(self.link.closed().into());
+        }
+        self.sessions.replace(Some(sessions.clone()));
+        Ok(sessions)
     }
 
     /// Renews the sessions of the process, and those of others that lock its shared locks, and notes what is proven. `false` if one of its
@@ -106,7 +94,7 @@ impl Consul {
     /// Shows whoever has sent a ping that this process lives, see [`super::liveness`]. `false` if it was given up. Begins with a consistent read.
     pub async fn answer_ping(&self, sessions: &Sessions, lane: Lane) -> Result<bool, Fault> {
         let ping = keys::ping(&sessions.key);
-        let (pairs, _) = self.link.read(lane, &sessions.key, true).await?;
+        let pairs = self.link.read(lane, &sessions.path()).await?;
         let mine = txn::find(&pairs, &sessions.key).is_some_and(|pair| pair.session() == Some(sessions.own.as_str()));
         if mine && txn::find(&pairs, &ping).is_none() {
             return Ok(true);
@@ -180,85 +168,57 @@ impl Consul {
     /// shared ones whose leader key has come to a session that was not renewed.
     async fn check(&self, sessions: &Sessions, holds: &[Hold]) -> Result<bool> {
         let (mut is_whole, mut unknown) = (true, None);
-        // Several at a time: a thousand holds at a server far away are checked well before their time is over.
-        let looks = holds.chunks(txn::MOST / 2).map(|some| find(&self.link, some.to_vec()));
-        let mut looks = stream::iter(looks).buffer_unordered(AT_ONCE);
+        let looks = holds.iter().map(|hold| find(&self.link, hold.clone()));
+        let mut looks: FuturesUnordered<_> = looks.collect();
         while let Some(found) = looks.next().await {
-            let found = match found {
+            let (hold, is_there) = match found {
                 Ok(found) => found,
                 Err(fault) => {
                     unknown = Some(fault);
                     continue;
                 }
             };
-            for (hold, is_there) in found {
-                let traces = self.traces.borrow();
-                let Some(trace) = traces.get(&hold.ask.owner).filter(|trace| !trace.leaving.get()) else {
-                    continue;
-                };
-                // What was released, or taken again, while we asked is neither here nor gone.
-                let mut known = trace.hold.borrow_mut();
-                let Some(present) = known.take_if(|present| present.index == hold.index) else {
-                    continue;
-                };
-                if !is_there {
-                    if present.ask.stage.get() == Stage::Held {
-                        self.lose(&present.ask, "its keys were taken or deleted");
-                    }
-                    continue;
-                }
+            let traces = self.traces.borrow();
+            let Some(trace) = traces.get(&hold.ask.owner).filter(|trace| !trace.leaving.get()) else {
+                continue;
+            };
+            // What was released, or taken again, while we asked is neither here nor gone.
+            let mut known = trace.hold.borrow_mut();
+            let Some(present) = known.take_if(|present| present.index == hold.index) else {
+                continue;
+            };
+            if is_there {
                 match self.leased_at(known.insert(hold), sessions) {
                     Some(sent) => present.ask.prove(sent),
                     None => is_whole = false,
                 }
+            } else if present.ask.stage.get() == Stage::Held {
+                self.lose(&present.ask, "its keys were taken or deleted");
             }
         }
         unknown.map_or(Ok(is_whole), |fault| Err(fault.into()))
     }
 }
 
-/// Looks for the keys of these holds, in one transaction if they are all there. Each comes back as it is now, and with whether it is there.
-async fn find(link: &Link, mut holds: Vec<Hold>) -> Result<Vec<(Hold, bool)>, Fault> {
-    let mut found = Vec::new();
-    while !holds.is_empty() {
-        let ops = |(at, hold): (usize, &Hold)| {
-            let leader = keys::leader(&hold.ask.id);
-            let checks = match hold.group {
-                None => vec![Op::CheckIndex(leader, hold.index)],
-                Some(_) => {
-                    let reader = keys::reader(&hold.ask.id, &hold.ask.owner.0);
-                    vec![Op::CheckIndex(reader, hold.index), Op::Get(leader)]
-                }
-            };
-            checks.into_iter().map(move |check| (at, check))
-        };
-        let (whose, ops): (Vec<usize>, Vec<Op>) = holds.iter().enumerate().flat_map(ops).unzip();
-        match link.txn(Lane::Renewal, &ops).await? {
-            Outcome::Done(pairs) => {
-                for mut hold in holds.drain(..) {
-                    let is_there = hold.group.is_none() || follow(&mut hold, &pairs);
-                    found.push((hold, is_there));
-                }
-            }
-            Outcome::Refused(why) => {
-                let gone: HashSet<usize> = why.iter().filter_map(|why| whose.get(why.op_index).copied()).collect();
-                if gone.is_empty() {
-                    return Err(link.peer.nonsense("a refusal without a reason"));
-                }
-                for at in (0..holds.len()).rev().filter(|at| gone.contains(at)) {
-                    found.push((holds.remove(at), false));
-                }
-            }
+/// Looks for the keys of this hold. It comes back as it is now, and with whether it is there.
+async fn find(link: &Rc<Link>, mut hold: Hold) -> Result<(Hold, bool), Fault> {
+    let leader = keys::leader(&hold.ask.id);
+    let ops = match hold.group {
+        None => vec![Op::CheckIndex(leader.clone(), hold.index)],
+        Some(_) => {
+            let reader = keys::reader(&hold.ask.id, &hold.ask.owner.0);
+            vec![Op::CheckIndex(reader, hold.index), Op::Get(leader.clone())]
         }
+    };
+    let Outcome::Done(pairs) = link.txn_with_others(Lane::Renewal, ops).await? else {
+        return Ok((hold, false));
+    };
+    if hold.group.is_none() {
+        return Ok((hold, true));
     }
-    Ok(found)
-}
-
-/// The readers' leader key may have come to another session, see [`super::view::View::heir`]. `false` if it is not theirs any more.
-fn follow(hold: &mut Hold, pairs: &[Pair]) -> bool {
-    let leader = txn::find(pairs, &keys::leader(&hold.ask.id));
-    hold.group = leader
-        .filter(|leader| matches!(Occupant::parse(&leader.value()), Occupant::Readers { .. }))
-        .and_then(|leader| leader.session().map(str::to_owned));
-    hold.group.is_some()
+    // The readers' leader key may have come to another session, see [`View::heir`], or not be theirs any more.
+    let leader: Vec<Pair> = txn::find(&pairs, &leader).into_iter().cloned().collect();
+    hold.group = View::new(&hold.ask.id, &leader).group().map(str::to_owned);
+    let is_there = hold.group.is_some();
+    Ok((hold, is_there))
 }

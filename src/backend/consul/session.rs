@@ -21,6 +21,7 @@ use crate::clock;
 use crate::core::mode::Mode;
 use crate::core::time::Moment;
 use crate::error::{Error, Kind, Result};
+use crate::options::RemoteOptions;
 use reqwest::{Method, StatusCode};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -36,6 +37,8 @@ pub struct Sessions {
     pub own: String,
     pub leads: String,
     pub readers: String,
+    /// Whether a record has named `readers`: from then on it may lock a leader key without this process knowing.
+    is_shared: Cell<bool>,
     /// The process's key, and the index it was last written at.
     pub key: String,
     fence: Cell<u64>,
@@ -47,84 +50,56 @@ pub struct Sessions {
     pub ended: Cell<bool>,
 }
 
-/// How a session is made.
-#[derive(Debug, Clone)]
-pub struct Terms {
-    pub name: String,
-    pub ttl: Duration,
-    pub lock_delay: Duration,
-}
-
-impl Terms {
-    /// `behavior` is what becomes of the session's keys when it ends: `delete` or `release`.
-    async fn create(&self, link: &Link, behavior: &str) -> Result<String, Fault> {
-        #[derive(Deserialize)]
-        struct Created {
-            #[serde(rename = "ID")]
-            id: String,
-        }
-        // The delay is for leader keys. A place that went with its session must not keep its owner from taking another.
-        let lock_delay = if behavior == "delete" {
-            Duration::ZERO
-        } else {
-            self.lock_delay
-        };
-        let body = json!({
-            "Name": self.name,
-            "TTL": format!("{}ms", self.ttl.as_millis()),
-            "LockDelay": format!("{}ms", lock_delay.as_millis()),
-            "Behavior": behavior,
-            // The process's own renewals show that it lives; the health of the agent it talks to does not matter.
-            "NodeChecks": [],
-        });
-        let body = body.to_string().into_bytes();
-        let reply = link
-            .request(Lane::Call, Method::PUT, "/v1/session/create", body)
-            .await?;
-        let created: Created = serde_json::from_slice(&reply.body).map_err(|error| link.peer.nonsense(error))?;
-        Ok(created.id)
-    }
-
+impl Sessions {
     /// Makes the sessions and the process's key.
-    pub async fn establish(&self, link: &Link, identity: &Identity) -> Result<Rc<Sessions>> {
+    pub async fn make(link: &Link, identity: &Identity, options: &RemoteOptions) -> Result<Rc<Self>> {
         let leader = link.leader(Lane::Call).await?;
         let sent = clock::now();
-        let own = self.create(link, "delete").await?;
-        let mut sessions = Sessions {
+        let own = create(link, identity, options, "delete").await?;
+        let mut sessions = Self {
             key: keys::process(&own),
             own,
             leads: String::new(),
             readers: String::new(),
+            is_shared: Cell::new(false),
             fence: Cell::new(0),
-            ttl: self.ttl,
+            ttl: options.ttl,
             renewed_at: Cell::new(sent),
             leader: RefCell::new(leader),
             ended: Cell::new(false),
         };
         let made = async {
-            sessions.leads = self.create(link, "release").await?;
-            sessions.readers = self.create(link, "release").await?;
+            sessions.leads = create(link, identity, options, "release").await?;
+            sessions.readers = create(link, identity, options, "release").await?;
             sessions.write_fence(link, identity).await
         };
-        if let Err(error) = made.await {
-            sessions.destroy(link, false).await;
-            return Err(error);
+        match made.await {
+            Ok(true) => Ok(Rc::new(sessions)),
+            other => {
+                sessions.destroy(link).await;
+                Err(other.map_or_else(Error::from, |_| link.closed().into()))
+            }
         }
-        Ok(Rc::new(sessions))
     }
-}
 
-impl Sessions {
     /// The check that every transaction which makes something begins with.
     pub fn fence(&self) -> Op {
         Op::CheckIndex(self.key.clone(), self.fence.get())
+    }
+
+    /// Where to read the process's key, and a ping beside it.
+    pub fn path(&self) -> String {
+        format!("{}&recurse", keys::path(&self.key))
     }
 
     /// What the server is told of an ask of this process.
     pub fn record(&self, ask: &Ask, identity: &Identity) -> Record {
         let session = match ask.mode {
             Mode::Exclusive => &self.leads,
-            Mode::Shared => &self.readers,
+            Mode::Shared => {
+                self.is_shared.set(true);
+                &self.readers
+            }
         };
         Record {
             owner: ask.owner.0.to_string(),
@@ -137,17 +112,32 @@ impl Sessions {
     }
 
     /// Ends them, but for that of the readers if others may read under it. They are not renewed any more, and end by themselves if this fails.
-    pub async fn destroy(&self, link: &Link, is_shared: bool) {
-        let readers = Some(&self.readers).filter(|_| !is_shared);
-        for session in [&self.leads, &self.own].into_iter().chain(readers) {
+    pub async fn destroy(&self, link: &Link) {
+        for session in [&self.leads, &self.own] {
             if !session.is_empty() {
-                let _ = destroy(link, session).await;
+                let _ = insist(link, || destroy(link, session)).await;
             }
+        }
+        if !self.readers.is_empty() && !self.may_have_readers(link).await {
+            let _ = insist(link, || destroy(link, &self.readers)).await;
         }
     }
 
-    /// Makes every request that is still on its way ineffective.
-    pub async fn write_fence(&self, link: &Link, identity: &Identity) -> Result<()> {
+    /// Whether `readers` may lock a leader key, now or later. Only the server knows, because others hand locks to that session. They cannot once
+    /// `own` has ended, which the absence of the process's key shows.
+    async fn may_have_readers(&self, link: &Link) -> bool {
+        if !self.is_shared.get() {
+            return false;
+        }
+        let look = [Op::CheckAbsent(self.key.clone()), Op::Tree(keys::ALL.to_owned())];
+        match insist(link, || link.txn(Lane::Call, &look)).await {
+            Ok(Outcome::Done(pairs)) => pairs.iter().any(|pair| pair.session() == Some(self.readers.as_str())),
+            _ => true,
+        }
+    }
+
+    /// Makes every request that is still on its way ineffective. `false` if the session has ended.
+    pub async fn write_fence(&self, link: &Link, identity: &Identity) -> Result<bool, Fault> {
         let value = json!({
             "host": identity.host,
             "pid": identity.pid,
@@ -156,24 +146,17 @@ impl Sessions {
         });
         let value = value.to_string();
         let op = Op::Lock(self.key.clone(), self.own.clone(), value.into_bytes());
-        match link.txn(Lane::Call, &[op]).await? {
-            Outcome::Done(pairs) => {
-                self.fence.set(self.fence.get().max(txn::written_at(&pairs)));
-                Ok(())
-            }
-            Outcome::Refused(why) => {
-                self.ended.set(true);
-                let why = why.first().map_or("no reason given", |first| first.what.as_str());
-                let message = format!("the session at Consul {} ended", link.peer.name);
-                Err(Error::new(Kind::Connect, message).because(why))
-            }
-        }
+        let Outcome::Done(pairs) = link.txn(Lane::Call, &[op]).await? else {
+            return Ok(false);
+        };
+        self.fence.set(self.fence.get().max(txn::written_at(&pairs)));
+        Ok(true)
     }
 
     /// After a transaction was refused at its fence: reads what the fence is now. `false` if the process's key is gone, and
     /// with it the session.
     pub async fn read_fence(&self, link: &Link) -> Result<bool> {
-        let (pairs, _) = link.read(Lane::Call, &self.key, false).await?;
+        let pairs = link.read(Lane::Call, &self.path()).await?;
         match pairs.first() {
             Some(pair) if pair.session() == Some(self.own.as_str()) => {
                 self.fence.set(self.fence.get().max(pair.modify_index));
@@ -184,9 +167,46 @@ impl Sessions {
     }
 }
 
+/// Repeats a request once if it fails early, as on a connection that was just cut. Nobody asks again for the end of a session.
+async fn insist<T, F: Future<Output = Result<T, Fault>>>(link: &Link, request: impl Fn() -> F) -> Result<T, Fault> {
+    let begun = clock::now();
+    match request().await {
+        Err(_) if clock::now().since(begun) < link.patience / 2 => request().await,
+        answer => answer,
+    }
+}
+
+/// Makes a session. `behavior` is what becomes of its keys when it ends: `delete` or `release`.
+async fn create(link: &Link, identity: &Identity, options: &RemoteOptions, behavior: &str) -> Result<String, Fault> {
+    #[derive(Deserialize)]
+    struct Created {
+        #[serde(rename = "ID")]
+        id: String,
+    }
+    // The delay is for leader keys. A place that went with its session must not keep its owner from taking another.
+    let lock_delay = match behavior {
+        "delete" => Duration::ZERO,
+        _ => options.lock_delay,
+    };
+    let body = json!({
+        "Name": format!("ipc-mutex {} {}", identity.host, identity.pid),
+        "TTL": format!("{}ms", options.ttl.as_millis()),
+        "LockDelay": format!("{}ms", lock_delay.as_millis()),
+        "Behavior": behavior,
+        // The process's own renewals show that it lives; the health of the agent it talks to does not matter.
+        "NodeChecks": [],
+    });
+    let body = body.to_string().into_bytes();
+    let reply = link
+        .request(Lane::Call, Method::PUT, "/v1/session/create", body)
+        .await?;
+    let created: Created = serde_json::from_slice(&reply.body).map_err(|error| link.peer.nonsense(error))?;
+    Ok(created.id)
+}
+
 /// Where to look for a session.
 pub fn path(session: &str) -> String {
-    format!("/v1/session/info/{session}")
+    format!("/v1/session/info/{session}?")
 }
 
 /// Renews a session; `false` if the server does not have it any more. The answer of a server that is not the leader any more, and
@@ -202,19 +222,15 @@ pub async fn renew(link: &Link, lane: Lane, session: &str) -> Result<bool, Fault
         return Ok(true);
     }
     // A leader that was only just elected says so as well, of what it does not know yet.
-    let now = format!("{}?consistent", path(session));
-    let reply = link.request(lane, Method::GET, &now, Vec::new()).await?;
+    let path = format!("{}consistent", path(session));
+    let reply = link.request(lane, Method::GET, &path, Vec::new()).await?;
     let found: Vec<IgnoredAny> = serde_json::from_slice(&reply.body).map_err(|error| link.peer.nonsense(error))?;
-    match found.is_empty() {
-        true => Ok(false),
-        false => Err(Fault::without_effect(
-            Kind::Connect,
-            format!(
-                "the leader of the Consul cluster of {} was only just elected",
-                link.peer.name
-            ),
-        )),
+    if found.is_empty() {
+        return Ok(false);
     }
+    let peer = &link.peer.name;
+    let message = format!("the leader of the Consul cluster of {peer} was only just elected");
+    Err(Fault::without_effect(Kind::Connect, message))
 }
 
 /// Ends a session, whoever made it.

@@ -6,24 +6,13 @@ use crate::backend::{Ask, Attempt, Info, Owner, Snapshot};
 use crate::core::mode::Mode;
 use std::collections::BTreeMap;
 
-/// The value of a leader key that was left unlocked for 1.1.2 processes.
-pub const ROOM: &[u8] = br#"{"room":true}"#;
-
 /// The leader key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Leader {
-    Absent,
-    /// It is there, and nobody has it locked.
-    Free {
-        index: u64,
-        /// It was left for 1.1.2 processes to take.
-        room: bool,
-    },
-    Locked {
-        index: u64,
-        session: String,
-        occupant: Occupant,
-    },
+pub struct Leader {
+    pub index: u64,
+    /// Absent if nobody has it locked.
+    pub session: Option<String>,
+    pub occupant: Occupant,
 }
 
 /// A place in the queue, or the key of a reader.
@@ -33,13 +22,14 @@ pub struct Entry {
     pub index: u64,
     pub session: String,
     pub record: Record,
-    pub value: Vec<u8>,
     created: u64,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct View {
-    pub leader: Leader,
+    /// From which a change would be one.
+    pub index: u64,
+    pub leader: Option<Leader>,
     /// In the order of arrival.
     pub queue: Vec<Entry>,
     pub readers: Vec<Entry>,
@@ -48,14 +38,10 @@ pub struct View {
 /// The index of whatever shows that this ask is in, in line, or not there.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Role {
-    /// It has the lock for itself since `index`.
-    Sole {
+    /// It has the lock since `index`, for itself or as one of the readers, whose leader key is locked by `group`.
+    Holder {
         index: u64,
-    },
-    /// It is one of the readers since `index`; their leader key is locked by `group`.
-    Reader {
-        index: u64,
-        group: String,
+        group: Option<String>,
     },
     /// Its reader's key is there, but the leader key is not the readers' any more.
     Stray {
@@ -75,11 +61,8 @@ pub enum Step {
     Take,
     /// Go in beside the readers that are in.
     Join,
-    /// Wait until this key or, with `below`, one that begins with it changes.
-    Await {
-        key: String,
-        below: bool,
-    },
+    /// Wait until this changes.
+    Await(String),
 }
 
 impl Entry {
@@ -93,21 +76,13 @@ impl View {
     /// Of several pairs with one key, the last counts. Keys without a live session or a readable value are nobody's.
     pub fn new(id: &str, pairs: &[Pair]) -> Self {
         let latest: BTreeMap<&str, &Pair> = pairs.iter().map(|pair| (pair.key.as_str(), pair)).collect();
-        let leader = match latest.get(keys::leader(id).as_str()) {
-            None => Leader::Absent,
-            Some(pair) => match pair.session() {
-                None => Leader::Free {
-                    index: pair.modify_index,
-                    room: pair.value() == ROOM,
-                },
-                Some(session) => Leader::Locked {
-                    index: pair.modify_index,
-                    session: session.to_owned(),
-                    occupant: Occupant::parse(&pair.value()),
-                },
-            },
-        };
+        let leader = latest.get(keys::leader(id).as_str()).map(|pair| Leader {
+            index: pair.modify_index,
+            session: pair.session().map(str::to_owned),
+            occupant: Occupant::parse(&pair.value()),
+        });
         Self {
+            index: txn::written_at(pairs),
             leader,
             queue: entries(&latest, &keys::queue(id)),
             readers: entries(&latest, &keys::readers(id)),
@@ -116,73 +91,85 @@ impl View {
 
     /// What `owner` is here, whose process locks leader keys with the session `leads`.
     pub fn role(&self, owner: &Owner, leads: &str) -> Role {
-        if let Leader::Locked {
-            index,
-            session,
-            occupant: Occupant::One(record),
-        } = &self.leader
-            && *record.owner == *owner.0
+        let is_own = |record: &Record| *record.owner == *owner.0;
+        if let Some((leader, session)) = self.locked()
             && session == leads
+            && matches!(&leader.occupant, Occupant::One(record) if is_own(record))
         {
-            return Role::Sole { index: *index };
-        }
-        if let Some(reader) = self.readers.iter().find(|entry| *entry.record.owner == *owner.0) {
-            return match self.group() {
-                Some((_, group)) => Role::Reader {
-                    index: reader.index,
-                    group: group.to_owned(),
-                },
-                None => Role::Stray { index: reader.index },
+            return Role::Holder {
+                index: leader.index,
+                group: None,
             };
         }
-        match self.queue.iter().position(|entry| *entry.record.owner == *owner.0) {
+        if let Some(reader) = self.readers.iter().find(|entry| is_own(&entry.record)) {
+            let index = reader.index;
+            let group = self.group().map(str::to_owned);
+            return if group.is_some() {
+                Role::Holder { index, group }
+            } else {
+                Role::Stray { index }
+            };
+        }
+        match self.queue.iter().position(|entry| is_own(&entry.record)) {
             Some(place) => Role::Waiter { place },
             None => Role::Nobody,
         }
     }
 
-    /// The leader key's index and the session that has it locked for all readers.
-    pub fn group(&self) -> Option<(u64, &str)> {
-        match &self.leader {
-            Leader::Locked {
-                index,
-                session,
-                occupant: Occupant::Readers { .. },
-            } => Some((*index, session)),
-            _ => None,
-        }
+    /// The leader key and the session that has it locked.
+    pub fn locked(&self) -> Option<(&Leader, &str)> {
+        let leader = self.leader.as_ref()?;
+        Some((leader, leader.session.as_deref()?))
     }
 
-    /// Who has the leader key locked.
-    fn occupant(&self) -> Option<&Occupant> {
-        match &self.leader {
-            Leader::Locked { occupant, .. } => Some(occupant),
-            Leader::Absent | Leader::Free { .. } => None,
-        }
+    /// The session that has the leader key locked for all readers.
+    pub fn group(&self) -> Option<&str> {
+        let (leader, session) = self.locked()?;
+        matches!(leader.occupant, Occupant::Readers { .. }).then_some(session)
+    }
+
+    /// Whether this session has the leader key locked for readers, none of whom is of its process.
+    pub fn is_left_by(&self, session: &str) -> bool {
+        self.group() == Some(session) && self.readers.iter().all(|reader| reader.record.session != session)
+    }
+
+    /// The leader key's index, if it was left unlocked for 1.1.2 processes.
+    pub fn room(&self) -> Option<u64> {
+        let leader = self.leader.as_ref()?;
+        matches!(leader.occupant, Occupant::Room { .. }).then_some(leader.index)
     }
 
     /// Since when the lock has gone from waiter to waiter, see [`super::legacy`].
     pub fn unbroken(&self) -> Option<u64> {
-        match self.occupant()? {
+        match &self.locked()?.0.occupant {
             Occupant::One(record) => record.unbroken,
             Occupant::Readers { unbroken, .. } => *unbroken,
-            Occupant::Stranger => None,
+            Occupant::Room { .. } | Occupant::Stranger => None,
         }
     }
 
     /// The value of the leader key while readers are in, of whom `owner` comes or leaves. It is new each time: Consul does not count a write that
     /// changes nothing, and whoever thinks that the readers are gone must find that the key was written.
     pub fn readers_value(&self, owner: &str, unbroken: Option<u64>) -> Vec<u8> {
-        let readers = format!("{owner}/{}", self.index().unwrap_or(0));
+        let index = self.leader.as_ref().map_or(0, |leader| leader.index);
+        let readers = format!("{owner}/{index}");
         keys::to_bytes(&Occupant::Readers { readers, unbroken })
     }
 
-    /// When the leader key was last written.
-    fn index(&self) -> Option<u64> {
-        match &self.leader {
-            Leader::Absent => None,
-            Leader::Free { index, .. } | Leader::Locked { index, .. } => Some(*index),
-        }
+    /// Frees the leader key of lock `id`, if it is as it was read, and leaves this value.
+    pub fn unlock(&self, id: &str, left: &[u8]) -> Vec<Op> {
+        let key = keys::leader(id);
+        let Some(leader) = &self.leader else {
+            return vec![Op::CheckAbsent(key)];
+        };
+        let mut ops = vec![Op::CheckIndex(key.clone(), leader.index)];
+        ops.extend(
+            leader
+                .session
+                .clone()
+                .map(|session| Op::Unlock(key, session, left.to_vec())),
+        );
+        ops
     }
 
     /// The step of an ask at `place` in the queue, or without one.
@@ -190,37 +177,55 @@ impl View {
         match place {
             _ if ask.attempt == Attempt::Steal => return Step::Take,
             None if !self.queue.is_empty() => return Step::Enqueue,
-            Some(place) if place > 0 => return await_key(self.queue[place - 1].key.clone()),
+            Some(place) if place > 0 => return Step::Await(self.queue[place - 1].key.clone()),
             _ => {}
         }
-        let step = match &self.leader {
-            Leader::Absent | Leader::Free { .. } => Step::Take,
-            Leader::Locked {
-                occupant: Occupant::Readers { .. },
-                ..
-            } => match ask.mode {
-                Mode::Shared => Step::Join,
-                Mode::Exclusive if self.readers.is_empty() => Step::Take,
-                Mode::Exclusive => Step::Await {
-                    key: keys::readers(&ask.id),
-                    below: true,
-                },
+        let step = match self.locked() {
+            None => Step::Take,
+            Some((leader, _)) => match (&leader.occupant, ask.mode) {
+                (Occupant::Readers { .. }, Mode::Shared) => Step::Join,
+                (Occupant::Readers { .. }, Mode::Exclusive) if self.readers.is_empty() => Step::Take,
+                (Occupant::Readers { .. }, Mode::Exclusive) => Step::Await(keys::readers(&ask.id)),
+                _ => Step::Await(keys::leader(&ask.id)),
             },
-            Leader::Locked { .. } => await_key(keys::leader(&ask.id)),
         };
         match (place, &step) {
-            (None, Step::Await { .. }) => Step::Enqueue,
+            (None, Step::Await(_)) => Step::Enqueue,
             _ => step,
         }
     }
 
     /// Who holds the lock, as far as they say.
     pub fn holders(&self) -> Vec<&Record> {
-        match self.occupant() {
+        match self.locked().map(|(leader, _)| &leader.occupant) {
             Some(Occupant::One(record)) => vec![record],
             Some(Occupant::Readers { .. }) => self.readers.iter().map(|reader| &reader.record).collect(),
-            Some(Occupant::Stranger) | None => Vec::new(),
+            _ => Vec::new(),
         }
+    }
+
+    /// Gives the lock to `record`: its leader key, which is unlocked by then, to `session`, and to a reader a key of its own, locked by `own`.
+    pub fn grant(&self, id: &str, record: &Record, session: &str, own: &str, unbroken: Option<u64>) -> Vec<Op> {
+        let lock = |key, session: &str, value| Op::Lock(key, session.to_owned(), value);
+        let (leader, reader) = (keys::leader(id), keys::reader(id, &record.owner));
+        match record.info.mode {
+            Mode::Exclusive => {
+                let record = Record {
+                    unbroken,
+                    ..record.clone()
+                };
+                vec![lock(leader, session, keys::to_bytes(&record))]
+            }
+            Mode::Shared => vec![
+                lock(leader, session, self.readers_value(&record.owner, unbroken)),
+                lock(reader, own, keys::to_bytes(record)),
+            ],
+        }
+    }
+
+    /// Those that wait for the ask at `place`.
+    pub fn behind(&self, place: usize) -> Vec<Entry> {
+        self.queue.iter().skip(place + 1).cloned().collect()
     }
 
     /// Those that the ask at `place` waits for, the nearest first.
@@ -238,11 +243,11 @@ impl View {
 
     pub fn snapshot(&self) -> Snapshot {
         let reader = |reader: &Entry| reader.record.shown(Some(reader.index));
-        let held = match self.occupant() {
+        let held = match self.locked().map(|(leader, _)| (&leader.occupant, leader.index)) {
             None => Vec::new(),
-            Some(Occupant::One(record)) => vec![record.shown(self.index())],
-            Some(Occupant::Readers { .. }) => self.readers.iter().map(reader).collect(),
-            Some(Occupant::Stranger) => vec![Info::default()],
+            Some((Occupant::One(record), index)) => vec![record.shown(Some(index))],
+            Some((Occupant::Readers { .. }, _)) => self.readers.iter().map(reader).collect(),
+            Some(_) => vec![Info::default()],
         };
         Snapshot {
             held,
@@ -251,22 +256,16 @@ impl View {
     }
 }
 
-fn await_key(key: String) -> Step {
-    Step::Await { key, below: false }
-}
-
 fn entries(latest: &BTreeMap<&str, &Pair>, prefix: &str) -> Vec<Entry> {
     let mut found: Vec<Entry> = latest
         .range(prefix..)
         .take_while(|(key, _)| key.starts_with(prefix))
         .filter_map(|(_, pair)| {
-            let value = pair.value();
             Some(Entry {
                 key: pair.key.clone(),
                 index: pair.modify_index,
                 session: pair.session()?.to_owned(),
-                record: Record::parse(&value)?,
-                value,
+                record: Record::parse(&pair.value())?,
                 created: pair.create_index,
             })
         })

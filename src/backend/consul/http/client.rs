@@ -1,5 +1,6 @@
 //! The HTTP client: how it finds the server's addresses, and what it does before the first request.
 
+use crate::backend::dial::resolve;
 use crate::backend::tls;
 use crate::error::{Error, Kind, Result};
 use crate::options::{RemoteOptions, Tls};
@@ -11,15 +12,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The addresses of the server's name, the one that answered last before the others: where one of them swallows what it is sent, only
-/// the first connection pays for finding out.
+/// the first connection pays for finding out. After a silence, the next one begins.
 #[derive(Debug, Default)]
-pub struct Addresses(parking_lot::Mutex<Option<IpAddr>>);
+pub struct Addresses(parking_lot::Mutex<(Option<IpAddr>, usize)>);
 
 impl Addresses {
     pub fn prefer(&self, address: Option<IpAddr>) {
         if address.is_some() {
-            *self.0.lock() = address;
+            self.0.lock().0 = address;
         }
+    }
+
+    /// Whichever is in use does not answer.
+    pub fn go_on(&self) {
+        let mut order = self.0.lock();
+        *order = (None, order.1.wrapping_add(1));
     }
 }
 
@@ -27,9 +34,9 @@ struct Resolver(Arc<Addresses>);
 
 impl Resolve for Resolver {
     fn resolve(&self, name: Name) -> Resolving {
-        let preferred = *self.0.0.lock();
+        let (preferred, turn) = *self.0.0.lock();
         Box::pin(async move {
-            let mut found: Vec<_> = tokio::net::lookup_host((name.as_str(), 0)).await?.collect();
+            let mut found = resolve(name.as_str(), 0, turn).await?;
             found.sort_by_key(|address| Some(address.ip()) != preferred);
             Ok(Box::new(found.into_iter()) as Addrs)
         })

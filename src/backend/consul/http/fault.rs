@@ -6,6 +6,7 @@ use crate::secret::Secret;
 use reqwest::StatusCode;
 use std::cell::{Cell, RefCell};
 use std::fmt::Display;
+use std::rc::Rc;
 use std::time::Duration;
 
 /// A failed request, and whether the server may have carried it out all the same.
@@ -51,16 +52,19 @@ pub struct Peer {
     /// `host:port`.
     pub name: String,
     /// The token, or that there is none; unknown before the first request, and after one was refused.
-    pub token: RefCell<Option<Option<Secret>>>,
+    pub token: Rc<RefCell<Option<Option<Secret>>>>,
     /// It has answered as Consul does. From then on, whatever else answers in its place stands between us for a while.
     pub is_consul: Cell<bool>,
 }
 
 impl Peer {
     /// What a status says that is no answer to the request.
-    pub fn refusal(&self, status: StatusCode, body: &[u8]) -> Fault {
+    pub fn refusal(&self, status: StatusCode, body: &[u8], token: Option<&Secret>) -> Fault {
+        let text = String::from_utf8_lossy(body);
+        // That of the request, which may have been replaced since.
+        let text = token.map_or_else(|| text.to_string(), |token| token.mask(&text));
         // A token must not be cut before it is masked.
-        let text: String = self.masked(&String::from_utf8_lossy(body)).chars().take(500).collect();
+        let text: String = text.chars().take(500).collect();
         let (peer, code) = (&self.name, status.as_u16());
         let (kind, message) = match status {
             StatusCode::FORBIDDEN | StatusCode::UNAUTHORIZED => return self.denied(&text),
@@ -97,9 +101,7 @@ impl Peer {
                 "Consul at {peer} denies access: {who} needs key_prefix \"IPC-Mutex-RPM/\" and session_prefix \"\", policy write"
             )
         };
-        let fault = Fault::without_effect(Kind::Auth, message).because(self.masked(text));
-        self.token.take();
-        fault
+        Fault::without_effect(Kind::Auth, message).because(self.masked(text))
     }
 
     /// For an answer that no Consul server would give, such as a load balancer's page.

@@ -1,29 +1,36 @@
 //! Requests to one Consul server: which connection they go over, and how long they may take. [`txn`] has its transactions, [`turns`] how many
 //! connections there may be, [`fault`] what may go wrong on them.
 
+mod batch;
 mod client;
 mod fault;
+mod token;
 mod turns;
 pub mod txn;
+mod watch;
 
-use super::keys;
+use crate::backend::SingleFlight;
 use crate::backend::bounded::LONGEST;
 use crate::clock;
 use crate::core::time::Moment;
 use crate::error::{Kind, Result};
 use crate::options::{Credentials, Tls};
+use crate::secret::Secret;
 use crate::url::Server;
+use batch::Batch;
 use client::{Addresses, client, socket};
 use fault::Peer;
-use reqwest::header::HeaderValue;
 use reqwest::{Client, Method, StatusCode};
 use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
+use tokio::time::Instant;
 use turns::Turns;
-use txn::{Batch, Op, Outcome, Pair};
+use txn::{Op, Outcome, Pair};
+use watch::Query;
 
 pub use fault::Fault;
 
@@ -32,10 +39,10 @@ pub use fault::Fault;
 const CALLS: usize = 8;
 /// How many blocking queries of those who wait are under way at a time, each on a connection of its own.
 const WAITS: usize = 16;
-/// How many transactions with releases are under way at a time.
-const RELEASES: usize = 4;
 /// All connections but one are closed when they were not used for this long.
 const IDLE: Duration = Duration::from_secs(5);
+/// Pause before a request is repeated that the agent did not let pass.
+const LIMITED: Duration = Duration::from_millis(100);
 
 /// Who waits for the answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,18 +70,24 @@ pub struct Link {
     /// Those beside it while that one is busy, and for blocking queries.
     brief: Client,
     calls: Rc<Turns>,
-    pub waits: Rc<Turns>,
+    waits: Rc<Turns>,
+    /// The blocking queries of those who wait, by their paths.
+    queries: RefCell<HashMap<String, Rc<Query>>>,
+    /// How long a blocking query takes at most.
+    pub read_wait: Duration,
     releases: Batch,
-    releasing: Cell<usize>,
+    looks: Batch,
     base: String,
     pub peer: Peer,
     credentials: Credentials,
+    next_token: SingleFlight<Result<Option<Secret>>>,
     /// How long to wait for anything that should be answered at once.
     pub patience: Duration,
     /// Shorter where the ttl is short, so that a renewal that got lost can be tried again in time.
     renewal_patience: Duration,
     addresses: Arc<Addresses>,
-    answered: Cell<Option<Moment>>,
+    /// When the server last answered anything.
+    pub answered: Cell<Option<Moment>>,
     #[cfg(test)]
     simulated: std::cell::OnceCell<crate::backend::interleavings::Calls<Reply>>,
 }
@@ -98,18 +111,21 @@ impl Link {
             brief: client(CALLS, Some(IDLE), patience)?,
             calls: Turns::new(CALLS),
             waits: Turns::new(WAITS),
-            releases: Batch::default(),
-            releasing: Cell::new(0),
+            queries: RefCell::default(),
+            read_wait: server.options.read_wait,
+            releases: Batch::new(CALLS / 2),
+            looks: Batch::new(CALLS),
             base: match socket(server) {
                 Some(_) => "http://localhost".to_owned(),
                 None => format!("{scheme}://{name}"),
             },
             peer: Peer {
                 name,
-                token: RefCell::new(None),
+                token: Rc::default(),
                 is_consul: Cell::new(false),
             },
             credentials: server.credentials.clone(),
+            next_token: SingleFlight::default(),
             patience,
             renewal_patience,
             addresses,
@@ -123,11 +139,6 @@ impl Link {
     #[cfg(test)]
     pub fn simulate(&self, calls: crate::backend::interleavings::Calls<Reply>) {
         let _ = self.simulated.set(calls);
-    }
-
-    /// When the server last answered anything.
-    pub fn answered(&self) -> Option<Moment> {
-        self.answered.get()
     }
 
     /// One exchange that the server should answer at once. Statuses 200, 404 and 409 are replies, everything else is a [`Fault`].
@@ -159,10 +170,7 @@ impl Link {
     /// Whom the server takes for the leader of the cluster. A [`Fault`] if there is none.
     pub async fn leader(&self, lane: Lane) -> Result<String, Fault> {
         let reply = self.request(lane, Method::GET, "/v1/status/leader", Vec::new()).await?;
-        let leader: String = match reply.status {
-            StatusCode::OK => serde_json::from_slice(&reply.body).map_err(|error| self.peer.nonsense(error))?,
-            status => return Err(self.peer.nonsense(format!("status {}", status.as_u16()))),
-        };
+        let leader: String = serde_json::from_slice(&reply.body).map_err(|error| self.peer.nonsense(error))?;
         if leader.is_empty() {
             let message = format!("the Consul cluster of {} has no leader", self.peer.name);
             return Err(Fault::without_effect(Kind::Connect, message));
@@ -171,12 +179,10 @@ impl Link {
         Ok(leader)
     }
 
-    /// Reads the key, or with `below` every key that begins with it, as of now: whoever answers has made sure that it is the leader. Also gives the
-    /// index from which a change would be one.
-    pub async fn read(&self, lane: Lane, key: &str, below: bool) -> Result<(Vec<Pair>, u64), Fault> {
-        let path = keys::path(key, below);
-        let reply = self.request(lane, Method::GET, &path, Vec::new()).await?;
-        Ok((self.pairs(&reply)?, reply.index))
+    /// The keys at this path, see [`super::keys::path`].
+    pub async fn read(&self, lane: Lane, path: &str) -> Result<Vec<Pair>, Fault> {
+        let reply = self.request(lane, Method::GET, path, Vec::new()).await?;
+        self.pairs(&reply)
     }
 
     /// The keys in the answer to a read; with 404 there is none.
@@ -198,45 +204,16 @@ impl Link {
     }
 
     pub async fn txn(&self, lane: Lane, ops: &[Op]) -> Result<Outcome, Fault> {
-        // Consistent as [`keys::path`], if it only reads.
+        // Consistent as [`super::keys::path`], if it only reads.
         let reply = self
             .request(lane, Method::PUT, "/v1/txn?consistent", txn::to_body(ops))
             .await?;
-        let outcome =
+        let mut outcome =
             Outcome::parse(&reply.body).ok_or_else(|| self.peer.nonsense("not the reply of a transaction"))?;
-        if let Outcome::Refused(objections) = &outcome
-            && let Some(denied) = objections.iter().find(|why| why.what.contains("Permission denied"))
-        {
-            return Err(self.peer.denied(&denied.what));
+        if let Outcome::Done(pairs) = &mut outcome {
+            txn::complete(Rc::<Vec<_>>::make_mut(pairs), ops);
         }
         Ok(outcome)
-    }
-
-    /// A transaction that only gives something up, in one message with others of its kind.
-    pub async fn txn_with_others(self: &Rc<Self>, ops: Vec<Op>) -> Result<Outcome, Fault> {
-        let answered = self.releases.add(ops);
-        if self.releasing.get() < RELEASES {
-            self.releasing.set(self.releasing.get() + 1);
-            let link = self.clone();
-            tokio::task::spawn_local(async move {
-                while let Some(parts) = link.releases.next() {
-                    let ops: Vec<Op> = parts.iter().flat_map(|part| part.ops.iter().cloned()).collect();
-                    match link.txn(Lane::Call, &ops).await {
-                        Ok(Outcome::Refused(why)) => link.releases.refuse(parts, &why),
-                        Err(fault) if parts.len() > 1 && !fault.unanswered => {
-                            // It may be about one of the keys only, such as a right that is missing.
-                            for part in parts {
-                                let answer = link.txn(Lane::Call, &part.ops).await;
-                                part.answer(answer);
-                            }
-                        }
-                        answer => parts.into_iter().for_each(|part| part.answer(answer.clone())),
-                    }
-                }
-                link.releasing.set(link.releasing.get() - 1);
-            });
-        }
-        answered.await.unwrap_or_else(|_| Err(self.closed()))
     }
 
     pub fn closed(&self) -> Fault {
@@ -245,8 +222,7 @@ impl Link {
 
     /// A blocking query: answered when there is something newer than `index` at the path, or after `wait`.
     pub async fn block(&self, path: &str, index: u64, wait: Duration) -> Result<Reply, Fault> {
-        let join = if path.contains('?') { '&' } else { '?' };
-        let path = format!("{path}{join}index={}&wait={}ms", index.max(1), wait.as_millis().max(1));
+        let path = format!("{path}&index={}&wait={}ms", index.max(1), wait.as_millis().max(1));
         // The server adds up to a sixteenth, so that not all clients come back at once.
         let limit = wait + wait / 16 + self.patience;
         self.exchange(&self.brief, Method::GET, &path, Vec::new(), limit).await
@@ -257,32 +233,52 @@ impl Link {
         client: &Client,
         method: Method,
         path: &str,
-        body: Vec<u8>,
+        asked: Vec<u8>,
         limit: Duration,
     ) -> Result<Reply, Fault> {
         #[cfg(test)]
         if let Some(calls) = self.simulated.get() {
             let (answer, answered) = tokio::sync::oneshot::channel();
             let path = path.to_owned();
-            let _ = calls.send(crate::backend::interleavings::Call { path, body, answer });
+            let _ = calls.send(crate::backend::interleavings::Call {
+                path,
+                body: asked,
+                answer,
+            });
             let lost = || Fault::unanswered(crate::error::Error::new(Kind::Connect, "no answer"));
             return answered.await.ok().flatten().ok_or_else(lost);
         }
-        let mut request = client
-            .request(method, format!("{}{path}", self.base))
-            .timeout(limit)
-            .body(body);
-        let late = |_| {
-            let message = format!("the function credentials did not answer within {limit:?}");
-            Err(Fault::without_effect(Kind::Connect, message))
+        let send = async |token| {
+            self.exchange_as(token, client, method.clone(), path, &asked, limit)
+                .await
         };
-        if let Some(token) = tokio::time::timeout(limit, self.token()).await.unwrap_or_else(late)? {
-            request = request.header("X-Consul-Token", token);
+        self.with_token(limit, send).await
+    }
+
+    async fn exchange_as(
+        &self,
+        token: Option<Secret>,
+        client: &Client,
+        method: Method,
+        path: &str,
+        asked: &[u8],
+        limit: Duration,
+    ) -> Result<Reply, Fault> {
+        let begun = Instant::now();
+        let mut request = client
+            .request(method.clone(), format!("{}{path}", self.base))
+            .timeout(limit)
+            .body(asked.to_vec());
+        if let Some(token) = &token {
+            request = request.header("X-Consul-Token", token::header(token)?);
         }
         let mut response = request.send().await.map_err(|error| {
             // Consul says 429 and cuts the connection, and only one of the two may get here.
             if !error.is_connect() && !error.is_timeout() {
                 self.narrow();
+            }
+            if error.is_timeout() {
+                self.addresses.go_on();
             }
             self.peer.failure(error, limit)
         })?;
@@ -307,13 +303,26 @@ impl Link {
         match status {
             StatusCode::OK | StatusCode::NOT_FOUND | StatusCode::CONFLICT => {
                 self.answered.set(Some(clock::now()));
+                if status == StatusCode::CONFLICT
+                    && let Some(Outcome::Refused(why)) = Outcome::parse(&body)
+                    && let Some(denied) = why.iter().find(|why| why.what.contains("Permission denied"))
+                {
+                    return Err(self.peer.denied(&denied.what));
+                }
                 Ok(Reply { status, index, body })
+            }
+            // The agent lets only so many requests pass in a second (`limits.rpc_rate`). It says so without a word, unlike when it has too many
+            // connections. What a renewal has done so far must not be in vain.
+            StatusCode::TOO_MANY_REQUESTS if body.is_empty() && begun.elapsed() + LIMITED < limit => {
+                clock::sleep(LIMITED).await;
+                let limit = limit.saturating_sub(begun.elapsed());
+                Box::pin(self.exchange_as(token, client, method, path, asked, limit)).await
             }
             _ => {
                 if status == StatusCode::TOO_MANY_REQUESTS {
                     self.narrow();
                 }
-                Err(self.peer.refusal(status, &body))
+                Err(self.peer.refusal(status, &body, token.as_ref()))
             }
         }
     }
@@ -322,28 +331,5 @@ impl Link {
     fn narrow(&self) {
         self.calls.narrow();
         self.waits.narrow();
-    }
-
-    /// What goes along with each request. Asked for at the first one, and again after one was refused. Bounded by the caller.
-    async fn token(&self) -> Result<Option<HeaderValue>, Fault> {
-        let known = self.peer.token.borrow().clone();
-        let token = match known {
-            Some(token) => token,
-            None => {
-                let current = self.credentials.current(self.patience).await.map_err(|error| Fault {
-                    // It has taken the time that another connection would have had.
-                    unanswered: error.kind == Kind::Connect,
-                    error,
-                })?;
-                let token = current.password.filter(|token| !token.reveal().is_empty());
-                *self.peer.token.borrow_mut() = Some(token.clone());
-                token
-            }
-        };
-        let Some(token) = token else { return Ok(None) };
-        let mut value = HeaderValue::from_str(token.reveal())
-            .map_err(|_| Fault::without_effect(Kind::Auth, "the token has characters that no Consul token has"))?;
-        value.set_sensitive(true);
-        Ok(Some(value))
     }
 }

@@ -1,14 +1,11 @@
 //! Consul's transactions (`PUT /v1/txn`): several operations on keys, all or none, at one index of the server's log.
 //! <https://developer.hashicorp.com/consul/api-docs/txn>
 
-use super::fault::Fault;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use std::cell::RefCell;
-use std::collections::VecDeque;
-use tokio::sync::oneshot;
+use std::rc::Rc;
 
 /// The most operations that one transaction may have.
 pub const MOST: usize = 64;
@@ -27,8 +24,6 @@ pub enum Op {
     /// Frees the key from the session and writes it.
     Unlock(String, String, Vec<u8>),
     Delete(String),
-    /// Deletes the key if it was last written at this index, or does not exist.
-    DeleteAt(String, u64),
     /// All keys that begin so, whoever has them locked.
     DeleteTree(String),
     Get(String),
@@ -49,7 +44,6 @@ impl Op {
                 json!({ "Verb": "unlock", "Key": key, "Session": session, "Value": STANDARD.encode(value) })
             }
             Op::Delete(key) => json!({ "Verb": "delete", "Key": key }),
-            Op::DeleteAt(key, index) => json!({ "Verb": "delete-cas", "Key": key, "Index": index }),
             Op::DeleteTree(key) => json!({ "Verb": "delete-tree", "Key": key }),
             Op::Get(key) => json!({ "Verb": "get", "Key": key }),
             Op::Tree(key) => json!({ "Verb": "get-tree", "Key": key }),
@@ -111,8 +105,8 @@ pub struct Objection {
 /// What became of a transaction.
 #[derive(Debug, Clone)]
 pub enum Outcome {
-    /// All of it was done; the keys that were written (without their values) and read, in the order of the operations.
-    Done(Vec<Pair>),
+    /// All of it was done; the keys that were written and read, in the order of the operations.
+    Done(Rc<Vec<Pair>>),
     /// None of it was done.
     Refused(Vec<Objection>),
 }
@@ -135,80 +129,25 @@ impl Outcome {
             Some(errors) if !errors.is_empty() => Outcome::Refused(errors),
             _ => {
                 let results = reply.results.into_iter().flatten();
-                Outcome::Done(results.filter_map(|entry| entry.kv).collect())
+                Outcome::Done(Rc::new(results.filter_map(|entry| entry.kv).collect()))
             }
         })
+    }
+}
+
+/// Adds the values that were written, which Consul does not repeat.
+pub fn complete(pairs: &mut [Pair], ops: &[Op]) {
+    for op in ops.iter().rev() {
+        if let Op::Lock(key, _, value) | Op::Unlock(key, _, value) = op {
+            let silent = pairs.iter_mut().filter(|pair| pair.key == *key && pair.value.is_none());
+            silent.for_each(|pair| pair.value = Some(STANDARD.encode(value)));
+        }
     }
 }
 
 /// The index at which a transaction was written: every key it wrote has it, and nothing on the server is newer.
 pub fn written_at(pairs: &[Pair]) -> u64 {
     pairs.iter().map(|pair| pair.modify_index).max().unwrap_or(0)
-}
-
-/// Transactions that free locks, several in one. Whoever gives up hundreds of locks at once would otherwise wait for as many answers one after
-/// another, and the server for as many writes to its disk.
-///
-/// Each part checks keys of its own and nothing that another part writes, so it does not matter for it who else is in. If the whole is refused,
-/// the parts that were at fault are told so, and the others, of which nothing was done, go again.
-#[derive(Default)]
-pub struct Batch(RefCell<VecDeque<Part>>);
-
-pub struct Part {
-    pub ops: Vec<Op>,
-    answer: oneshot::Sender<Result<Outcome, Fault>>,
-}
-
-impl Part {
-    pub fn answer(self, answer: Result<Outcome, Fault>) {
-        // Whoever asked may not wait any more.
-        let _ = self.answer.send(answer);
-    }
-}
-
-impl Batch {
-    /// What comes back is about these operations only, but for the keys that were read.
-    pub fn add(&self, ops: Vec<Op>) -> oneshot::Receiver<Result<Outcome, Fault>> {
-        let (answer, answered) = oneshot::channel();
-        self.0.borrow_mut().push_back(Part { ops, answer });
-        answered
-    }
-
-    /// As many as fit into one transaction.
-    pub fn next(&self) -> Option<Vec<Part>> {
-        let mut waiting = self.0.borrow_mut();
-        let mut parts = Vec::new();
-        let mut room = MOST;
-        while let Some(left) = waiting.front().and_then(|part| room.checked_sub(part.ops.len())) {
-            room = left;
-            parts.extend(waiting.pop_front());
-        }
-        (!parts.is_empty()).then_some(parts)
-    }
-
-    /// The whole was refused: whoever was at fault is told so, or all if that is not known.
-    pub fn refuse(&self, parts: Vec<Part>, why: &[Objection]) {
-        let mut begin = 0;
-        let own = |part: &Part| {
-            let own = begin..begin + part.ops.len();
-            begin = own.end;
-            let objections = why.iter().filter(|why| own.contains(&why.op_index));
-            let relative = |why: &Objection| Objection {
-                op_index: why.op_index - own.start,
-                what: why.what.clone(),
-            };
-            objections.map(relative).collect()
-        };
-        let told: Vec<Vec<Objection>> = parts.iter().map(own).collect();
-        let is_known = told.iter().any(|why| !why.is_empty());
-        for (part, why) in parts.into_iter().zip(told) {
-            if is_known && why.is_empty() {
-                self.0.borrow_mut().push_back(part);
-            } else {
-                part.answer(Ok(Outcome::Refused(why)));
-            }
-        }
-    }
 }
 
 #[cfg(test)]
@@ -226,46 +165,5 @@ mod tests {
         let refused = br#"{"Results":null,"Errors":[{"OpIndex":1,"What":"no"}],"Index":0}"#;
         assert!(matches!(Outcome::parse(refused), Some(Outcome::Refused(why)) if why[0].op_index == 1));
         assert!(Outcome::parse(b"<html>").is_none());
-    }
-
-    fn objection(op_index: usize) -> Objection {
-        Objection {
-            op_index,
-            what: format!("no {op_index}"),
-        }
-    }
-
-    /// What becomes of transactions that are sent together and refused for this reason.
-    fn refused(sizes: &[usize], why: &[Objection]) -> (Vec<Option<Vec<Objection>>>, usize) {
-        let batch = Batch::default();
-        let add = |size: &usize| batch.add(vec![Op::Get("k".into()); *size]);
-        let mut answers: Vec<_> = sizes.iter().map(add).collect();
-        batch.refuse(batch.next().unwrap(), why);
-        let told = |answer: &mut oneshot::Receiver<Result<Outcome, Fault>>| match answer.try_recv() {
-            Ok(Ok(Outcome::Refused(why))) => Some(why),
-            _ => None,
-        };
-        (
-            answers.iter_mut().map(told).collect(),
-            batch.next().map_or(0, |again| again.len()),
-        )
-    }
-
-    #[test]
-    fn who_is_at_fault_is_told_and_the_others_go_again() {
-        let (told, again) = refused(&[3, 2, 3], &[objection(4), objection(3)]);
-        let own = told[1].as_deref().unwrap();
-        assert_eq!(own.iter().map(|why| why.op_index).collect::<Vec<_>>(), [1, 0]);
-        assert_eq!(own[0].what, "no 4");
-        assert!(told[0].is_none() && told[2].is_none());
-        assert_eq!(again, 2);
-    }
-
-    #[test]
-    fn a_refusal_that_names_nobody_is_told_to_all() {
-        for why in [&[][..], &[objection(6)]] {
-            let (told, again) = refused(&[3, 3], why);
-            assert!(told.iter().all(Option::is_some) && again == 0);
-        }
     }
 }

@@ -170,6 +170,7 @@ impl Memory {
         let Some(key) = path.strip_prefix("/v1/kv/") else {
             return Some(self.index);
         };
+        assert!(query.contains("consistent"), "a new leader would show {key} as it was");
         let changes = self.changes.iter().filter(|(one, _)| concerns(key, query, one));
         let index = changes.map(|(_, at)| *at).max().unwrap_or(1);
         Some(index).filter(|index| known.is_none_or(|known| *index > known))

@@ -71,8 +71,8 @@ fn waiters_stand_in_the_order_in_which_their_places_were_made() {
     );
     let (a, b) = (ask("a", Mode::Exclusive), ask("b", Mode::Shared));
     assert_eq!(view.role(&a.owner, "leads"), Role::Waiter { place: 1 });
-    assert_eq!(view.step(&a, Some(1)), await_key(keys::place("x", &b.owner)));
-    assert_eq!(view.step(&b, Some(0)), await_key(keys::leader("x")));
+    assert_eq!(view.step(&a, Some(1)), Step::Await(keys::place("x", &b.owner)));
+    assert_eq!(view.step(&b, Some(0)), Step::Await(keys::leader("x")));
     assert_eq!(view.snapshot().held[0].pid, None);
 }
 
@@ -81,7 +81,7 @@ fn a_leader_key_of_a_former_session_is_not_mine() {
     let mine = value("me", Mode::Exclusive);
     let me = Owner("me".into());
     let view = View::new("x", &[leader(&mine, Some("leads"))]);
-    assert_eq!(view.role(&me, "leads"), Role::Sole { index: 5 });
+    assert_eq!(view.role(&me, "leads"), Role::Holder { index: 5, group: None });
     assert_eq!(view.role(&me, "newer"), Role::Nobody);
     assert_eq!(View::new("x", &[leader(&mine, None)]).role(&me, "leads"), Role::Nobody);
 }
@@ -92,10 +92,7 @@ fn a_writer_waits_for_the_readers_and_takes_over_what_the_last_of_them_left_lock
     let group = leader(&View::new("x", &[]).readers_value("e", None), Some("group"));
     let reader = pair(keys::reader("x", "r"), &value("r", Mode::Shared), Some("own"), 6);
     let waiting = View::new("x", &[group.clone(), reader, place("me", Mode::Exclusive, 7)]);
-    let readers = Step::Await {
-        key: keys::readers("x"),
-        below: true,
-    };
+    let readers = Step::Await(keys::readers("x"));
     assert_eq!(waiting.step(&me, Some(0)), readers);
     assert_eq!(waiting.step(&ask("s", Mode::Shared), Some(0)), Step::Join);
     assert_eq!(waiting.step(&ask("s", Mode::Shared), None), Step::Enqueue);
@@ -131,7 +128,7 @@ fn whatever_a_server_answers_an_ask_knows_its_next_step() {
     let asks = [ask("a", Mode::Exclusive), ask("b", Mode::Shared)];
     fuzz(include_str!("../../../../tests/corpus/consul.txt"), 2000, |body| {
         let pairs = match Outcome::parse(body) {
-            Some(Outcome::Done(pairs)) if !pairs.is_empty() => pairs,
+            Some(Outcome::Done(pairs)) if !pairs.is_empty() => pairs.to_vec(),
             _ => serde_json::from_slice(body).unwrap_or_default(),
         };
         let view = View::new("x", &pairs);

@@ -1,0 +1,131 @@
+// Orders of events that are rare by themselves, each brought about step by step.
+import assert from "node:assert/strict"
+import { test } from "node:test"
+import { opened, pending } from "../support/contenders.mjs"
+import { watchLeaks } from "../support/leaks.mjs"
+import { consul, noLeftovers } from "../support/servers.mjs"
+import { waitFor } from "../support/waiting.mjs"
+import { startFront } from "./front.mjs"
+
+watchLeaks()
+
+/** So long that nothing ends by itself. */
+const params = { ttl: 600, connect_timeout: 120, readwait: 1 }
+const SHARED = { shared: true }
+
+/** A mutex with sessions of its own, like that of another process. See `startFront` for the two functions. */
+async function apart (t, server, change = () => {}, admit) {
+    return opened(t, server.url("foo", {}, await startFront(t, server, change, admit)))
+}
+
+const find = async (server, part) => (await server.admin.keys()).find(({ key }) => key.includes(part))
+
+/** A promise with a method that resolves it. */
+function gate () {
+    let open
+    return Object.assign(new Promise((resolve) => { open = resolve }), { open })
+}
+
+test("readers of a process who leave at once hand on a leader key that they did not know was theirs", async (t) => {
+    const server = await consul(t, { params })
+    const [ first, leaving, staying ] = await Promise.all([ 1, 2, 3 ].map(() => apart(t, server)))
+    const oldest = await first.lock(SHARED)
+    const locks = [ await leaving.lock(SHARED), await leaving.lock(SHARED) ]
+    const kept = await staying.lock(SHARED)
+    await oldest.release()
+    await Promise.all(locks.map((lock) => lock.release()))
+    await leaving.close()
+    assert.deepEqual((await first.query()).held.map(({ token }) => token), [ kept.token ])
+    await kept.release()
+    await Promise.all([ first.close(), staying.close() ])
+    await noLeftovers(server)
+})
+
+test("a waiter that never heard of its shared hold does not end the session that others read under", async (t) => {
+    const server = await consul(t, { params })
+    let away = undefined
+    const [ waiter, other ] = [ await apart(t, server, () => away), await apart(t, server) ]
+    // A thief looks at the queue when it leaves, and hands the lock over.
+    const before = await other.lock({ steal: true })
+    const waiting = waiter.lock(SHARED)
+    await pending(other, 1)
+    const place = await find(server, "/queue/")
+    away = gate()
+    await before.release()
+    const kept = await other.lock(SHARED)
+    await server.admin.destroy(place.session)
+    away.open()
+    await waiting.then((lock) => lock.release()).catch((error) => assert.equal(error.code, "ERR_LOCK_LOST"))
+    await waiter.close()
+    assert.equal((await find(server, "/leader"))?.session, JSON.parse(place.value).session)
+    await kept.release()
+    await other.close()
+})
+
+test("a newcomer whose request to give way gets no answer still gives way", async (t) => {
+    const server = await consul(t, { params })
+    const [ hasRead, released, tried ] = [ gate(), gate(), gate() ]
+    let cuts = 0, delay
+    const newcomer = await apart(t, server, undefined, (body) => !(body.includes("\"unlock\"") && cuts-- > 0))
+    const waiter = await apart(t, server, () => delay, async (body) => {
+        if (body.includes("/queue/")) {
+            delay = tried
+            hasRead.open()
+            await released
+        }
+    })
+    const lock = await newcomer.lock()
+    const waiting = waiter.lock()
+    await hasRead
+    await lock.release()
+    released.open()
+    await pending(newcomer, 1)
+    cuts = 1
+    assert.equal(await newcomer.tryLock().finally(tried.open), null)
+    await (await waiting).release()
+    await Promise.all([ newcomer.close(), waiter.close() ])
+})
+
+test("the query of a writer behind readers blocks again after one of them has left", async (t) => {
+    const server = await consul(t, { params })
+    let hasBlocked = false
+    const readers = await apart(t, server)
+    const writer = await apart(t, server, ({ url }, { status, headers, body }) => {
+        if (url.includes("/readers/") && status === 200 && JSON.parse(body).length === 1)
+            hasBlocked ||= Number(/index=(\d+)/.exec(url)[1]) >= Number(headers["x-consul-index"])
+    })
+    const locks = [ await readers.lock(SHARED), await readers.lock(SHARED) ]
+    const waiting = writer.lock()
+    await pending(readers, 1)
+    await locks[0].release()
+    await waitFor(() => hasBlocked, { timeout: 60_000, what: "a query that ends without a change" })
+    await locks[1].release()
+    await (await waiting).release()
+    await Promise.all([ readers.close(), writer.close() ])
+})
+
+test("a try whose hold is stolen before it hears of it leaves no key behind", async (t) => {
+    const server = await consul(t, { params })
+    let stolen
+    const thief = await apart(t, server)
+    const mutex = await apart(t, server, async (asked, { body }) => {
+        if (stolen !== undefined || !body.includes("/foo/leader"))
+            return true
+        stolen = await thief.lock({ steal: true })
+        return false
+    })
+    assert.equal(await mutex.tryLock(), null)
+    assert.equal(await find(server, "/stolen/"), undefined)
+    await stolen.release()
+    await Promise.all([ mutex.close(), thief.close() ])
+})
+
+test("closing leaves no session although each request to end one is cut once", async (t) => {
+    const server = await consul(t, { params })
+    const cut = new Set()
+    const mutex = await apart(t, server, undefined, (body, url) => !url.includes("/session/destroy/") || cut.has(url) || !cut.add(url))
+    await (await mutex.lock(SHARED)).release()
+    await mutex.close()
+    assert.equal(cut.size, 3)
+    await noLeftovers(server)
+})
