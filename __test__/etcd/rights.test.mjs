@@ -62,6 +62,28 @@ for (const [ kind, config ] of [ [ "signed", [ "--auth-token", JWT ] ], [ "simpl
         await noLeftovers(server, { timeout: 60_000 })
     })
 
+test("authentication that is switched off, and on again, costs no hold", async (t) => {
+    const server = await etcd(t, { password: true, params })
+    const { admin } = server
+    const mutex = await opened(t, server.url("foo"))
+    const lock = await mutex.lock()
+    const lasts = async () => {
+        const end = performance.now() + 1500 * params.ttl
+        await waitFor(() => lock.signal.aborted || performance.now() > end, { timeout: 60_000 })
+        assert.equal(lock.signal.aborted, false)
+        const other = await opened(t, server.url("bar"))
+        await other.withLock(() => {})
+        await other.close()
+    }
+    await admin.call("/v3/auth/disable")
+    await lasts()
+    admin.login()
+    await admin.call("/v3/auth/enable")
+    await lasts()
+    await lock.release()
+    await mutex.close()
+})
+
 test("a lock that is given back while its user has no right to do so is free when the right is back", async (t) => {
     const { server, grant, revoke } = await withBob(t, "foo")
     for (const shared of [ false, true ]) {

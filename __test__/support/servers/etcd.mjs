@@ -43,6 +43,7 @@ class EtcdServer extends Server {
                 "--listen-client-urls", `${scheme}://127.0.0.1:${port}`, "--advertise-client-urls", `${scheme}://127.0.0.1:${port}`,
                 "--listen-peer-urls", `http://127.0.0.1:${peers[at]}`, "--initial-advertise-peer-urls", `http://127.0.0.1:${advertised[at]}`,
                 "--initial-cluster", cluster, "--initial-cluster-token", this.folder, "--initial-cluster-state", "new",
+                "--bcrypt-cost", "4", // by default, each login takes a processor sixty times as long
                 ...security, ...config ],
             env: process.arch === "x64" ? {} : { ETCD_UNSUPPORTED_ARCH: process.arch } // 3.4 wants to be asked
         }))

@@ -13,7 +13,7 @@
 
 use super::bundle::Answer;
 use super::fault::Fault;
-use super::keys::{Keys, Pair, SHARED, absent, delete, put, value_of};
+use super::keys::{Keys, SHARED, absent, delete, put, value_of};
 use super::lease::Renewal;
 use super::store::{Etcd, Session};
 use super::view::{Contender, Next, View};
@@ -21,7 +21,8 @@ use super::watch::MENDING;
 use crate::backend::{Ask, Attempt, Refusal, Taken};
 use crate::clock;
 use crate::core::mode::Mode;
-use etcd_client::{Compare, CompareOp, DeleteOptions, Txn, TxnOp};
+use etcd_client::{Compare, CompareOp, DeleteOptions, ResponseHeader, Txn, TxnOp};
+use std::ops::ControlFlow;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -30,32 +31,35 @@ const SAFETY_NET: Duration = Duration::from_secs(30);
 /// A watch that begins in the same instant as a change is served up to 100 ms late; a waiter therefore looks a second time
 /// after this.
 const SECOND_LOOK: Duration = Duration::from_millis(5);
+
 /// An ask on its way.
 struct Asking<'a> {
     etcd: &'a Etcd,
-    who: Contender<'a>,
+    who: &'a Contender<'a>,
     session: &'a Rc<Session>,
     /// Nobody else was seen lately: a short transaction comes first, as every node writes whole ones down.
     is_hopeful: bool,
     /// The last renewal of the readers' common lease.
     common: Option<Renewal>,
+    has_waited: bool,
 }
+
+/// The ask has the lock, or there is something new to see.
+type Step = ControlFlow<Taken, View>;
 
 impl Etcd {
     pub async fn take_lock(&self, ask: &Rc<Ask>) -> Result<Taken, Refusal> {
         let (keys, value) = (Keys::new(&ask.id), value_of(ask, &self.context.identity));
+        let who = Contender { ask, keys, value };
         loop {
-            let session = self.session(&keys).await?;
+            let session = self.session(&who.keys).await?;
             let asking = Asking {
                 etcd: self,
-                who: Contender {
-                    ask,
-                    keys: &keys,
-                    value: &value,
-                },
+                who: &who,
                 session: &session,
                 is_hopeful: !self.contention.is_recent(&ask.id),
                 common: None,
+                has_waited: false,
             };
             let mut over = session.over.subscribe();
             let answer = tokio::select! {
@@ -68,7 +72,7 @@ impl Etcd {
                 Ok(Some(taken)) => return Ok(taken),
                 Ok(None) => return Err(Refusal::Busy),
                 // A lease ended that the message carried.
-                Err(Fault::LeaseGone) => drop(self.renew_session(&session, &keys.main).await?),
+                Err(Fault::LeaseGone) => drop(self.renew_session(&session, &who.keys.main).await?),
                 Err(fault) => return Err(fault.into()),
             }
         }
@@ -80,42 +84,35 @@ impl Asking<'_> {
     async fn run(mut self) -> Result<Option<Taken>, Fault> {
         let mut view = match self.who.ask.attempt {
             Attempt::Steal => self.steal().await?,
-            Attempt::Wait | Attempt::Try => self.enter(&View::default()).await?,
+            Attempt::Wait | Attempt::Try => View::default(),
         };
-        let mut has_waited = false;
         loop {
-            view = match self.who.next(&view) {
-                Next::Hold { since, lease } => match self.hold(&view, since, lease, has_waited).await? {
-                    Some(taken) => return Ok(Some(taken)),
-                    None => self.look(None).await?,
-                },
+            let step = match self.who.next(&view) {
+                Next::Hold { since, lease } => self.hold(view.header.as_ref(), since, lease).await?,
                 Next::Enter => self.enter(&view).await?,
-                Next::Withdraw(reader) => {
-                    let txn = Txn::new().when([reader.stands()]).and_then([delete(&*reader.key)]);
+                Next::Delete(pair, conditions) => {
+                    let txn = Txn::new().when(conditions).and_then([delete(&*pair.key)]);
                     self.etcd.send(&self.who.ask.id, txn).await?;
-                    self.look(None).await?
-                }
-                Next::Free => {
-                    let keys = self.who.keys;
-                    let nobody_has_it = [keys.main_is(SHARED), keys.nobody_reads()];
-                    let txn = Txn::new().when(nobody_has_it).and_then([delete(&*keys.main)]);
-                    self.etcd.send(&self.who.ask.id, txn).await?;
-                    self.look(None).await?
+                    Step::Continue(self.look(None).await?)
                 }
                 Next::Await(obstacle) => {
-                    has_waited = true;
+                    self.has_waited = true;
                     self.who.ask.waits();
                     self.etcd.contention.see(&self.who.ask.id, obstacle);
                     let key = obstacle.key.clone();
-                    self.change(&key, view).await?
+                    Step::Continue(self.change(&key, view).await?)
                 }
                 Next::Busy => return Ok(None),
             };
+            match step {
+                Step::Continue(seen) => view = seen,
+                Step::Break(taken) => return Ok(Some(taken)),
+            }
         }
     }
 
     /// Comes in if all is as it was seen; takes a place in the queue if there is somebody to wait for.
-    async fn enter(&mut self, seen: &View) -> Result<View, Fault> {
+    async fn enter(&mut self, seen: &View) -> Result<Step, Fault> {
         let Self { etcd, who, session, .. } = *self;
         let Contender { ask, keys, value } = who;
         let owner = &ask.owner;
@@ -127,7 +124,9 @@ impl Asking<'_> {
                 None => keys.nobody_waits(),
             },
         ];
-        let mut main = Some((if is_shared { SHARED } else { value }, session.lease));
+        let mut operations = Vec::new();
+        // That of the main key.
+        let mut lease = session.lease;
         match seen.main.as_ref().filter(|main| is_shared && main.value == SHARED) {
             None => {
                 conditions.push(absent(&*keys.main));
@@ -137,22 +136,19 @@ impl Asking<'_> {
                 if !is_shared {
                     conditions.push(keys.nobody_reads());
                 }
+                operations.push(put(&*keys.main, if is_shared { SHARED } else { value }, lease));
             }
             Some(readers) => {
                 conditions.push(keys.main_is(SHARED));
                 conditions.push(Compare::lease(&*keys.main, CompareOp::Equal, readers.lease));
-                main = None;
                 if readers.lease != session.lease {
                     let common = etcd.common_with(readers.lease).await?;
-                    main = Some((SHARED, common.lease)).filter(|_| common.lease != readers.lease);
+                    lease = common.lease;
                     self.common = Some(common);
                 }
+                operations.extend((lease != readers.lease).then(|| put(&*keys.main, SHARED, lease)));
             }
         }
-        let mut operations: Vec<_> = main
-            .iter()
-            .map(|(value, lease)| put(&*keys.main, value, *lease))
-            .collect();
         operations.extend(is_shared.then(|| put(keys.reader(owner), value, session.lease)));
         operations.extend(seen.place.as_ref().map(|place| delete(&*place.key)));
         // A reader that has seen nobody may find others that it can join.
@@ -163,28 +159,12 @@ impl Asking<'_> {
         let otherwise: Vec<_> = otherwise.filter(|_| !is_short).collect();
         let txn = Txn::new().when(conditions).and_then(operations).or_else(otherwise);
         let answer = etcd.take((&ask.id, owner), session.lease, txn).await?;
-        match answer.response.succeeded() {
-            true => {}
+        Ok(match answer.response.succeeded() {
+            true => self.hold(answer.header.as_ref(), answer.revision(), lease).await?,
             // The same once more, with a place in the queue.
-            false if is_short && queues => return Ok(View::default()),
-            false if is_short => return self.look(None).await,
-            false => return self.seen(&answer).await,
-        }
-        let revision = answer.revision();
-        let new = |key: String, value: &[u8], lease| Pair {
-            key,
-            value: value.to_vec(),
-            lease,
-            created: revision,
-            changed: revision,
-        };
-        let main = main.map(|(value, lease)| new(keys.main.clone(), value, lease));
-        Ok(View {
-            revision,
-            header: answer.header.clone(),
-            main: main.or_else(|| seen.main.clone()),
-            reader: is_shared.then(|| new(keys.reader(owner), value, session.lease)),
-            ..View::default()
+            false if is_short && queues => Step::Continue(View::default()),
+            false if is_short => Step::Continue(self.look(None).await?),
+            false => Step::Continue(self.seen(&answer).await?),
         })
     }
 
@@ -212,43 +192,41 @@ impl Asking<'_> {
         let take = Txn::new()
             .when([absent(keys.tombstone(&ask.owner))])
             .and_then([put(&*keys.main, value, session.lease), readers]);
+        let mut otherwise = vec![TxnOp::txn(take)];
+        otherwise.extend(who.reads(None));
         let txn = Txn::new()
             // After a lost answer it may be ours already.
             .when([keys.main_is(value)])
-            .and_then(self.who.reads(None))
-            .or_else(
-                [TxnOp::txn(take)]
-                    .into_iter()
-                    .chain(self.who.reads(None))
-                    .collect::<Vec<_>>(),
-            );
+            .and_then(who.reads(None))
+            .or_else(otherwise);
         let answer = etcd.take((&ask.id, &ask.owner), session.lease, txn).await?;
         self.seen(&answer).await
     }
 
-    /// The hold that the ask has, if it is proven that it lasts.
-    async fn hold(&mut self, view: &View, since: i64, lease: i64, has_waited: bool) -> Result<Option<Taken>, Fault> {
+    /// The hold that the ask has since this revision, which lasts as long as this lease and the session, if that is proven: by the `header` of the
+    /// answer that told of it.
+    async fn hold(&mut self, header: Option<&ResponseHeader>, since: i64, lease: i64) -> Result<Step, Fault> {
         let Self { etcd, who, session, .. } = *self;
         // Not with a lease that is nearly over: a wait may have outlived the right to prove its renewals.
-        if etcd.session(who.keys).await?.lease != session.lease {
+        if etcd.session(&who.keys).await?.lease != session.lease {
             return Err(Fault::LeaseGone);
         }
         let mut leased_at = session.renewed.get();
         if lease != session.lease {
-            let proven = |renewal: &Renewal| renewal.lease == lease && renewal.is_proven_by(view.header.as_ref());
+            let proven = |renewal: &Renewal| renewal.lease == lease && renewal.is_proven_by(header);
             let Some(renewal) = self.common.filter(proven) else {
                 self.common = match etcd.renew_common(lease).await {
                     // The main key goes with it, as the next look shows.
                     Err(Fault::LeaseGone) => None,
                     renewal => Some(renewal?),
                 };
-                return Ok(None);
+                return Ok(Step::Continue(self.look(None).await?));
             };
             leased_at = leased_at.min(renewal.sent);
         }
-        let is_contended = has_waited || who.ask.attempt == Attempt::Steal;
-        etcd.granted(who.ask, since, (session.lease, lease), is_contended);
-        Ok(Some(Taken {
+        let is_contended = self.has_waited || who.ask.attempt == Attempt::Steal;
+        etcd.granted(who.ask, since, lease, is_contended);
+        Ok(Step::Break(Taken {
             token: Some(since.unsigned_abs()),
             leased_at,
         }))

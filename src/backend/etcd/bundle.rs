@@ -26,7 +26,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::task::spawn_local;
 use tokio::time::timeout;
-use tonic::{Code, Status};
+use tonic::Status;
 
 /// etcd takes 128 operations in one transaction by default, those of the largest part included.
 const MOST: usize = 64;
@@ -60,7 +60,7 @@ struct Part {
     answer: oneshot::Sender<Outcome>,
 }
 
-/// `None`: it was refused in company, and is to be sent alone.
+/// `None`: it has no company or was refused in it, and is to be sent alone.
 type Outcome = Option<Result<Answer, etcd_client::Error>>;
 
 /// The parts of the next bundle.
@@ -109,17 +109,15 @@ impl Bundles {
 
     async fn deliver(self: Rc<Self>, to: Arc<Connection>, mut parts: Vec<Part>) {
         parts.retain(|part| !part.answer.is_closed());
-        let txn = match &mut *parts {
-            [] => return,
-            [only] => mem::take(&mut only.txn),
-            several => together(several),
-        };
+        if parts.len() < 2 {
+            return answer(parts, [None]);
+        }
+        let txn = together(&mut parts);
         let result = tokio::select! {
             result = send_alone(to, txn) => result,
             () = abandoned(&mut parts) => return,
         };
         match result {
-            Ok(response) if parts.len() == 1 => answer(parts, [Some(Ok(response.into()))]),
             Ok(response) => {
                 let header = response.header().cloned();
                 let answers = response.op_responses().into_iter();
@@ -134,22 +132,15 @@ impl Bundles {
                     }),
                 );
             }
-            Err(error)
-                if parts.len() == 1
-                    || matches!(
-                        fault::sort(&error, "", &Credentials::default()),
-                        Fault::Unusable(_) | Fault::OldToken(_)
-                    ) =>
-            {
-                answer(parts, repeat_with(|| Some(Err(copy(&error)))));
-            }
-            Err(error) => {
-                if matches!(&error, etcd_client::Error::GRpcStatus(status) if status.code() == Code::InvalidArgument) {
-                    // Too many operations or too long for this server.
-                    self.most.set((parts.len() / 2).max(1));
+            Err(error) => match fault::sort(&error, "", &Credentials::default()) {
+                Fault::Unusable(_) | Fault::OldToken(_) => answer(parts, repeat_with(|| Some(Err(copy(&error))))),
+                fault => {
+                    if let Fault::TooMuch(_) = fault {
+                        self.most.set(parts.len() / 2);
+                    }
+                    answer(parts, repeat_with(|| None));
                 }
-                answer(parts, repeat_with(|| None));
-            }
+            },
         }
     }
 }

@@ -1,11 +1,11 @@
 //! How a connection to one address is made: TCP without delay, TLS, HTTP/2. And what a server is that is not etcd.
 
-use crate::backend::dial::{Stream, race};
+use crate::backend::dial::{Stream, race, resolve};
 use crate::backend::tls;
 use crate::error::{Error, Kind, Result};
 use crate::options::{RemoteOptions, Tls};
 use crate::url::Address;
-use etcd_client::{BalancedChannelBuilder, Channel};
+use etcd_client::Channel;
 use futures_util::future::TryFutureExt;
 use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
@@ -14,11 +14,9 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::lookup_host;
-use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
-use tonic::transport::{Endpoint, Uri, channel::Change};
+use tonic::transport::{Endpoint, Uri};
 use tower::service_fn;
 
 /// etcd refuses clients that ping more often than every five seconds.
@@ -75,20 +73,6 @@ fn connector(address: &Address, options: &RemoteOptions, turn: u64) -> Result<Co
     })
 }
 
-/// Hands a ready-made channel to etcd-client, which would otherwise balance over all addresses, dead ones included.
-pub struct Given {
-    pub channel: Channel,
-    pub updates: mpsc::Sender<Change<Uri, Endpoint>>,
-}
-
-impl BalancedChannelBuilder for Given {
-    type Error = etcd_client::Error;
-
-    fn balanced_channel(self, _: usize) -> Result<(Channel, mpsc::Sender<Change<Uri, Endpoint>>), Self::Error> {
-        Ok((self.channel, self.updates))
-    }
-}
-
 #[derive(Clone)]
 struct Connector {
     address: Address,
@@ -98,10 +82,8 @@ struct Connector {
 
 impl Connector {
     async fn dial(self) -> io::Result<Box<dyn Stream>> {
-        let mut addresses: Vec<_> = lookup_host((&*self.address.host, self.address.port)).await?.collect();
-        let count = addresses.len().max(1);
-        addresses.rotate_left(usize::try_from(self.turn).unwrap_or(0) % count);
-        let tcp = race(addresses).await?;
+        let turn = usize::try_from(self.turn).unwrap_or(0);
+        let tcp = race(resolve(&self.address.host, self.address.port, turn).await?).await?;
         Ok(match self.secure {
             None => Box::new(tcp),
             Some((connector, name)) => Box::new(connector.connect(name, tcp).await?),

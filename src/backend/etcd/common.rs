@@ -87,8 +87,7 @@ impl Etcd {
         if let Some(own) = own
             && let Ok(0) = keys_under(&self.link, own).await
         {
-            // If it fails, the lease ends by itself.
-            let _ = lease::revoke(&self.link, own).await;
+            lease::revoke(&self.link, own).await;
         }
     }
 }

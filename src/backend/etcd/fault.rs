@@ -81,7 +81,11 @@ pub fn sort(error: &etcd_client::Error, peer: &str, credentials: &Credentials) -
     match status.code() {
         Code::NotFound if says("lease not found") => Fault::LeaseGone,
         Code::FailedPrecondition if says("lease already exists") => Fault::LeaseExists,
-        _ if says("revision of auth store is old") || says("invalid auth token") => {
+        // A connection of the time when the server let everybody in has no token.
+        _ if says("revision of auth store is old")
+            || says("invalid auth token")
+            || says("user name is empty") && credentials.user.is_some() =>
+        {
             let message = format!("etcd at {peer} accepts no token of this user while users or roles change");
             Fault::OldToken(error(Kind::Connect, message))
         }
@@ -91,10 +95,6 @@ pub fn sort(error: &etcd_client::Error, peer: &str, credentials: &Credentials) -
         }
         Code::Unauthenticated => refused(peer, text),
         Code::InvalidArgument if says("authentication failed") || says("user name is empty") => refused(peer, text),
-        Code::FailedPrecondition if says("authentication is not enabled") => {
-            let message = format!("etcd at {peer} has no authentication enabled, but the URL names a user");
-            Fault::Refused(error(Kind::Auth, message))
-        }
         // A learner, or a node that is not ready, says so by this code from version 3.6 on.
         Code::FailedPrecondition => unreachable(peer, text),
         Code::ResourceExhausted if says("database space exceeded") => {
@@ -111,6 +111,11 @@ pub fn sort(error: &etcd_client::Error, peer: &str, credentials: &Credentials) -
         }
         _ => Fault::Refused(error(Kind::Server, format!("etcd at {peer} refused: {text}"))),
     }
+}
+
+/// Whether a server refuses a login because it needs none.
+pub fn lets_all_in(error: &etcd_client::Error) -> bool {
+    matches!(error, etcd_client::Error::GRpcStatus(status) if status.message().contains("authentication is not enabled"))
 }
 
 /// What a node that stops, or hands its leadership to another, says without sorting it out itself.

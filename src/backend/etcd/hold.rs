@@ -9,11 +9,13 @@ use super::bundle::pair;
 use super::fault::Fault;
 use super::keys::{Keys, Pair, SHARED, value_of};
 use super::store::{Etcd, Hold};
-use super::watch::{Change, MENDING, Watcher};
+use super::watch::{MENDING, Watcher};
 use crate::backend::{Ask, Identity, Owner};
 use crate::clock;
 use crate::core::mode::Mode;
 use etcd_client::{KeyValue, Txn, TxnOp};
+use futures_util::future::OptionFuture;
+use std::mem::replace;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -25,18 +27,17 @@ const PATIENCE: Duration = Duration::from_secs(1);
 
 impl Etcd {
     /// Notes the grant and begins to watch it. `is_contended`: others held the lock, or waited, and may want it again.
-    pub fn granted(&self, ask: &Rc<Ask>, revision: i64, (session, lease): (i64, i64), is_contended: bool) {
+    pub fn granted(&self, ask: &Rc<Ask>, revision: i64, lease: i64, is_contended: bool) {
         let mut watch = JoinSet::new();
         watch.spawn_local(watch_over(self.me.clone(), ask.clone(), is_contended));
         let hold = Hold {
             ask: ask.clone(),
             revision,
-            session,
             lease,
             since: clock::now(),
             successor: None,
             is_leaving: false,
-            _watch: Rc::new(watch),
+            _watch: watch,
         };
         self.holds.borrow_mut().insert(ask.owner.clone(), hold);
     }
@@ -53,17 +54,9 @@ impl Etcd {
         self.context.lose(&hold.ask, &why, None);
     }
 
-    fn set_successor(&self, owner: &Owner, successor: Option<Pair>) {
-        if let Some(hold) = self.holds.borrow_mut().get_mut(owner) {
-            hold.successor = successor;
-        }
-    }
-
-    /// Whether the lock's main key lives under another lease than before.
-    fn set_lease(&self, owner: &Owner, lease: i64) -> bool {
-        let mut holds = self.holds.borrow_mut();
-        let hold = holds.get_mut(owner);
-        hold.is_some_and(|hold| std::mem::replace(&mut hold.lease, lease) != lease)
+    /// What `change` gives, if the hold is still known.
+    fn change_hold<T>(&self, owner: &Owner, change: impl FnOnce(&mut Hold) -> T) -> Option<T> {
+        self.holds.borrow_mut().get_mut(owner).map(change)
     }
 }
 
@@ -80,7 +73,7 @@ async fn watch_over(etcd: Weak<Etcd>, ask: Rc<Ask>, is_contended: bool) {
     let keys = Keys::new(&ask.id);
     let watching = Watching { etcd, ask, keys };
     // In a busy queue most holds are over before a watch of them would pay; one look finds the next waiter.
-    if !is_contended || matches!(watching.look().await, Ok(look) if look.has_successor) {
+    if !is_contended || matches!(watching.look().await, Ok((_, true))) {
         clock::sleep(SHORT).await;
     }
     loop {
@@ -101,18 +94,13 @@ struct Watching {
     keys: Keys,
 }
 
-struct Look {
-    revision: i64,
-    has_successor: bool,
-}
-
 impl Watching {
     fn etcd(&self) -> Watched<Rc<Etcd>> {
         self.etcd.upgrade().ok_or(None)
     }
 
-    /// Looks whether the hold stands, and who waits first.
-    async fn look(&self) -> Watched<Look> {
+    /// Looks whether the hold stands, and who waits first. Gives the revision of that, and whether anybody waits.
+    async fn look(&self) -> Watched<(i64, bool)> {
         let etcd = self.etcd()?;
         let owner = &self.ask.owner;
         let txn = Txn::new().and_then([
@@ -130,16 +118,16 @@ impl Watching {
         }
         let first = pair(&answers, 2).map(Pair::from);
         let has_successor = first.is_some();
-        etcd.set_successor(owner, first);
         let lease = pair(&answers, 0).map_or(0, KeyValue::lease);
-        if etcd.set_lease(owner, lease) {
+        let before = etcd.change_hold(owner, |hold| {
+            hold.successor = first;
+            replace(&mut hold.lease, lease)
+        });
+        if before.is_some_and(|before| before != lease) {
             // Another process has put the readers' main key under a lease that all keep alive, and may have gone again.
             let _ = etcd.renew_common(lease).await;
         }
-        Ok(Look {
-            revision: answer.revision(),
-            has_successor,
-        })
+        Ok((answer.revision(), has_successor))
     }
 
     /// Watches the main key and a reader's own key or, for the next in line, the queue.
@@ -159,24 +147,25 @@ impl Watching {
         let turn = beginning.acquire().await;
         let watches = self.watches().await;
         // Looking after the watches began leaves no gap.
-        let look = self.look().await?;
+        let (seen, has_successor) = self.look().await?;
         drop(turn);
         let (mut main, other) = watches?;
         let is_shared = self.ask.mode == Mode::Shared;
-        let mut other = Some(other).filter(|_| is_shared || !look.has_successor);
+        let mut other = Some(other).filter(|_| is_shared || !has_successor);
         loop {
             let (change, is_own) = tokio::select! {
                 biased;
                 change = main.next() => (change, true),
-                change = next_of(&mut other) => (change, is_shared),
+                Some(change) = OptionFuture::from(other.as_mut().map(Watcher::next)) => (change, is_shared),
             };
             match change {
                 // What the look has seen already.
-                Some(change) if change.revision <= look.revision => {}
+                Some(change) if change.revision <= seen => {}
                 // The first one that comes to an empty queue is the first waiter.
                 Some(change) if !is_own => {
                     if change.now.is_some() {
-                        self.etcd()?.set_successor(&self.ask.owner, change.now);
+                        let owner = &self.ask.owner;
+                        self.etcd()?.change_hold(owner, |hold| hold.successor = change.now);
                         other = None;
                     }
                 }
@@ -184,12 +173,5 @@ impl Watching {
                 Some(_) | None => return Ok(()),
             }
         }
-    }
-}
-
-async fn next_of(watcher: &mut Option<Watcher>) -> Option<Change> {
-    match watcher {
-        Some(watcher) => watcher.next().await,
-        None => std::future::pending().await,
     }
 }

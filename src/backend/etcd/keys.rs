@@ -111,8 +111,8 @@ pub fn all(prefix: &str) -> TxnOp {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Part {
     Main,
-    Place,
     Reader,
+    Place,
 }
 
 /// The lock of a key that tells who holds or waits, and what of it this is.

@@ -143,11 +143,11 @@ impl Purpose {
     }
 }
 
-/// Grants the lease of this number, unless an earlier message of ours did.
-pub async fn grant(link: &Link, lease: i64, ttl: Duration) -> Result<(), Fault> {
-    let seconds = whole_seconds(ttl);
+/// Grants this lease, unless an earlier message of ours did.
+pub async fn grant(link: &Link, new: Renewal) -> Result<(), Fault> {
+    let seconds = whole_seconds(new.ttl);
     let exchange = async |to: Arc<Connection>| {
-        let options = LeaseGrantOptions::new().with_id(lease);
+        let options = LeaseGrantOptions::new().with_id(new.lease);
         to.client.lease_client().grant(seconds, Some(options)).await
     };
     match link.call(exchange).await {
@@ -156,13 +156,10 @@ pub async fn grant(link: &Link, lease: i64, ttl: Duration) -> Result<(), Fault> 
     }
 }
 
-/// Ends a lease, unless it has ended already.
-pub async fn revoke(link: &Link, lease: i64) -> Result<(), Fault> {
+/// Ends a lease. If that fails, it ends by itself.
+pub async fn revoke(link: &Link, lease: i64) {
     let exchange = async |to: Arc<Connection>| to.client.lease_client().revoke(lease).await;
-    match link.call(exchange).await {
-        Ok(_) | Err(Fault::LeaseGone) => Ok(()),
-        Err(fault) => Err(fault),
-    }
+    let _ = link.call(exchange).await;
 }
 
 /// etcd counts leases in whole seconds.

@@ -4,7 +4,7 @@
 //! a connection that was cut meanwhile is noticed only by using it. **Every exchange may therefore reach the server more
 //! than once**, also long after it was given up here; whoever composes one takes care that this does no harm.
 
-use super::channel::{Given, lazy};
+use super::channel::lazy;
 use super::fault::{self, Fault};
 use crate::backend::{Context, Event, SingleFlight};
 use crate::clock;
@@ -16,7 +16,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 /// An administrator who changes users and roles makes tokens old several times in a row: so many new ones per exchange,
@@ -41,7 +41,7 @@ pub struct Link {
     me: Weak<Link>,
     server: Server,
     /// How long one exchange may take, all addresses included.
-    limit: Duration,
+    pub limit: Duration,
     /// Where to tell that the connection is lost, and that it is back.
     context: Option<Context>,
     current: RefCell<Option<Arc<Connection>>>,
@@ -76,10 +76,6 @@ impl Link {
         self.server.addresses[self.at.get()].to_string()
     }
 
-    pub fn limit(&self) -> Duration {
-        self.limit
-    }
-
     /// Whether there is a connection in use.
     pub fn is_open(&self) -> bool {
         self.current.borrow().is_some()
@@ -94,6 +90,15 @@ impl Link {
     pub fn given_up(&self) -> impl Future<Output = ()> + use<> {
         let mut epoch = self.epoch.subscribe();
         async move { drop(epoch.changed().await) }
+    }
+
+    /// What this `work` with the connection gives. If that does not come within the limit, the connection is given up.
+    pub async fn in_time<T>(&self, work: impl Future<Output = Result<T, Fault>>) -> Result<T, Fault> {
+        let (peer, epoch) = (self.peer(), self.epoch());
+        timeout(self.limit, work).await.unwrap_or_else(|_| {
+            self.drop_connection(epoch);
+            Err(fault::silent(&peer, self.limit))
+        })
     }
 
     /// Does one exchange. Bounded by the limit.
@@ -130,9 +135,15 @@ impl Link {
             let share = left / u32::try_from(others + 1).unwrap_or(1);
             let epoch = self.epoch();
             let peer = self.peer();
-            let fault = match timeout(share, self.once(exchange)).await {
+            let once = async {
+                let answered = exchange(self.connection().await?).await;
+                answered.map_err(|error| fault::sort(&error, &self.peer(), &self.server.credentials))
+            };
+            let fault = match timeout(share, once).await {
                 Ok(Ok(())) => {
-                    self.arrived();
+                    if self.down.replace(false) {
+                        self.tell(Event::Reconnected);
+                    }
                     return Ok(());
                 }
                 Ok(Err(fault)) => fault,
@@ -168,28 +179,8 @@ impl Link {
         }
     }
 
-    async fn once(&self, exchange: &Exchange<'_>) -> Result<(), Fault> {
-        let connection = self.connection().await?;
-        exchange(connection)
-            .await
-            .map_err(|error| fault::sort(&error, &self.peer(), &self.server.credentials))
-    }
-
-    /// The connection in use, within the limit.
-    pub async fn connection_in_time(&self) -> Result<Arc<Connection>, Fault> {
-        let epoch = self.epoch();
-        match timeout(self.limit, self.connection()).await {
-            Ok(result) => result,
-            Err(_) => {
-                let fault = fault::silent(&self.peer(), self.limit);
-                self.drop_connection(epoch);
-                Err(fault)
-            }
-        }
-    }
-
     /// The connection in use. Without a user this needs no exchange.
-    async fn connection(&self) -> Result<Arc<Connection>, Fault> {
+    pub async fn connection(&self) -> Result<Arc<Connection>, Fault> {
         if let Some(connection) = &*self.current.borrow() {
             return Ok(connection.clone());
         }
@@ -238,12 +229,6 @@ impl Link {
         is_current
     }
 
-    fn arrived(&self) {
-        if self.down.replace(false) {
-            self.tell(Event::Reconnected);
-        }
-    }
-
     fn tell(&self, event: Event) {
         if let Some(context) = &self.context {
             context.tell(event);
@@ -264,16 +249,10 @@ async fn log_in(server: Server, at: usize, turn: u64, limit: Duration) -> Result
             Kind::Connect => Fault::Unusable(error),
             _ => Fault::Refused(error),
         })?;
-    let connect = async |options| {
-        // etcd-client announces the address to the balancer that we do not use; it must find somebody listening.
-        let (updates, _listening) = mpsc::channel(1);
-        let ready_made = Given {
-            channel: channel.clone(),
-            updates,
-        };
-        Client::connect_with_balanced_channel([format!("http://{address}")], Some(options), ready_made).await
-    };
-    let mut options = ConnectOptions::new().with_require_leader(true);
+    // By itself, etcd-client would balance over all addresses, dead ones included.
+    let connect = async |options| Client::from_channel(channel.clone(), Some(options)).await;
+    let plain = ConnectOptions::new().with_require_leader(true);
+    let mut options = plain.clone();
     if let Some(user) = &given.user {
         let greeting = async { connect(ConnectOptions::new()).await?.status().await };
         // Any answer will do: what is wrong, the login will tell.
@@ -282,7 +261,13 @@ async fn log_in(server: Server, at: usize, turn: u64, limit: Duration) -> Result
         let password = given.password.as_ref().map_or("", |password| password.reveal());
         options = options.with_user(user, password);
     }
-    let client = timeout(LONGEST_LOGIN, connect(options))
+    let login = async {
+        match connect(options).await {
+            Err(error) if fault::lets_all_in(&error) => connect(plain).await,
+            answer => answer,
+        }
+    };
+    let client = timeout(LONGEST_LOGIN, login)
         .await
         .map_err(|_| fault::silent(&peer, LONGEST_LOGIN))?
         .map_err(|error| fault::sort(&error, &peer, credentials))?;

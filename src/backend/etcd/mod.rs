@@ -43,21 +43,23 @@ mod tests;
 mod view;
 mod watch;
 
-use crate::backend::{Ask, Backend, Context, Info, Owner, Refusal, Released, Snapshot, Snapshots, Taken};
+use crate::backend::{Ask, Backend, Context, Owner, Refusal, Released, Snapshot, Snapshots, Taken};
 use crate::clock;
 use crate::core::lease::Terms;
 use crate::error::{Error, Kind, Result};
 use crate::url::Server;
 use async_trait::async_trait;
-use bundle::{pair, pairs};
+use bundle::pairs;
 use etcd_client::{KeyValue, Txn, TxnOp};
-use keys::{Keys, Part, SHARED, info_of};
+use futures_util::stream::{self, StreamExt};
+use keys::{Keys, SHARED, info_of};
 use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use store::Etcd;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// How long to find out what a server is that is not etcd, or a tenth of `connect_timeout` if that is more.
 const DOUBT: Duration = Duration::from_millis(500);
@@ -88,17 +90,11 @@ async fn name_stranger(error: Error, server: &Server, deadline: Instant) -> Erro
         return error;
     }
     let limit = DOUBT.max(server.options.connect_timeout / 10);
-    for address in &server.addresses {
-        let left = deadline.saturating_duration_since(Instant::now());
-        if left.is_zero() {
-            // Whoever waits for us would hear nothing at all.
-            break;
-        }
-        if let Some(better) = channel::identify(address, &server.options, limit.min(left)).await {
-            return better;
-        }
-    }
-    error
+    let identify = |address| channel::identify(address, &server.options, limit);
+    let mut found = pin!(stream::iter(&server.addresses).filter_map(identify));
+    // Later, whoever waits for us would hear nothing at all.
+    let better = timeout_at(deadline, found.next()).await;
+    better.ok().flatten().unwrap_or(error)
 }
 
 #[async_trait(?Send)]
@@ -121,7 +117,10 @@ impl Backend for Etcd {
         let answer = self.take_lock(&ask).await;
         // Nobody withdraws an ask that was refused: what it has on its way must lose its effect here.
         if answer == Err(Refusal::Busy) && !self.is_settled(&ask.owner) {
-            self.give_back(&ask).await?;
+            // Never `Away`: asked again, it could get a hold that this message ends when it arrives late.
+            self.give_back(&ask)
+                .await
+                .map_err(|fault| Refusal::Failed(fault.into()))?;
         }
         answer
     }
@@ -142,12 +141,12 @@ impl Backend for Etcd {
             keys::all(&keys.queue),
         ];
         let answers = self.read(Txn::new().and_then(reads)).await?.response.op_responses();
-        Ok(shown(pair(&answers, 0), pairs(&answers, 1), pairs(&answers, 2)))
+        Ok(shown([0, 1, 2].map(|index| pairs(&answers, index))))
     }
 
     /// As of one revision.
     async fn list(&self, _known: BTreeSet<Arc<str>>) -> Result<Snapshots> {
-        let mut locks: BTreeMap<Arc<str>, Seen> = BTreeMap::new();
+        let mut locks: BTreeMap<Arc<str>, [Vec<KeyValue>; 3]> = BTreeMap::new();
         let (mut from, mut as_of) = (keys::PROBE.as_bytes().to_vec(), 0);
         loop {
             let answer = self.read(Txn::new().and_then([keys::every(from, as_of, PAGE)])).await?;
@@ -160,50 +159,38 @@ impl Backend for Etcd {
                 let Some((id, part)) = std::str::from_utf8(pair.key()).ok().and_then(keys::part_of) else {
                     continue;
                 };
-                let seen = locks.entry(id.into()).or_default();
-                match part {
-                    Part::Main => seen.main = Some(pair.clone()),
-                    Part::Reader => seen.readers.push(pair.clone()),
-                    Part::Place => seen.waiters.push(pair.clone()),
-                }
+                locks.entry(id.into()).or_default()[part as usize].push(pair.clone());
             }
             match found.last() {
                 Some(last) if found.len() >= PAGE as usize => from = [last.key(), b"\0"].concat(),
                 _ => break,
             }
         }
-        let snapshot = |(id, mut seen): (Arc<str>, Seen)| {
-            seen.readers.sort_by_key(KeyValue::create_revision);
-            seen.waiters.sort_by_key(KeyValue::create_revision);
-            (id, shown(seen.main.as_ref(), &seen.readers, &seen.waiters))
+        let snapshot = |(id, mut parts): (Arc<str>, [Vec<KeyValue>; 3])| {
+            parts
+                .iter_mut()
+                .for_each(|pairs| pairs.sort_by_key(KeyValue::create_revision));
+            (id, shown(parts.each_ref().map(Vec::as_slice)))
         };
         Ok(locks.into_iter().map(snapshot).collect())
     }
 
     async fn close(&self) {
         // Errors are of no interest: what is left ends with the lease.
-        let _ = tokio::time::timeout(self.link.limit(), self.end()).await;
+        let _ = timeout(self.link.limit, self.end()).await;
         self.hub.close();
     }
 }
 
-/// The keys of one lock that tell who holds and who waits.
-#[derive(Default)]
-struct Seen {
-    main: Option<KeyValue>,
-    readers: Vec<KeyValue>,
-    waiters: Vec<KeyValue>,
-}
-
-/// A holder or waiter that is 1.1.2 shows as an exclusive holder of whom nothing is known, or not at all.
-fn shown(main: Option<&KeyValue>, readers: &[KeyValue], waiters: &[KeyValue]) -> Snapshot {
+/// What the keys of one lock tell, in the order of [`keys::Part`] and of age. A holder or waiter that is 1.1.2 shows as an exclusive holder of whom
+/// nothing is known, or not at all.
+fn shown([main, readers, waiters]: [&[KeyValue]; 3]) -> Snapshot {
     let info =
         |pair: &KeyValue, token: Option<i64>| info_of(pair.value(), token.map(i64::unsigned_abs)).unwrap_or_default();
     let reader = |pair: &KeyValue| info(pair, Some(pair.create_revision()));
-    let held: Vec<Info> = match main {
-        None => Vec::new(),
-        Some(main) if main.value() == SHARED => readers.iter().map(reader).collect(),
-        Some(main) => vec![info(main, Some(main.mod_revision()))],
+    let held = match main {
+        [main] if main.value() == SHARED => readers.iter().map(reader).collect(),
+        main => main.iter().map(|main| info(main, Some(main.mod_revision()))).collect(),
     };
     let pending = waiters.iter().map(|waiter| info(waiter, None)).collect();
     Snapshot { held, pending }

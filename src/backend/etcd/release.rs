@@ -10,7 +10,7 @@ use crate::backend::{Ask, Released};
 use crate::clock;
 use crate::core::mode::Mode;
 use crate::error::Error;
-use etcd_client::{Compare, GetOptions, KeyValue, Txn, TxnOp, TxnOpResponse, TxnResponse};
+use etcd_client::{Compare, GetOptions, KeyValue, Txn, TxnOp, TxnOpResponse};
 use std::sync::Arc;
 use tokio::time::timeout;
 
@@ -89,7 +89,10 @@ impl Etcd {
                 heir = first.map_or(Heir::Nobody, Heir::Waiter);
                 continue;
             }
-            break (ask.mode == Mode::Shared && has_deleted(otherwise), full);
+            // A reader has left the lock to the others if its key was there.
+            let cleared = otherwise.op_responses();
+            let has_deleted = matches!(cleared.first(), Some(TxnOpResponse::Delete(gone)) if gone.deleted() > 0);
+            break (ask.mode == Mode::Shared && has_deleted, full);
         };
         if let Some(error) = full {
             return Err(Fault::Full(error));
@@ -142,7 +145,7 @@ impl Etcd {
                     now.into_iter().for_each(|main| etcd.contention.see(&id, &main));
                 }
             };
-            let over: Result<Option<()>, _> = timeout(legacy::length(gap.sent), look).await;
+            let over: Result<Option<()>, _> = timeout(legacy::length(gap.granted.sent), look).await;
             if over.is_ok() {
                 // The watch broke, or the last mutex was closed: the gap lasts as long as its lease.
                 gap.keep();
@@ -187,7 +190,7 @@ impl<'a> Leaving<'a> {
                 (Some(first.stands()), vec![main, delete(&*first.key)])
             }
             Heir::Waiter(first) => (Some(first.stands()), vec![free]),
-            Heir::Legacy(gap) => (None, vec![free, put(&*keys.gap, b"", gap.number)]),
+            Heir::Legacy(gap) => (None, vec![free, put(&*keys.gap, b"", gap.granted.lease)]),
             Heir::Whoever(_) => (None, vec![free]),
         };
         let leave = pass.into_iter().chain(reader.clone()).chain(tombstone.clone());
@@ -204,9 +207,4 @@ impl<'a> Leaving<'a> {
             .and_then(leave.collect::<Vec<_>>())
             .or_else([TxnOp::txn(otherwise)])
     }
-}
-
-/// Whether the first operation has deleted a key: that of a reader, who leaves the lock to the others.
-fn has_deleted(response: &TxnResponse) -> bool {
-    matches!(response.op_responses().first(), Some(TxnOpResponse::Delete(gone)) if gone.deleted() > 0)
 }

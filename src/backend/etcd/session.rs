@@ -4,26 +4,25 @@
 //! its time to live, so the process's places and holds go together.
 
 use super::bundle::pair;
-use super::fault::{self, Fault, unreachable};
+use super::fault::{Fault, unreachable};
 use super::hold::stands;
-use super::keys::{self, Keys};
+use super::keys::Keys;
 use super::lease::{self, Purpose, Renewal, keep_alive};
 use super::link::Link;
-use super::store::{Etcd, Hold, Session, get, read};
+use super::store::{Etcd, Session, get, probe, read};
 use crate::backend::{Ask, Owner, Stage};
 use crate::clock;
 use crate::core::mode::Mode;
 use crate::error::Result;
 use etcd_client::{ResponseHeader, Txn, TxnOp, TxnResponse};
 use futures_util::future::{FutureExt, select_ok};
-use futures_util::stream::{self, StreamExt};
+use futures_util::stream::{self, FuturesUnordered, StreamExt};
 use std::cell::Cell;
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 /// How often a renewal is repeated at once because the leader changed while it was proven.
 const TERMS: usize = 3;
@@ -32,24 +31,15 @@ const READS_AT_A_TIME: usize = 50;
 /// Keep-alives under way together; each is a stream of its own on the one connection.
 const AT_A_TIME: usize = 500;
 
-impl Session {
-    /// Whether so little of the lease is used up that nothing need be asked before using it.
-    fn is_fresh(&self, ttl: Duration) -> bool {
-        clock::now().since(self.renewed.get()) < ttl / 2
-    }
-
-    fn confirm(&self, sent: crate::core::time::Moment) {
-        self.renewed.set(self.renewed.get().max(sent));
-    }
-}
-
 /// What came of keeping each lease alive.
 type Renewals = HashMap<i64, Result<Renewal, Fault>>;
 
 impl Etcd {
     /// The session, with at least half its time left or just renewed, for an ask of the lock that `keys` names.
     pub async fn session(&self, keys: &Keys) -> Result<Rc<Session>, Fault> {
-        let fresh = || self.current().filter(|session| session.is_fresh(self.ttl));
+        // So little of the lease is used up that nothing need be asked before using it.
+        let is_fresh = |session: &Rc<Session>| clock::now().since(session.renewed.get()) < self.ttl / 2;
+        let fresh = || self.current().filter(is_fresh);
         if let Some(session) = fresh() {
             return Ok(session);
         }
@@ -84,7 +74,7 @@ impl Etcd {
                 other => other?,
             };
             if renewal.is_proven_by(get(&self.link, key).await?.header()) {
-                session.confirm(renewal.sent);
+                session.renewed.update(|before| before.max(renewal.sent));
                 return Ok(true);
             }
         }
@@ -121,51 +111,41 @@ impl Etcd {
         if self.renewer.is_open() {
             return Ok(self.renewer.clone());
         }
-        let (limit, epoch) = (self.renewer.limit(), self.renewer.epoch());
         let answering = |link: &Rc<Link>, pause| {
             let link = link.clone();
             async move {
                 sleep(pause).await;
-                match get(&link, keys::PROBE).await {
-                    Ok(_) | Err(Fault::Forbidden(_)) => Ok(link),
-                    Err(fault) => Err(fault),
-                }
+                probe(&link).await.map(|()| link)
             }
         };
         // It goes on if the other one is quicker, and is there for the next renewal.
         let own = tokio::task::spawn_local(answering(&self.renewer, Duration::ZERO));
         let own = async { own.await.map_err(|_| self.closed())? };
-        let found = select_ok([own.boxed_local(), answering(&self.link, limit / 4).boxed_local()]);
-        match timeout(limit, found).await {
-            Ok(found) => Ok(found?.0),
-            Err(_) => {
-                self.renewer.drop_connection(epoch);
-                Err(fault::silent(&self.renewer.peer(), limit))
-            }
-        }
+        let other = answering(&self.link, self.renewer.limit / 4);
+        let found = select_ok([own.boxed_local(), other.boxed_local()]);
+        Ok(self.renewer.in_time(found).await?.0)
     }
 
     /// Gives the holds that stand, but are not proven, if it is worth another try at once: the leader changed, or the lock lives under another
     /// lease now.
     async fn renew_once(
         &self,
-        link: &Rc<Link>,
+        link: &Link,
         session: &Session,
         held: Vec<Rc<Ask>>,
         gone: &mut Vec<Owner>,
     ) -> Result<Option<Vec<Rc<Ask>>>, Fault> {
-        let mut renewals = self.keep_all_alive(link, session.lease, &held).await;
-        let own = match renewals.remove(&session.lease).ok_or_else(|| self.closed())? {
+        let renewals = self.keep_all_alive(link, session.lease, &held).await;
+        let own = match renewals.get(&session.lease).cloned().ok_or_else(|| self.closed())? {
             Err(Fault::LeaseGone) => {
                 self.session_ended(session);
                 return Ok(None);
             }
             own => own?,
         };
-        renewals.insert(own.lease, Ok(own));
         let (mut unproven, mut repeat) = (Vec::new(), false);
         let mut rest = vec![held];
-        let mut under_way = JoinSet::new();
+        let mut under_way = FuturesUnordered::new();
         let mut failure = None;
         loop {
             while failure.is_none()
@@ -175,18 +155,15 @@ impl Etcd {
                 if some.len() > self.holds_per_read.get() {
                     rest.push(some.split_off(self.holds_per_read.get()));
                 }
-                let (link, any) = (link.clone(), session.key.clone());
-                under_way.spawn_local(async move {
-                    let answer = read_keys(&link, &any, &some).await;
-                    (some, answer)
-                });
+                under_way.push(async move { (read_keys(link, &session.key, &some).await, some) });
             }
-            let Some(read) = under_way.join_next().await else { break };
-            let (mut some, answer) = read.map_err(|_| self.closed())?;
+            let Some((answer, mut some)) = under_way.next().await else {
+                break;
+            };
             let half = some.len() / 2;
             match answer {
                 Ok(response) if own.is_proven_by(response.header()) => {
-                    session.confirm(own.sent);
+                    session.renewed.update(|before| before.max(own.sent));
                     unproven.extend(self.prove(some, own, &renewals, &response, gone));
                 }
                 Ok(_) => {
@@ -284,13 +261,10 @@ impl Etcd {
         if session.over.send_replace(true) {
             return;
         }
-        self.session
-            .borrow_mut()
-            .take_if(|current| current.lease == session.lease);
-        let of_session = |hold: &Hold| hold.session == session.lease;
-        let lost: Vec<_> = self.holds.borrow_mut().extract_if(|_, hold| of_session(hold)).collect();
-        for (_, hold) in lost {
-            self.lose(&hold, "the etcd lease of this process has ended");
+        // Until now no other one has begun, and nothing was granted under another.
+        self.session.take();
+        for hold in self.holds.take().values() {
+            self.lose(hold, "the etcd lease of this process has ended");
         }
     }
 
@@ -299,7 +273,7 @@ impl Etcd {
         self.holds.borrow_mut().clear();
         let session = self.session.borrow_mut().take();
         if let Some(session) = session {
-            let _ = lease::revoke(&self.link, session.lease).await;
+            lease::revoke(&self.link, session.lease).await;
         }
         self.end_common().await;
         self.background.done().await;

@@ -68,14 +68,12 @@ pub struct Session {
 }
 
 /// What the server has of an ask that was granted.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub struct Hold {
     pub ask: Rc<Ask>,
     /// The last one at which the server is known to have had it: that of the grant, or of a renewal.
     pub revision: i64,
-    /// The process's lease at the grant.
-    pub session: i64,
-    /// The lease of the lock's main key, as it was last seen: the same, or one that all readers keep alive.
+    /// The lease of the lock's main key, as it was last seen: the session's, or one that all readers keep alive.
     pub lease: i64,
     pub since: Moment,
     /// Who comes next, as far as is known.
@@ -83,7 +81,7 @@ pub struct Hold {
     /// It is being given back: that its keys go is no loss.
     pub is_leaving: bool,
     /// The task that watches it, which ends with this.
-    pub _watch: Rc<JoinSet<()>>,
+    pub _watch: JoinSet<()>,
 }
 
 /// Locked while a message of an ask is under way that may take something for it. Afterwards: the lease that such a message carries which
@@ -93,25 +91,21 @@ pub type LastMessage = Arc<Mutex<Option<i64>>>;
 /// A lease that ends with this value unless it is kept.
 pub struct NewLease {
     etcd: Weak<Etcd>,
-    pub number: i64,
-    /// Before the server was asked for it.
-    pub sent: Moment,
-    ttl: Duration,
+    pub granted: Renewal,
 }
 
 impl NewLease {
     /// It is needed from now on. Somebody else ends it, or its time does.
     pub fn keep(mut self) -> Renewal {
         self.etcd = Weak::new();
-        Renewal::granted(self.number, self.sent, self.ttl)
+        self.granted
     }
 }
 
 impl Drop for NewLease {
     fn drop(&mut self) {
-        let number = self.number;
+        let number = self.granted.lease;
         if let Some(etcd) = self.etcd.upgrade() {
-            // If it fails, the lease ends by itself.
             etcd.clone()
                 .background
                 .run(async move { revoke(&etcd.link, number).await });
@@ -144,16 +138,10 @@ impl Etcd {
         })
     }
 
-    /// A read that only a server with a majority behind it answers.
     pub async fn probe(&self) -> Result<(), Fault> {
-        match get(&self.link, keys::PROBE).await {
-            // Rights may be given for some locks only; that this is an etcd and the user is known, we know now.
-            Ok(_) | Err(Fault::Forbidden(_)) => {
-                self.answered.set(Some(clock::now()));
-                Ok(())
-            }
-            Err(fault) => Err(fault),
-        }
+        probe(&self.link).await?;
+        self.answered.set(Some(clock::now()));
+        Ok(())
     }
 
     /// A transaction that only reads.
@@ -206,12 +194,10 @@ impl Etcd {
     pub async fn new_lease(&self, purpose: Purpose, ttl: Duration) -> Result<NewLease, Fault> {
         let lease = NewLease {
             etcd: self.me.clone(),
-            number: purpose.new_number()?,
-            sent: clock::now(),
-            ttl,
+            granted: Renewal::granted(purpose.new_number()?, clock::now(), ttl),
         };
         // Of a grant that failed nobody knows whether it arrived: that lease ends too. So does one that nobody waits for any more.
-        self.to_the_end(async move |etcd| grant(&etcd.link, lease.number, ttl).await.map(|()| lease))
+        self.to_the_end(async move |etcd| grant(&etcd.link, lease.granted).await.map(|()| lease))
             .await
     }
 
@@ -241,6 +227,15 @@ impl Etcd {
 
     pub fn closed(&self) -> Fault {
         unreachable(&self.link.peer(), "the connection was closed")
+    }
+}
+
+/// A read that only a server with a majority behind it answers.
+pub async fn probe(link: &Link) -> Result<(), Fault> {
+    match get(link, keys::PROBE).await {
+        // Rights may be given for some locks only; that this is an etcd and the user is known, we know now.
+        Ok(_) | Err(Fault::Forbidden(_)) => Ok(()),
+        Err(fault) => Err(fault),
     }
 }
 

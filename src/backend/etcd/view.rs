@@ -4,7 +4,7 @@ use super::bundle::{Answer, pair, pairs};
 use super::keys::{Keys, Pair, SHARED};
 use crate::backend::{Ask, Attempt};
 use crate::core::mode::Mode;
-use etcd_client::{GetOptions, ResponseHeader, TxnOp};
+use etcd_client::{Compare, GetOptions, ResponseHeader, TxnOp};
 use std::rc::Rc;
 
 /// How many operations show a [`View`].
@@ -35,10 +35,8 @@ pub enum Next<'a> {
         since: i64,
         lease: i64,
     },
-    /// Our reader's key is not covered by the main key any more.
-    Withdraw(&'a Pair),
-    /// All readers have died, but others keep the common lease under which the main key lives.
-    Free,
+    /// This key stands for nothing any more, if these conditions hold.
+    Delete(&'a Pair, Vec<Compare>),
     /// Nothing is in the way; or something is, and the ask has no place in the queue yet.
     Enter,
     Await(&'a Pair),
@@ -46,11 +44,10 @@ pub enum Next<'a> {
 }
 
 /// An ask that wants the lock of these keys; `value` is what stands in those that it puts.
-#[derive(Clone, Copy)]
 pub struct Contender<'a> {
     pub ask: &'a Rc<Ask>,
-    pub keys: &'a Keys,
-    pub value: &'a [u8],
+    pub keys: Keys,
+    pub value: Vec<u8>,
 }
 
 impl Contender<'_> {
@@ -65,11 +62,15 @@ impl Contender<'_> {
                 let (since, lease) = (reader.created, main.lease);
                 return Next::Hold { since, lease };
             }
-            (Mode::Shared, _, Some(reader)) => return Next::Withdraw(reader),
+            // The main key does not cover it any more.
+            (Mode::Shared, _, Some(reader)) => return Next::Delete(reader, vec![reader.stands()]),
             _ => {}
         }
         match (self.obstacle(view), &view.place, self.ask.attempt) {
-            (Some(main), ..) if main.value == SHARED && view.any_reader.is_none() => Next::Free,
+            // All readers have died, but others keep the common lease under which it lives.
+            (Some(main), ..) if main.value == SHARED && view.any_reader.is_none() => {
+                Next::Delete(main, vec![self.keys.main_is(SHARED), self.keys.nobody_reads()])
+            }
             (Some(obstacle), Some(_), _) => Next::Await(obstacle),
             (Some(_), None, Attempt::Try | Attempt::Steal) => Next::Busy,
             (Some(_), None, Attempt::Wait) | (None, ..) => Next::Enter,

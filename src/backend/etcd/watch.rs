@@ -15,7 +15,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::JoinSet;
-use tokio::time::timeout;
 
 /// Pause after a watch broke, so that a server that refuses watches is not asked without end.
 pub const MENDING: Duration = Duration::from_millis(20);
@@ -108,20 +107,13 @@ impl Hub {
 
     /// The same from this revision on. The watch breaks if the server has forgotten that.
     pub async fn watch_from(&self, revision: i64, link: &Link, key: &str) -> Result<Watcher, Fault> {
-        let epoch = link.epoch();
         let mut broke = false;
         loop {
-            match timeout(link.limit(), self.begin(revision, link, key)).await {
-                Ok(Ok(Some(watcher))) => return Ok(watcher),
+            match link.in_time(self.begin(revision, link, key)).await? {
+                Some(watcher) => return Ok(watcher),
                 // A stream may have ended unnoticed since the last watch, but not a second time so soon.
-                Ok(Ok(None)) if !broke => broke = true,
-                Ok(Ok(None)) => return Err(fault::unreachable(&link.peer(), "the stream of watches ended")),
-                Ok(Err(fault)) => return Err(fault),
-                Err(_) => {
-                    let error = fault::silent(&link.peer(), link.limit());
-                    link.drop_connection(epoch);
-                    return Err(error);
-                }
+                None if !broke => broke = true,
+                None => return Err(fault::unreachable(&link.peer(), "the stream of watches ended")),
             }
         }
     }
@@ -132,7 +124,7 @@ impl Hub {
             Some(commands) => commands,
             None => {
                 let given_up = link.given_up();
-                let to = link.connection_in_time().await?;
+                let to = link.connection().await?;
                 // Somebody else may have been quicker.
                 self.current().unwrap_or_else(|| self.open(to, given_up))
             }
@@ -205,33 +197,24 @@ async fn serve(to: Arc<Connection>, mut commands: UnboundedReceiver<Command>) {
         return;
     };
     let (mut requests, mut responses) = stream.split();
-    loop {
-        tokio::select! {
+    let mut is_good = true;
+    while is_good {
+        is_good = tokio::select! {
             biased;
             command = commands.recv() => match command {
-                None => return,
-                Some(Command::Cancel(id)) => {
-                    if watchers.remove(&id).is_some() && requests.cancel(id).await.is_err() {
-                        return;
-                    }
-                }
+                None => false,
+                Some(Command::Cancel(id)) => watchers.remove(&id).is_none() || requests.cancel(id).await.is_ok(),
                 Some(Command::Watch(request)) => {
                     let options = request.options();
                     watchers.insert(request.id, request.notices);
-                    if requests.watch(request.key, Some(options)).await.is_err() {
-                        return;
-                    }
+                    requests.watch(request.key, Some(options)).await.is_ok()
                 }
             },
             response = responses.message() => match response {
-                Ok(Some(response)) => {
-                    if !deliver(&mut watchers, &response) {
-                        return;
-                    }
-                }
-                Ok(None) | Err(_) => return,
+                Ok(Some(response)) => deliver(&mut watchers, &response),
+                Ok(None) | Err(_) => false,
             },
-        }
+        };
     }
 }
 
