@@ -360,7 +360,7 @@ async fn in_order(a: &Process, b: &Process, plain: &Client) {
         (Some("test"), Some(7))
     );
     assert_eq!(seen.pending.len(), 5);
-    // A waiter looks at the clock once a second; in many small steps, because one of them may take long by itself.
+    // Longer than a short wait, whose lease counts from its start; in many small steps, because one of them may take long by itself.
     for _ in 0..30 {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }

@@ -4,6 +4,7 @@ import { after, test } from "node:test"
 import assert from "node:assert/strict"
 import { once } from "node:events"
 import { watchLeaks } from "../support/leaks.mjs"
+import { freeze, signal } from "../support/processes.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { freshId, opened, rejection, watch } from "../conformance/world.mjs"
 import { actor } from "./actors.mjs"
@@ -80,6 +81,24 @@ test("a terminated backend is a lost hold, for both kinds of sessions, and the m
     }
     await a.close()
     await b.close()
+    await noLeftovers(server)
+})
+
+test("the server's last words are the cause of a loss also if a statement was under way, which is asked again", async (t) => {
+    const server = await postgres(t, { password: true })
+    const [ held, other ] = [ await opened(t, server.url(freshId())), await opened(t, server.url(freshId())) ]
+    const lock = await held.lock()
+    const lost = once(held, "lost")
+    const [ { pid } ] = await server.admin.locks()
+    await freeze(pid)
+    const asked = other.tryLock()
+    await server.admin.query(`SELECT pg_terminate_backend(${pid})`)
+    signal(pid, "SIGCONT")
+    await lost
+    assert.match(lock.signal.reason.cause.message, /terminating connection/)
+    await (await asked).release()
+    await held.close()
+    await other.close()
     await noLeftovers(server)
 })
 

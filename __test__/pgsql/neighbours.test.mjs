@@ -1,5 +1,7 @@
 // Nobody else at the server has to wait for a mutex of ours, or for its waiters.
 // time limit: 600 s
+import { readFile } from "node:fs/promises"
+import { join } from "node:path"
 import { test } from "node:test"
 import { setTimeout as sleep } from "node:timers/promises"
 import assert from "node:assert/strict"
@@ -15,34 +17,43 @@ const waiting = async (server) => (await server.admin.locks()).filter((lock) => 
 /** Far more than anything takes that does not wait for a lock's end, in milliseconds. */
 const SOON = 15_000
 
-test("CREATE INDEX CONCURRENTLY inside the lock does not wait for those who wait for the lock, and they keep their order", async (t) => {
-    const server = await postgres(t, { password: true, database: "postgres" }) // where admin.query() works
-    await server.admin.query("CREATE TABLE cities (name text)")
-    const id = freshId()
-    const mutexes = []
-    for (let each = 0; each < 6; each++)
-        mutexes.push(await opened(t, server.url(id, { connect_timeout: 31 + each })))
-    await mutexes[0].acquire()
-    const order = []
-    const turns = []
-    for (const [ place, mutex ] of mutexes.slice(1).entries()) {
-        turns.push(mutex.lock({ shared: place === 3 }).then(async (lock) => {
-            order.push(place)
-            await lock.release()
-        }))
-        await waitFor(async () => await waiting(server) === place + 1, { what: "the next to wait" })
-    }
-    for (let round = 0; round < 3; round++) {
-        assert.ok(await took(server.admin.query("CREATE INDEX CONCURRENTLY ON cities (name)")) < SOON)
-        await waitFor(async () => await waiting(server) === turns.length, { what: "all to wait again" })
-        assert.deepEqual(order, [])
-    }
-    await mutexes[0].release()
-    await Promise.all(turns)
-    assert.deepEqual(order, [ 0, 1, 2, 3, 4 ])
-    await Promise.all(mutexes.map((mutex) => mutex.close()))
-    await noLeftovers(server)
-})
+for (const [ lock, warm ] of [ [ "a lock", false ], [ "a lock that often changes hands", true ] ])
+    test(`CREATE INDEX CONCURRENTLY inside ${lock} does not wait for its waiters, and they keep their order`, async (t) => {
+        const server = await postgres(t, { password: true, database: "postgres" }) // where admin.query() works
+        await server.admin.query("CREATE TABLE cities (name text)")
+        const id = freshId()
+        const mutexes = []
+        for (let each = 0; each < 6; each++)
+            mutexes.push(await opened(t, server.url(id, { connect_timeout: 31 + each })))
+        await mutexes[0].acquire()
+        for (const mutex of warm ? mutexes.slice(1) : []) {
+            const next = mutex.acquire()
+            await waitFor(async () => await waiting(server) === 1, { what: "the other to wait" })
+            await mutexes[0].release()
+            await next
+            await mutex.release()
+            await mutexes[0].acquire()
+        }
+        const order = []
+        const turns = []
+        for (const [ place, mutex ] of mutexes.slice(1).entries()) {
+            turns.push(mutex.lock({ shared: place === 3 }).then(async (lock) => {
+                order.push(place)
+                await lock.release()
+            }))
+            await waitFor(async () => await waiting(server) === place + 1, { what: "the next to wait" })
+        }
+        for (let round = 0; round < 3; round++) {
+            assert.ok(await took(server.admin.query("CREATE INDEX CONCURRENTLY ON cities (name)")) < SOON)
+            await waitFor(async () => await waiting(server) === turns.length, { what: "all to wait again" })
+            assert.deepEqual(order, [])
+        }
+        await mutexes[0].release()
+        await Promise.all(turns)
+        assert.deepEqual(order, [ 0, 1, 2, 3, 4 ])
+        await Promise.all(mutexes.map((mutex) => mutex.close()))
+        await noLeftovers(server)
+    })
 
 test("a wait keeps no snapshot for longer than half a minute", async (t) => {
     const server = await postgres(t, { password: true })
@@ -135,4 +146,18 @@ test("a pooler that has too few sessions is named as the cause", async (t) => {
     await direct.release()
     await next.promise
     await mutex.release()
+})
+
+test("waits restart for CREATE INDEX CONCURRENTLY although their roles see waits that they may not cancel", async (t) => {
+    const server = await postgres(t, { database: "postgres" })
+    await server.admin.query("CREATE TABLE cities (name text); CREATE ROLE one LOGIN IN ROLE pg_monitor; CREATE ROLE two LOGIN IN ROLE pg_monitor")
+    const [ held, turns ] = [ [], [] ]
+    for (const user of [ "one", "two" ]) {
+        held.push(await (await opened(t, server.url(user))).lock())
+        turns.push((await opened(t, server.url(user, {}, { user }))).withLock(() => {}))
+    }
+    await waitFor(async () => await waiting(server) === 2, { what: "both to wait" })
+    await server.admin.query("CREATE INDEX CONCURRENTLY ON cities (name)")
+    await Promise.all([ ...held.map((lock) => lock.release()), ...turns ])
+    assert.doesNotMatch(await readFile(join(server.folder, "log"), "utf8"), /pg_signal_backend/)
 })

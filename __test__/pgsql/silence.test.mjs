@@ -6,6 +6,7 @@ import assert from "node:assert/strict"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { freshId, opened, watch } from "../conformance/world.mjs"
+import { actor } from "./actors.mjs"
 import { noLeftovers, postgres, waitFor } from "./patient.mjs"
 
 watchLeaks()
@@ -45,6 +46,30 @@ test("a token whose commit waits for a synchronous standby costs no hold, and is
     await lock.release()
     await held.release()
     await Promise.all([ held, fenced, free ].map((mutex) => mutex.close()))
+    await noLeftovers(server)
+})
+
+test("a commit that waits for a synchronous standby keeps nothing for a process that was killed, nor a session for a call that timed out", async (t) => {
+    const config = [ "synchronous_standby_names = 'away'", "wal_level = replica", "max_wal_senders = 1" ]
+    const server = await postgres(t, { password: true, config })
+    const url = server.url(freshId(), { ttl: LEASE })
+    const mutex = await opened(t, url)
+    await mutex.acquire()
+    const other = await actor(t, url)
+    await other.begin("lock")
+    await waitFor(async () => await locks(server, false) === 1, { what: "the other to wait" })
+    await mutex.release()
+    const commits = async () => (await server.admin.sessions()).filter(({ query }) => query.includes("pg_logical_emit_message")).length
+    await waitFor(async () => await commits() === 1, { what: "the other to ask for its token" })
+    await other.child.kill("SIGKILL")
+    await mutex.acquire({ timeout: 60_000 })
+    await mutex.release()
+    await assert.rejects(mutex.lock({ timeout: 500 }), { code: "ERR_TIMEOUT" })
+    await mutex.close()
+    // That of the process that was killed stays until the standby is back.
+    await waitFor(async () => (await server.admin.sessions()).length === 1, { what: "the sessions to go" })
+    await server.admin.query("ALTER SYSTEM SET synchronous_standby_names = ''")
+    await server.admin.query("SELECT pg_reload_conf()")
     await noLeftovers(server)
 })
 
@@ -141,4 +166,19 @@ test("a balancer that silently forgets connections keeps no lock() waiting for e
     await other.close()
     await mutex.close()
     await noLeftovers(server)
+})
+
+test("a silent connection for tokens is replaced although each call gives up early", async (t) => {
+    const server = await postgres(t, { database: "postgres" })
+    const { port, forget } = await startBalancer(t, server)
+    const mutex = await opened(t, server.url(freshId(), { ttl: LEASE }, port))
+    const use = (options) => mutex.withLock(options, () => {}).catch((error) => assert.match(error.code, /ERR_(TIMEOUT|LOCK_LOST|CONNECT)/))
+    await use({})
+    const silent = (await server.admin.sessions()).find(({ query }) => query.includes("pg_logical_emit_message"))
+    forget(1)
+    await waitFor(async () => {
+        await use({ timeout: 2000 })
+        return (await server.admin.sessions()).every(({ pid }) => pid !== silent?.pid)
+    }, { what: "the silent session to end" })
+    await mutex.close()
 })

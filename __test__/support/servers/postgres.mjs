@@ -1,8 +1,11 @@
 // A private PostgreSQL server. It refuses to run as root, so for root it runs as the user "postgres".
-import { appendFile, chmod, chown, copyFile, rm, writeFile } from "node:fs/promises"
+import { existsSync } from "node:fs"
+import { appendFile, chmod, chown, copyFile, mkdir, mkdtemp, rename, rm, writeFile } from "node:fs/promises"
 import { execFile } from "node:child_process"
 import { promisify } from "node:util"
 import { dirname, join } from "node:path"
+import { setTimeout as sleep } from "node:timers/promises"
+import { cacheFolder } from "../apt.mjs"
 import { ensureServers } from "../install.mjs"
 import { PgClient } from "../clients/pg.mjs"
 import { waitFor } from "../waiting.mjs"
@@ -36,8 +39,7 @@ class PostgresServer extends Server {
 
     async #initialise () {
         const { options } = this
-        await run(this.binaries.initdb, [ "-D", this.data, "-U", ADMIN, "-A", "trust", "--no-sync", "-E", "UTF8", "--locale=C" ],
-            { ...this.account, cwd: this.folder, env: { PATH: process.env.PATH, LC_ALL: "C" } })
+        await this.#create()
         const auth = options.auth ?? (this.password === undefined ? "trust" : "scram")
         const settings = {
             listen_addresses: "'127.0.0.1'", port: this.port, unix_socket_directories: `'${this.folder}'`,
@@ -74,6 +76,22 @@ class PostgresServer extends Server {
         ].join("\n") + "\n")
     }
 
+    /** Makes an empty data folder. It is a copy of the first one that this version has made here, as `initdb` needs ten times as long. */
+    async #create () {
+        const how = { ...this.account, cwd: this.folder, env: { PATH: process.env.PATH, LC_ALL: "C" } }
+        const { stdout: version } = await run(this.binaries.initdb, [ "--version" ], how)
+        const first = join(cacheFolder(), `${version.replace(/[^\w.]+/g, "-")}${this.account?.uid ?? process.getuid()}`)
+        if (existsSync(first))
+            return run("cp", [ "-Rp", first, this.data ])
+        await run(this.binaries.initdb, [ "-D", this.data, "-U", ADMIN, "-A", "trust", "--no-sync", "-E", "UTF8", "--locale=C" ], how)
+        await mkdir(cacheFolder(), { recursive: true })
+        const copy = await mkdtemp(`${first}.`)
+        await run("cp", [ "-Rp", this.data, copy ])
+        // Another test may have been faster.
+        await rename(join(copy, "data"), first).catch(() => {})
+        await rm(copy, { recursive: true })
+    }
+
     async answers () {
         return (await this.admin.query("SELECT 1")).length === 1
     }
@@ -96,23 +114,33 @@ class PostgresServer extends Server {
     async follow (primary) {
         await this.kill()
         await rm(this.data, { recursive: true, force: true })
-        const commits = (names) => primary.admin.query(`ALTER SYSTEM SET synchronous_standby_names = '${names}'`)
-            .then(() => primary.admin.query("SELECT pg_reload_conf()"))
-        await commits("")
+        this.primary = primary
+        await primary.configure("synchronous_standby_names", "")
         await run(join(dirname(this.binaries.initdb), "pg_basebackup"),
             [ "-D", this.data, "-h", primary.folder, "-p", String(primary.port), "-U", ADMIN, "-R", "--no-sync", "--checkpoint=fast" ],
             { ...this.account, cwd: this.folder, env: { PATH: process.env.PATH, LC_ALL: "C" } })
         await appendFile(join(this.data, "postgresql.conf"), `port = ${this.port}\nunix_socket_directories = '${this.folder}'\n`)
         await this.start()
-        await commits("*")
+        await primary.configure("synchronous_standby_names", "*")
         const isSynchronous = async () => (await primary.admin.query("SELECT 1 FROM pg_stat_replication WHERE sync_state = 'sync'")).length > 0
         await waitFor(isSynchronous, { timeout: 30_000, what: "the replica to be synchronous" })
     }
 
-    /** A replica becomes a primary. */
-    async promote () {
+    /** A replica becomes a primary. With a `lag`, it has heard nothing for so many milliseconds, and no commit has waited for it. */
+    async promote (lag = 0) {
+        if (lag > 0) {
+            await this.primary.configure("synchronous_standby_names", "")
+            await this.configure("primary_conninfo", "")
+            await sleep(lag)
+        }
         await this.admin.query("ALTER SYSTEM RESET synchronous_standby_names")
         await this.admin.query("SELECT pg_promote()")
+    }
+
+    /** Changes a setting of the running server. */
+    async configure (name, value) {
+        await this.admin.query(`ALTER SYSTEM SET ${name} = '${value}'`)
+        await this.admin.query("SELECT pg_reload_conf()")
     }
 
     async wipe () {

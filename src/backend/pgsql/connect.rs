@@ -8,15 +8,17 @@ use crate::clock;
 use crate::core::time::Moment;
 use crate::error::{Error, Kind, Result};
 use crate::url::Address;
-use futures_util::future::BoxFuture;
-use std::future::{Ready, ready};
+use futures_util::future::{BoxFuture, select_all};
+use std::future::{Ready, pending, ready};
 use std::io;
+use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout_at};
+use tokio_postgres::config::SslMode;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::tls::{ChannelBinding, MakeTlsConnect, TlsConnect, TlsStream};
-use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
+use tokio_postgres::{Client, Config, NoTls, SimpleQueryMessage};
 
 /// How often two connections through a pooler are compared.
 const COMPARISONS: usize = 5;
@@ -48,10 +50,9 @@ pub struct Introduction {
 /// `Connect`, `Auth`, `Tls`, and `Server` for a read-only replica (its locks exclude nobody elsewhere) where nobody has let us in yet, and for a connection pooler
 /// that does not keep one server session per client.
 pub async fn connect(login: &Login, address: &Address, limit: Duration) -> Result<(Link, Introduction)> {
-    let begun = tokio::time::Instant::now();
-    let mut link = dial(login, address, limit).await?;
-    let left = limit.saturating_sub(begun.elapsed());
-    match timeout(left, meet(login, address, left, &mut link)).await {
+    let deadline = Instant::now() + limit;
+    let mut link = dial(login, address, deadline).await?;
+    match timeout_at(deadline, meet(login, address, deadline, &mut link)).await {
         Ok(met) => met.map(|introduction| (link, introduction)),
         Err(_) if login.is_pooled.get() => Err(no_session(&link.peer)),
         Err(_) => Err(login::silent(&link.peer, limit).because(
@@ -60,8 +61,8 @@ pub async fn connect(login: &Login, address: &Address, limit: Duration) -> Resul
     }
 }
 
-async fn meet(login: &Login, address: &Address, limit: Duration, link: &mut Link) -> Result<Introduction> {
-    let introduction = introduce(login, link).await?;
+async fn meet(login: &Login, address: &Address, deadline: Instant, link: &mut Link) -> Result<Introduction> {
+    let mut introduction = introduce(login, link).await?;
     if introduction.is_replica {
         let message = format!(
             "PostgreSQL at {} is a read-only replica: connect to the primary",
@@ -75,15 +76,22 @@ async fn meet(login: &Login, address: &Address, limit: Duration, link: &mut Link
         };
         return Err(Error::new(kind, message));
     }
-    if !login.is_pooled.get() && pid_told_to(&link.client).await != Some(introduction.id.pid) {
+    if pid_told_to(&link.client).await == Some(introduction.id.pid) {
+        return Ok(introduction);
+    }
+    if !login.is_pooled.get() {
         let peer = link.peer.clone();
-        let compared = refuse_shared_sessions(login, address, limit, link, introduction.id);
         // A pool of one lets a second connection wait until the first is closed.
-        timeout(limit / 2, compared)
+        let half = Instant::now() + (deadline - Instant::now()) / 2;
+        let compared = refuse_shared_sessions(login, address, half, link, introduction.id);
+        timeout_at(half, compared)
             .await
             .unwrap_or_else(|_| Err(no_session(&peer)))?;
         login.is_pooled.set(true);
     }
+    let random = getrandom::u32().unwrap_or_else(|_| std::process::id());
+    // Not negative, so that `pg_locks` shows the same number.
+    introduction.id.marker = Some((random >> 1).cast_signed());
     Ok(introduction)
 }
 
@@ -127,6 +135,7 @@ fn read(message: &SimpleQueryMessage, sent: Moment) -> Option<Introduction> {
         id: SessionId {
             pid: text(0)?.parse().ok()?,
             started: text(2)?.parse().ok()?,
+            marker: None,
         },
         is_replica: text(1)? == "t",
         server: Instance {
@@ -145,11 +154,11 @@ fn read(message: &SimpleQueryMessage, sent: Moment) -> Option<Introduction> {
 async fn refuse_shared_sessions(
     login: &Login,
     address: &Address,
-    limit: Duration,
+    deadline: Instant,
     ours: &mut Link,
     id: SessionId,
 ) -> Result<()> {
-    let mut other = dial(login, address, limit).await?;
+    let mut other = dial(login, address, deadline).await?;
     for _ in 0..COMPARISONS {
         let others = introduce(login, &mut other).await?.id;
         if others == id || introduce(login, ours).await?.id != id || introduce(login, ours).await?.id != id {
@@ -164,32 +173,73 @@ async fn refuse_shared_sessions(
     Ok(())
 }
 
-/// Connects and authenticates within `limit`.
-async fn dial(login: &Login, address: &Address, limit: Duration) -> Result<Link> {
-    let peer = address.to_string();
-    let begun = tokio::time::Instant::now();
-    let tls = connector(login, address)?;
-    let mut config = login.current().await?;
-    let limit = limit.saturating_sub(begun.elapsed());
-    let begun = tokio::time::Instant::now();
-    let wire = wire::open(address, limit, login.terms.ttl).await;
-    let unreachable = || Error::new(Kind::Connect, format!("PostgreSQL at {peer} cannot be reached"));
-    let wire = wire.map_err(|error| unreachable().because(error))?;
-    let came = wire.came.clone();
-    let handshake = async {
-        match tls {
-            Some(tls) => {
-                let (client, pump) = config.connect_raw(wire, tls).await?;
-                Ok((client, Box::pin(pump) as Pump))
-            }
-            None => {
-                config.ssl_mode(tokio_postgres::config::SslMode::Disable);
-                let (client, pump) = config.connect_raw(wire, NoTls).await?;
-                Ok((client, Box::pin(pump) as Pump))
-            }
+/// Connects and authenticates, at whichever address of the host answers.
+async fn dial(login: &Login, address: &Address, deadline: Instant) -> Result<Link> {
+    let config = login.current().await?;
+    let found = wire::look_up(address, deadline - Instant::now()).await;
+    let mut found = found.map_err(|error| unreachable(address).because(error))?;
+    if let Some((last, has_failed)) = login.last_address.get()
+        && let Some(at) = found.iter().position(|each| *each == last)
+    {
+        found.rotate_left(at + usize::from(has_failed));
+    }
+    let attempt = |skipped| log_in(login, address, &found[skipped..], config.clone(), deadline);
+    staggered(found.len(), deadline - Instant::now(), attempt).await
+}
+
+/// The outcome of the first of `count` attempts, unless a later one gets an answer sooner. Each begins after its share of `limit`, and the
+/// earlier ones go on beside it: an address that accepts a connection and says nothing may be dead, or only slow.
+async fn staggered<T, F: Future<Output = Result<T>>>(
+    count: usize,
+    limit: Duration,
+    attempt: impl Fn(usize) -> F,
+) -> Result<T> {
+    let number = |n| u32::try_from(n).unwrap_or(u32::MAX);
+    let in_turn = async |turn| {
+        if turn > 0 {
+            sleep(limit / number(count) * number(turn)).await;
+        }
+        match attempt(turn).await {
+            Err(error) if turn > 0 && error.kind == Kind::Connect => pending().await,
+            outcome => outcome,
         }
     };
-    let outcome = timeout(limit.saturating_sub(begun.elapsed()), handshake).await;
+    select_all((0..count.max(1)).map(|turn| Box::pin(in_turn(turn))))
+        .await
+        .0
+}
+
+fn unreachable(address: &Address) -> Error {
+    Error::new(Kind::Connect, format!("PostgreSQL at {address} cannot be reached"))
+}
+
+/// Authenticates at the first of the addresses `found` that accepts a connection.
+async fn log_in(
+    login: &Login,
+    address: &Address,
+    found: &[SocketAddr],
+    mut config: Config,
+    deadline: Instant,
+) -> Result<Link> {
+    let peer = address.to_string();
+    let tls = connector(login, address)?;
+    let limit = deadline - Instant::now();
+    let wire = wire::open(address, found, limit, login.terms.ttl).await;
+    let (wire, reached) = wire.map_err(|error| unreachable(address).because(error))?;
+    let came = wire.came.clone();
+    let handshake = async {
+        let Some(tls) = tls else {
+            config.ssl_mode(SslMode::Disable);
+            let (client, pump) = config.connect_raw(wire, NoTls).await?;
+            return Ok((client, Box::pin(pump) as Pump));
+        };
+        let (client, pump) = config.connect_raw(wire, tls).await?;
+        Ok((client, Box::pin(pump) as Pump))
+    };
+    let outcome = timeout_at(deadline, handshake).await;
+    login
+        .last_address
+        .set(reached.map(|reached| (reached, !matches!(outcome, Ok(Ok(_))))));
     let stranger = came.first().is_some_and(|byte| !wire::is_postgresql(byte));
     match outcome {
         Ok(Ok((client, pump))) => Ok(Link {
@@ -256,5 +306,22 @@ impl TlsConnect<Wire> for Pretence {
 
     fn connect(self, stream: Wire) -> Self::Future {
         ready(Ok(stream))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_silent_address_and_an_unreachable_one_leave_time_for_the_next() {
+        let attempt = |turn| async move {
+            match turn {
+                0 => pending().await,
+                1 => Err(Error::new(Kind::Connect, "refused")),
+                _ => Ok(turn),
+            }
+        };
+        assert_eq!(staggered(3, Duration::ZERO, attempt).await, Ok(2));
     }
 }

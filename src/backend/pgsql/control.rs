@@ -74,7 +74,7 @@ struct Patient {
 pub struct Control {
     login: Rc<Login>,
     standing: Rc<Standing>,
-    tokens: Rc<Standing>,
+    pub tokens: Rc<Standing>,
     patients: RefCell<Vec<Weak<Patient>>>,
 }
 
@@ -131,17 +131,20 @@ impl Control {
             if former.is_empty() {
                 return Ok(());
             }
-            let pooled = self.login.is_pooled.get();
-            let left = self.among(sql::TERMINATE, &former, &[(&pooled, Type::BOOL)]).await?;
+            let markers: Vec<_> = former.iter().map(|id| id.marker).collect();
+            let left = self
+                .among(&sql::terminate(), &former, &[(&markers, Type::INT4_ARRAY)])
+                .await?;
             let over = |id: &SessionId| former.contains(id) && !left.contains(&id.pid);
             self.login.left_behind.borrow_mut().retain(|id| !over(id));
+            if left.is_empty() {
+                continue;
+            }
             if Instant::now() > deadline {
                 let message = "PostgreSQL has not yet ended a former session of this process";
                 return Err(Error::new(Kind::Connect, message));
             }
-            if !left.is_empty() {
-                sleep(Duration::from_millis(5)).await;
-            }
+            sleep(Duration::from_millis(5)).await;
         }
     }
 
@@ -173,7 +176,7 @@ impl Control {
         let patience = self.login.terms.renew_every / 2;
         let patients = self.patients.borrow().clone();
         let long = patients.iter().filter_map(Weak::upgrade);
-        let long = long.filter(|patient| patient.since.elapsed() > patience);
+        let long = long.filter(|patient| patient.session.is_open() && patient.since.elapsed() > patience);
         let ids: Vec<SessionId> = long.map(|patient| patient.session.id).collect();
         if ids.is_empty() {
             return Ok(());
@@ -195,24 +198,23 @@ impl Control {
         Ok(())
     }
 
-    /// A fencing token that is larger than all before. Each is a commit, which takes as long as the server's disk and its synchronous standbys.
-    /// Where the server is out of connections, the control session stands in, or else the one that has the lock: who was granted the lock must not need
-    /// another one to use it.
-    pub async fn token(&self, holder: Option<Rc<Session>>) -> Result<u64> {
+    /// A [token](Session::token), on a session that holds nothing: while a commit waits for a standby, the server does not notice that a client has died.
+    /// Only where the server is out of connections, the control session stands in, or else the one that has the lock: who was granted the lock must
+    /// not need another one to use it.
+    pub async fn token(self: &Rc<Self>, holder: Option<Rc<Session>>) -> Result<u64> {
         let mut failures = 0;
         loop {
             let session = match self.tokens.session().await {
                 Ok(session) => session,
                 Err(error) => self.standing.current().or_else(|| holder.clone()).ok_or(error)?,
             };
-            let answer = uncancelled(async |_| session.rows(sql::TOKEN, &[]).await);
-            match self.patiently(&session, answer).await {
-                Ok(rows) => {
-                    let token = rows.first().and_then(|row| row.try_get::<_, i64>(0).ok());
-                    let message = || format!("PostgreSQL at {} returned no fencing token", session.peer);
-                    let none = || Error::new(Kind::Server, message());
-                    return token.map(i64::cast_unsigned).ok_or_else(none);
-                }
+            // It stays a patient when its caller gives up: with short timeouts, nobody else would find out that the session is silent.
+            let (this, asked) = (self.clone(), session.clone());
+            let answer = tokio::task::spawn_local(async move {
+                this.patiently(&asked, uncancelled(async |_| asked.token().await)).await
+            });
+            match answer.await.map_err(|_| session.lost())? {
+                Ok(token) => return Ok(token),
                 Err(Fault::Gone(_)) if failures < RETRIES => failures += 1,
                 Err(fault) => return Err(fault.into()),
             }

@@ -8,6 +8,7 @@ use crate::secret::Secret;
 use crate::url::{Address, Server};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::fmt::Display;
+use std::net::SocketAddr;
 use std::time::Duration;
 use tokio_postgres::config::SslMode;
 use tokio_postgres::error::SqlState;
@@ -23,6 +24,8 @@ pub struct SessionId {
     pub pid: i32,
     /// Microseconds since 1970, by the server's clock.
     pub started: i64,
+    /// Behind a pooler, which lends one server session to client after client: a random number for our use of it, see [`super::sql::mark`].
+    pub marker: Option<i32>,
 }
 
 /// Which start of which server a session belongs to. Sessions of different ones share no locks.
@@ -55,6 +58,10 @@ pub struct Login {
     pub home: Cell<Option<Instance>>,
     /// Whether a connection pooler stands between us and the server: found out with the main session.
     pub is_pooled: Cell<bool>,
+    /// Which of the `addresses` let us in last. It is tried first, so that a dead host costs its time only once.
+    pub last_host: Cell<usize>,
+    /// The address of a name that was reached last, and whether it failed. The next connection begins there, or behind it.
+    pub last_address: Cell<Option<(SocketAddr, bool)>>,
     /// No more sessions are wanted.
     pub is_closed: Cell<bool>,
     /// Whether the server has ever let us in: what was once fit for locks will be so again.
@@ -95,6 +102,8 @@ impl Login {
             is_away: Cell::new(false),
             home: Cell::new(None),
             is_pooled: Cell::new(false),
+            last_host: Cell::new(0),
+            last_address: Cell::new(None),
             is_closed: Cell::new(false),
             was_in: Cell::new(false),
             credentials,
@@ -135,7 +144,7 @@ impl Login {
 
     /// The error of a server that has not answered within `connect_timeout`.
     pub fn silence(&self) -> Error {
-        silent(&self.addresses[0], self.options.connect_timeout)
+        silent(&self.addresses[self.last_host.get()], self.options.connect_timeout)
     }
 
     /// Foreign text without the password.

@@ -35,7 +35,7 @@ mod wire;
 
 use self::key::{Key, Shape};
 use self::locks::Locks;
-use self::request::{Claim, Phase, State};
+use self::request::{Claim, Phase, Request, State};
 use self::session::{Purpose, Session};
 use super::background::Lasting;
 use super::{Ask, Attempt, Backend, Context, Owner, Refusal, Released, Snapshot, Snapshots, Stage, Taken};
@@ -69,6 +69,18 @@ pub async fn connect(server: &Server, context: Context) -> Result<Rc<dyn Backend
 struct Pgsql(Rc<Locks>);
 
 impl Pgsql {
+    /// A try that is repeated after a cut may have taken the lock the first time. Until that session has ended, "taken" proves no other holder.
+    async fn decide_try(&self, ask: Rc<Ask>) -> (Rc<Request>, Phase) {
+        let ended = match self.0.find(&ask.owner) {
+            Some(_) => Box::pin(self.0.control.end_left_behind()).await,
+            None => Ok(()),
+        };
+        match (self.0.decide(ask).await, ended) {
+            ((request, Phase::Refused(Refusal::Busy)), Err(error)) => (request, Phase::Refused(error.into())),
+            (decided, _) => decided,
+        }
+    }
+
     async fn snapshots(&self, wanted: Vec<(Arc<str>, Key)>) -> Result<Snapshots> {
         let locks = &self.0;
         locks.tidy_soon();
@@ -106,7 +118,7 @@ impl Backend for Pgsql {
         let limit = self.0.login.options.connect_timeout;
         let (request, phase) = match ask.attempt {
             Attempt::Wait | Attempt::Steal => self.0.decide(ask).await,
-            Attempt::Try => timeout(limit, self.0.decide(ask))
+            Attempt::Try => timeout(limit, self.decide_try(ask))
                 .await
                 .map_err(|_| self.0.login.silence())?,
         };
@@ -174,14 +186,10 @@ impl Backend for Pgsql {
         let answering = |claim: &Claim| matches!(claim.state(), State::Held | State::Ending);
         let held = locks.claims.all(answering);
         let sessions = held.iter().filter_map(|claim| claim.session());
-        let looks_for_thieves = sessions
-            .clone()
-            .next()
-            .map(|first| locks.main.current().unwrap_or(first).id);
-        let sessions: HashMap<_, _> = sessions
-            .chain(locks.main.current())
-            .map(|session| (session.id, session))
-            .collect();
+        let first = locks.main.current().or_else(|| sessions.clone().next());
+        let looks_for_thieves = first.filter(|_| !held.is_empty()).map(|session| session.id);
+        let by_id = |session: Rc<Session>| (session.id, session);
+        let sessions: HashMap<_, _> = sessions.chain(locks.main.current()).map(by_id).collect();
         let beat = |session: Rc<Session>| {
             let (claims, waiting) = (locks.claims.clone(), locks.waiting.clone());
             async move {
@@ -201,7 +209,14 @@ impl Backend for Pgsql {
         let beats: Vec<_> = sessions.into_values().map(beat).map(tokio::task::spawn_local).collect();
         // To its end, whoever waits for that: only then it finds out that the control session itself is silent. What fails is looked at again the next time.
         let looking = locks.clone();
-        let look = tokio::task::spawn_local(async move { looking.control.look().await });
+        let look = tokio::task::spawn_local(async move {
+            let tokens = looking.control.tokens.current();
+            let _ = looking.control.look().await;
+            // If idle sessions were closed meanwhile, the look may have opened the control session again.
+            if tokens.is_some_and(|tokens| !tokens.is_open()) {
+                looking.tidy_soon();
+            }
+        });
         let _ = timeout_at(deadline, look).await;
         for beat in beats {
             let _ = timeout_at(deadline, beat).await;
@@ -230,11 +245,15 @@ impl Backend for Pgsql {
     async fn close(&self) {
         let deadline = Instant::now() + GOODBYE;
         let locks = &self.0;
-        let mut open: Vec<_> = locks.waiting.close().collect();
+        let mut open: Vec<_> = locks.waiting.close().chain(locks.control.tokens.close()).collect();
         for session in locks.claims.all(|_| true).iter().filter_map(|claim| claim.session()) {
             if session.purpose == Purpose::Wait {
                 session.cut(Error::new(Kind::Connect, "the server's last mutex was closed"));
             }
+        }
+        // Some may turn out to be left behind.
+        for session in open.drain(..) {
+            let _ = timeout_at(deadline, session.ended()).await;
         }
         let _ = timeout_at(deadline, locks.control.end_left_behind()).await;
         locks.login.is_closed.set(true);

@@ -3,7 +3,7 @@
 //! Locks belong to a session. Its end, for whatever reason, is the end of everything it held, and is told at once.
 
 use super::connect::{self, Introduction, Link};
-use super::key::Key;
+use super::key::{Key, Shape};
 use super::login::{self, Fault, Instance, Login, SessionId, uncancelled};
 use super::sql::{self, Call, Verb};
 use crate::backend::Event;
@@ -12,6 +12,7 @@ use crate::clock;
 use crate::core::mode::Mode;
 use crate::core::time::Moment;
 use crate::error::{Error, Kind, Result};
+use crate::url::Address;
 use futures_util::future::join_all;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::future::poll_fn;
@@ -20,9 +21,9 @@ use std::rc::{Rc, Weak};
 use std::task::Poll;
 use std::time::Duration;
 use tokio::sync::{Notify, Semaphore};
-use tokio::task::AbortHandle;
+use tokio::task::{AbortHandle, yield_now};
 use tokio::time::sleep;
-use tokio_postgres::types::{ToSql, Type};
+use tokio_postgres::types::{FromSql, ToSql, Type};
 use tokio_postgres::{Client, Error as Failure, Row, Statement};
 
 /// A parameter of a statement, and its type.
@@ -32,6 +33,10 @@ pub type Parameter<'a> = (&'a (dyn ToSql + Sync), Type);
 const WINDOW: usize = 64;
 /// Timers do not count the time a machine is suspended; the clock of leases does, and is looked at this often.
 const CLOCK: Duration = Duration::from_secs(1);
+
+/// How long the server gets to answer what is still open when a session is closed. One that is silent, or busy with a commit that waits for a
+/// standby, would keep the connection for ever.
+const GOODBYE: Duration = Duration::from_millis(500);
 
 /// Who only takes a lock and gives it back does not pay for what makes longer holds safe.
 const SOON: Duration = Duration::from_millis(50);
@@ -80,6 +85,7 @@ pub struct Session {
     end: OnceCell<Error>,
     ended: Notify,
     pump: RefCell<Option<AbortHandle>>,
+    closing: Rc<Notify>,
 }
 
 impl Session {
@@ -89,29 +95,41 @@ impl Session {
             login.is_pooled.set(false);
         }
         let mut last = Error::new(Kind::InvalidUrl, "the URL names no server");
-        for (index, address) in login.addresses.iter().enumerate() {
+        let mut hosts: Vec<_> = login.addresses.iter().enumerate().collect();
+        hosts.sort_by_key(|(index, _)| *index != login.last_host.get());
+        for (tried, &(index, address)) in hosts.iter().enumerate() {
             // Several hosts share the time, so that a dead first one leaves some for the next.
-            let left = u32::try_from(login.addresses.len() - index).unwrap_or(u32::MAX);
-            let limit = login.options.connect_timeout / left;
-            match connect::connect(login, address, limit).await {
-                Ok((link, introduction)) => {
-                    let session = Self::start(login.clone(), purpose, link, &introduction);
-                    match tokio::time::timeout(limit, session.settle()).await {
-                        Ok(Ok(())) => {
-                            if purpose == Purpose::Main {
-                                tokio::task::spawn_local(session.clone().prepare());
-                            }
-                            return Ok(session);
-                        }
-                        Ok(Err(error)) => last = error,
-                        Err(_) => last = login::silent(&session.peer, limit),
-                    }
-                    session.cut(last.clone());
+            let left = u32::try_from(hosts.len() - tried).unwrap_or(u32::MAX);
+            let begun = clock::now();
+            match Self::open_at(login, purpose, address, login.options.connect_timeout / left).await {
+                Ok(session) => {
+                    // The first place has the smallest share, which a slow host would miss.
+                    let is_quick = clock::now().since(begun) * 2 < login.options.connect_timeout / hosts.len() as u32;
+                    login.last_host.set(if is_quick { index } else { 0 });
+                    return Ok(session);
                 }
-                Err(error) => last = error,
+                // The error does not depend on which host was tried first.
+                Err(error) if index + 1 == hosts.len() => last = error,
+                Err(_) => {}
             }
+            login
+                .last_address
+                .update(|last| last.map(|(reached, _)| (reached, true)));
         }
+        login.last_host.set(0);
         Err(last)
+    }
+
+    async fn open_at(login: &Rc<Login>, purpose: Purpose, address: &Address, limit: Duration) -> Result<Rc<Self>> {
+        let (link, introduction) = connect::connect(login, address, limit).await?;
+        let session = Self::start(login.clone(), purpose, link, &introduction);
+        let settled = tokio::time::timeout(limit, session.settle()).await;
+        let settled = settled.unwrap_or_else(|_| Err(login::silent(&session.peer, limit)));
+        settled.inspect_err(|error| session.cut(error.clone()))?;
+        if purpose == Purpose::Main {
+            tokio::task::spawn_local(session.clone().prepare());
+        }
+        Ok(session)
     }
 
     fn start(login: Rc<Login>, purpose: Purpose, link: Link, introduction: &Introduction) -> Rc<Self> {
@@ -131,15 +149,27 @@ impl Session {
             end: OnceCell::new(),
             ended: Notify::new(),
             pump: RefCell::default(),
+            closing: Rc::default(),
         });
         let weak: Weak<Self> = Rc::downgrade(&session);
-        let pump = link.pump;
+        let (pump, closing) = (link.pump, session.closing.clone());
         let task = tokio::task::spawn_local(async move {
-            let outcome = pump.await;
+            let overdue = async {
+                closing.notified().await;
+                sleep(GOODBYE).await;
+            };
+            let outcome = tokio::select! {
+                biased;
+                outcome = pump => Some(outcome),
+                () = overdue => None,
+            };
+            // The server's last words are the answer to a statement, if one was under way: who waits for it hears them first.
+            yield_now().await;
             if let Some(session) = weak.upgrade() {
                 session.finish(match outcome {
-                    Ok(()) => Error::new(Kind::Closed, format!("the connection to {} was closed", session.peer)),
-                    Err(failure) => login::describe(&session.login, &session.peer, &failure),
+                    Some(Ok(())) => Error::new(Kind::Closed, format!("the connection to {} was closed", session.peer)),
+                    Some(Err(failure)) => login::describe(&session.login, &session.peer, &failure),
+                    None => login::silent(&session.peer, GOODBYE),
                 });
             }
         });
@@ -154,7 +184,8 @@ impl Session {
             let message = format!("the server at {} is not the one that keeps the other locks", self.peer);
             return Err(Error::new(Kind::Connect, message));
         }
-        let settings = sql::settings(login.terms.ttl, keeps_locks);
+        let mut settings = sql::settings(login.terms.ttl, keeps_locks);
+        settings.extend(self.id.marker.filter(|_| keeps_locks).map(sql::mark));
         uncancelled(async |_| self.execute(&settings).await).await?;
         if login.is_closed.get() {
             return Err(Error::new(Kind::Closed, "the server's last mutex was closed"));
@@ -172,7 +203,7 @@ impl Session {
     async fn prepare(self: Rc<Self>) {
         sleep(SOON).await;
         let session = &self;
-        let one = |call| session.exchange(async move |client| session.statement(client, call).await);
+        let one = |call: Call| session.exchange(async move |client| session.statement(client, call).await);
         let look = sql::look_around(self.server.version, 0);
         let _ = tokio::join!(join_all(Call::all().map(one)), self.rows(&look, &[]));
     }
@@ -196,14 +227,29 @@ impl Session {
         let shape = key.shape();
         // It is never closed.
         let _turn = self.window.acquire().await;
+        let mut parameters: Vec<&(dyn ToSql + Sync)> = match &key {
+            Key::Big(n) => vec![n],
+            Key::Pair(a, b) => vec![a, b],
+        };
+        parameters.extend(pid.as_ref().map(|pid| pid as &(dyn ToSql + Sync)));
+        self.value(Call { verb, mode, shape }, &parameters).await
+    }
+
+    /// A fencing token that is larger than all before. Each is a commit, which takes as long as the server's disk and its synchronous standbys.
+    pub async fn token(&self) -> Result<u64, Fault> {
+        let token = Call {
+            verb: Verb::Token,
+            mode: Mode::Exclusive,
+            shape: Shape::Big,
+        };
+        self.value(token, &[]).await.map(i64::cast_unsigned)
+    }
+
+    /// Executes a statement with one answer, prepared at its first use.
+    async fn value<T: for<'a> FromSql<'a>>(&self, call: Call, parameters: &[&(dyn ToSql + Sync)]) -> Result<T, Fault> {
         self.exchange(async |client| {
-            let statement = self.statement(client, Call { verb, mode, shape }).await?;
-            let mut parameters: Vec<&(dyn ToSql + Sync)> = match &key {
-                Key::Big(n) => vec![n],
-                Key::Pair(a, b) => vec![a, b],
-            };
-            parameters.extend(pid.as_ref().map(|pid| pid as &(dyn ToSql + Sync)));
-            client.query_one(&statement, &parameters).await?.try_get(0)
+            let statement = self.statement(client, call).await?;
+            client.query_one(&statement, parameters).await?.try_get(0)
         })
         .await
     }
@@ -226,9 +272,15 @@ impl Session {
         let outcome = match work(&client).await {
             Ok(value) => Ok(value),
             // The driver tells those who wait only that it is over; why, the connection's own end knows.
-            Err(_) if self.end.get().is_some() => Err(Fault::Gone(self.lost())),
+            Err(failure) if failure.is_closed() || self.end.get().is_some() => {
+                self.ended().await;
+                Err(Fault::Gone(self.lost()))
+            }
             Err(failure) => Err(login::fault_of(&self.login, &self.peer, &failure)),
         };
+        if let Err(Fault::Gone(why)) = &outcome {
+            self.finish(why.clone());
+        }
         if !matches!(outcome, Err(Fault::Gone(_))) {
             self.heard.set(self.heard.get().max(sent));
             self.came.answered();
@@ -266,12 +318,8 @@ impl Session {
     /// Sends the name that the session is to have in `pg_stat_activity` because of `key`, if that is another one, ahead
     /// of whatever is sent next, and waits for nothing. A name that the user has chosen stays.
     pub async fn rename(&self, key: Key, name: String) {
-        let is_named = self
-            .named_for
-            .borrow()
-            .as_ref()
-            .is_some_and(|(_, named)| *named == name);
-        if self.login.options.application_name.is_some() || is_named {
+        let is_same = |(_, named): &(Key, String)| *named == name;
+        if self.login.options.application_name.is_some() || self.named_for.borrow().as_ref().is_some_and(is_same) {
             return;
         }
         self.named_for.replace(Some((key, name.clone())));
@@ -290,6 +338,7 @@ impl Session {
     pub fn close(&self) {
         self.statements.take();
         self.client.borrow_mut().take();
+        self.closing.notify_one();
     }
 
     /// Ends the connection on this side at once, whatever the server does; it may notice late.
@@ -313,7 +362,7 @@ impl Session {
     }
 
     fn finish(&self, why: Error) {
-        let is_cut = why.kind != Kind::Closed;
+        let (is_cut, is_in_use) = (why.kind != Kind::Closed, self.client.borrow().is_some());
         if self.end.set(why.clone()).is_err() {
             return;
         }
@@ -326,7 +375,7 @@ impl Session {
         if let Some(tell) = login.on_end.get() {
             tell(self.id, &why);
         }
-        if is_cut && self.purpose == Purpose::Main {
+        if is_cut && is_in_use && self.purpose == Purpose::Main {
             // Whoever connects next finds out which server there is now.
             login.home.set(None);
             if !login.is_away.replace(true) {

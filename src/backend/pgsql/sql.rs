@@ -17,9 +17,13 @@ pub enum Verb {
     /// Tell whether a writer waits for it behind the session with the process id that is the last parameter, which has it shared, or waits
     /// for that. The server's own word for "behind" is "blocked by", also where both wait.
     IsAwaited,
+    /// Draw a fencing token, whatever the lock: the transaction's id with its epoch, which grows from grant to grant. A transaction that only has an id
+    /// is not flushed to disk when it commits, and after a crash the server would give the same id again; the logical message makes it one that has
+    /// written, so that the answer comes after the flush.
+    Token,
 }
 
-/// A prepared statement about one lock. Its answer is one row: yes or no.
+/// A prepared statement about one lock. Its answer is one value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Call {
     pub verb: Verb,
@@ -28,7 +32,7 @@ pub struct Call {
 }
 
 impl Call {
-    /// All there are.
+    /// All that a session is asked which holds locks.
     pub fn all() -> impl Iterator<Item = Self> {
         use self::{Mode::*, Verb::*};
         let all = [
@@ -60,6 +64,11 @@ impl Call {
                  AND l.mode = 'ExclusiveLock' AND (l.classid::bigint, l.objid::bigint, l.objsubid) = {locator} \
                  AND {pid}::int = ANY (pg_catalog.pg_blocking_pids(l.pid)))"
             ),
+            Verb::Token => {
+                "SELECT CASE WHEN pg_catalog.pg_logical_emit_message(true, 'ipc-mutex', '') IS NULL THEN NULL \
+                ELSE pg_catalog.txid_current() END"
+                    .to_owned()
+            }
         }
     }
 }
@@ -88,19 +97,15 @@ pub fn wait(mode: Mode, key: Key, steals: bool, again: bool) -> String {
         Key::Pair(a, b) => format!("{a},{b}"),
     };
     let (class, object, sub) = key.locator();
-    let attempt = |look: &str| {
-        format!(
-            "BEGIN {look}PERFORM pg_catalog.pg_advisory_lock{suffix}({number}); RETURN; \
-             EXCEPTION WHEN lock_not_available OR deadlock_detected OR query_canceled THEN NULL; END; COMMIT; "
-        )
-    };
-    // Without the look, for which the server would need as long as for all the rest.
-    let first = if again { String::new() } else { attempt("") };
-    let others = attempt(&format!(
+    let look = format!(
         "IF EXISTS (SELECT FROM pg_catalog.pg_locks WHERE pid = pg_catalog.pg_backend_pid() AND locktype = 'advisory' \
          AND granted AND classid::bigint = {class} AND objid::bigint = {object} AND objsubid = {sub}) THEN RETURN; END IF; "
-    ));
-    format!("{WAIT}{what}*/BEGIN {first}LOOP {others}END LOOP; END$$")
+    );
+    let first = if again { &*look } else { "" };
+    format!(
+        "{WAIT}{what}*/BEGIN {first}LOOP BEGIN PERFORM pg_catalog.pg_advisory_lock{suffix}({number}); RETURN; \
+         EXCEPTION WHEN lock_not_available OR deadlock_detected OR query_canceled THEN {look}END; COMMIT; END LOOP; END$$"
+    )
 }
 
 /// Since when a session waits: the server tells from version 14 on; before, the start of its transaction says the same.
@@ -142,21 +147,23 @@ pub fn look_around(version: i32, seconds: u64) -> String {
 
 /// Has all waits of sessions like ours begin anew, in the order of their queues, so that they keep it: the next in a queue is disturbed when the one
 /// before it waits again, or after two seconds. A lock that is released meanwhile may go to the wrong one, so this is done once: by one of the
-/// processes that have found it necessary, if it still is.
+/// processes that have found it necessary, if it still is. Waits that this role sees but may not cancel are left to their own role.
 pub fn begin_anew(version: i32, seconds: u64) -> String {
     let (waits, look) = (waits(version), look_around(version, seconds));
     format!(
-        "DO $anew$DECLARE turn record; BEGIN \
+        "DO $anew$DECLARE turn record; waiter int; skipped int[] := ARRAY[]::int[]; BEGIN \
          IF NOT pg_catalog.pg_try_advisory_xact_lock(1768973101, 1970632053) THEN RETURN; END IF; \
          IF EXISTS (SELECT FROM ({look}) l(is_needed) WHERE is_needed) THEN \
          FOR turn IN SELECT pg_catalog.array_agg(w.pid) AS pids, pg_catalog.array_agg(w.virtualtransaction) AS waits \
          FROM ({waits}) w GROUP BY w.place ORDER BY w.place LOOP \
-         PERFORM pg_catalog.pg_cancel_backend(p) FROM pg_catalog.unnest(turn.pids) p; \
+         FOREACH waiter IN ARRAY turn.pids LOOP BEGIN PERFORM pg_catalog.pg_cancel_backend(waiter); \
+         EXCEPTION WHEN insufficient_privilege THEN skipped := pg_catalog.array_append(skipped, waiter); END; END LOOP; \
          FOR look IN 1..400 LOOP \
          PERFORM pg_catalog.pg_sleep(0.005), pg_catalog.pg_stat_clear_snapshot(); \
          EXIT WHEN NOT EXISTS (SELECT FROM ROWS FROM (pg_catalog.unnest(turn.pids), pg_catalog.unnest(turn.waits)) s(pid, wait) \
-         JOIN pg_catalog.pg_stat_activity a ON a.pid = s.pid WHERE NOT EXISTS (SELECT FROM pg_catalog.pg_locks l WHERE l.pid = s.pid AND l.locktype = 'advisory' \
-         AND (l.granted OR l.virtualtransaction <> s.wait))); \
+         JOIN pg_catalog.pg_stat_activity a ON a.pid = s.pid WHERE s.pid <> ALL (skipped) \
+         AND NOT EXISTS (SELECT FROM pg_catalog.pg_locks l WHERE l.pid = s.pid AND l.locktype = 'advisory' \
+         AND (l.classid::bigint, l.objsubid) <> ({MARKERS}, 2) AND (l.granted OR l.virtualtransaction <> s.wait))); \
          END LOOP; END LOOP; END IF; END$anew$"
     )
 }
@@ -166,12 +173,6 @@ pub fn begin_anew(version: i32, seconds: u64) -> String {
 pub const AT_WORK: &str = "SELECT a.pid FROM ROWS FROM (pg_catalog.unnest($1), pg_catalog.unnest($2)) s(pid, started) \
      JOIN pg_catalog.pg_stat_activity a ON a.pid = s.pid AND COALESCE((EXTRACT(epoch FROM a.backend_start) * 1000000)::bigint = s.started, true) \
      WHERE COALESCE(a.state <> 'idle', true)";
-
-/// A fencing token: the transaction's id with its epoch, which grows from grant to grant. A transaction that only has an id is not
-/// flushed to disk when it commits, and after a crash the server would give the same id again; the logical message makes it one
-/// that has written, so that the answer comes after the flush.
-pub const TOKEN: &str = "SELECT CASE WHEN pg_catalog.pg_logical_emit_message(true, 'ipc-mutex', '') IS NULL THEN NULL \
-     ELSE pg_catalog.txid_current() END";
 
 const DATABASE: &str = "l.database = (SELECT datid FROM pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid()))";
 
@@ -198,13 +199,27 @@ pub const INTRODUCTION: &str = "SET LOCAL statement_timeout = 0; SET LOCAL ROLE 
 /// Gives the session another name.
 pub const RENAME: &str = "SELECT pg_catalog.set_config('application_name', $1, false)";
 
+/// The first half of the key of each [marker](mark).
+const MARKERS: i32 = 1_768_973_102;
+
+/// Follows the [`settings`] behind a pooler, and marks the session as ours. The marker is a lock, so other sessions see it, and the pooler
+/// releases it with our other locks before the next client gets the session.
+pub fn mark(marker: i32) -> String {
+    format!("; SELECT pg_catalog.pg_advisory_lock_shared({MARKERS}, {marker})")
+}
+
 /// Ends the sessions with the process ids `$1` that were started at `$2` (microseconds since 1970), and tells which of them there still
-/// were. A pooler may have given a session to another client (`$3`): then only one that still has to do with a lock is ended. One of
-/// another user is not ours to end, nor can it be told from a later one: while it has to do with a lock, it passes for the one it was.
-pub const TERMINATE: &str = "SELECT s.pid, CASE WHEN a.backend_start IS NOT NULL THEN pg_catalog.pg_terminate_backend(s.pid) END \
-     FROM ROWS FROM (pg_catalog.unnest($1), pg_catalog.unnest($2)) s(pid, started) \
-     JOIN pg_catalog.pg_stat_activity a ON a.pid = s.pid AND COALESCE((EXTRACT(epoch FROM a.backend_start) * 1000000)::bigint = s.started, true) \
-     WHERE NOT $3 AND a.backend_start IS NOT NULL OR EXISTS (SELECT FROM pg_catalog.pg_locks l WHERE l.pid = s.pid AND l.locktype = 'advisory')";
+/// were. One behind a pooler is ours only while it has its [marker](mark) `$3`. One of another user is not ours to end, nor can it be
+/// told from a later one without a marker: while it has to do with a lock, it passes for the one it was.
+pub fn terminate() -> String {
+    format!(
+        "SELECT s.pid, CASE WHEN a.backend_start IS NOT NULL THEN pg_catalog.pg_terminate_backend(s.pid) END \
+         FROM ROWS FROM (pg_catalog.unnest($1), pg_catalog.unnest($2), pg_catalog.unnest($3)) s(pid, started, marker) \
+         JOIN pg_catalog.pg_stat_activity a ON a.pid = s.pid AND COALESCE((EXTRACT(epoch FROM a.backend_start) * 1000000)::bigint = s.started, true) \
+         WHERE s.marker IS NULL AND a.backend_start IS NOT NULL OR EXISTS (SELECT FROM pg_catalog.pg_locks l WHERE l.pid = s.pid AND l.locktype = 'advisory' \
+         AND (s.marker IS NULL OR (l.classid::bigint, l.objid::bigint, l.objsubid) = ({MARKERS}, s.marker, 2)))"
+    )
+}
 
 /// Settings of the session, those that the server's version has.
 ///

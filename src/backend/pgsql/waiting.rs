@@ -14,7 +14,6 @@ use crate::backend::{Event, Refusal};
 use crate::clock;
 use crate::error::{Error, Kind, Result};
 use std::cell::{Cell, RefCell};
-use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,6 +31,8 @@ const TAKEN_FOR_GRANTED: u8 = 31;
 const WATCH: Duration = Duration::from_millis(250);
 /// How often somebody looks at a lock who cannot wait for it.
 const LOOK: Duration = Duration::from_millis(200);
+/// The lease counts from the start of a wait that is no longer than this. After a longer one, a heartbeat dates it anew.
+const SHORT_WAIT: Duration = Duration::from_secs(1);
 /// The oldest snapshot that a wait may keep, in seconds.
 const OLDEST: u64 = 20;
 
@@ -120,29 +121,25 @@ impl Waiting {
 
     async fn answer(&self, session: &Session, claim: &Rc<Claim>) -> Result<(), Refusal> {
         let ttl = self.login.terms.ttl;
-        let tick = (ttl / 20).clamp(Duration::from_millis(20), Duration::from_secs(1));
         // The lease of a process that stands still is over by then.
         let patience = Instant::now() + 2 * ttl + self.login.options.connect_timeout;
-        // The server counts the lease from our side's acknowledgement of its answer, which may have been long ago if this process
-        // was stopped meanwhile. At this moment the answer had not arrived, because it would have been seen a tick later.
-        let mut not_yet = clock::now();
-        let mut statement = pin!(uncancelled(async |again| {
-            let wait = sql::wait(claim.mode, claim.key, claim.steals, again);
-            session.execute(&wait).await
-        }));
-        loop {
-            let now = clock::now();
-            tokio::select! {
-                biased;
-                answer = &mut statement => {
-                    answer.map_err(Error::from)?;
-                    session.heard.set(session.heard.get().max(not_yet));
-                    return Ok(());
-                }
-                error = claim.ending() => return Err(error.into()),
-                () = sleep_until(patience), if claim.steals => return Err(self.stubborn(session, claim).await),
-                () = sleep(tick) => not_yet = now,
+        let granted = async {
+            uncancelled(async |again| {
+                let wait = sql::wait(claim.mode, claim.key, claim.steals, again);
+                session.execute(&wait).await
+            })
+            .await?;
+            // The server counts the lease from when it sent the grant, which may be any time since it was asked.
+            if clock::now().since(session.heard.get()) > SHORT_WAIT.min(ttl / 10) {
+                session.ping().await?;
             }
+            Ok::<_, Error>(())
+        };
+        tokio::select! {
+            biased;
+            granted = granted => Ok(granted?),
+            error = claim.ending() => Err(error.into()),
+            () = sleep_until(patience), if claim.steals => Err(self.stubborn(session, claim).await),
         }
     }
 
@@ -178,12 +175,8 @@ impl Waiting {
             while !this.claims.all(waits).is_empty() {
                 // A thief is in a hurry.
                 let steals = |claim: &Claim| claim.steals && waits(claim);
-                sleep(if this.claims.all(steals).is_empty() {
-                    WATCH
-                } else {
-                    WATCH / 10
-                })
-                .await;
+                let is_urgent = !this.claims.all(steals).is_empty();
+                sleep(WATCH / if is_urgent { 10 } else { 1 }).await;
                 let look = this.control.ask(|version| sql::look_around(version, OLDEST), &[]);
                 if this.make_way(look).await.unwrap_or(false)
                     && let Ok(session) = this.control.session().await

@@ -1,12 +1,13 @@
 //! The socket below a session: how it is opened, what it tells about who answers, and how it ends.
 
 use crate::backend::bounded::Bounded;
-use crate::backend::dial::{Stream, race};
+use crate::backend::dial::{Stream, race, resolve};
 use crate::url::Address;
 use socket2::{SockRef, TcpKeepalive};
 use std::io;
+use std::net::SocketAddr;
 use std::time::Duration;
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// A connection to a server, before TLS.
@@ -18,28 +19,47 @@ pub fn is_postgresql(byte: u8) -> bool {
     b"SNREv".contains(&byte)
 }
 
-/// Connects to `address`, or to the socket in a directory if the host begins with a slash. A connection on which
-/// nothing is heard for about `silence` is ended by the operating system.
-pub async fn open(address: &Address, limit: Duration, silence: Duration) -> io::Result<Wire> {
+/// The IP addresses of a host. A directory has none.
+pub async fn look_up(address: &Address, limit: Duration) -> io::Result<Vec<SocketAddr>> {
+    if address.host.starts_with('/') {
+        return Ok(Vec::new());
+    }
+    within(limit, resolve(&address.host, address.port, 0)).await
+}
+
+/// Connects to one of the addresses `found` and tells which, or to the socket in a directory if the host begins with a slash. A connection
+/// on which nothing is heard for about `silence` is ended by the operating system.
+pub async fn open(
+    address: &Address,
+    found: &[SocketAddr],
+    limit: Duration,
+    silence: Duration,
+) -> io::Result<(Wire, Option<SocketAddr>)> {
     let connecting = async {
-        #[cfg(unix)]
         if address.host.starts_with('/') {
-            let path = format!("{}/.s.PGSQL.{}", address.host, address.port);
-            let stream = tokio::net::UnixStream::connect(path).await?;
-            return Ok(Wire::new(Box::new(stream)));
+            #[cfg(unix)]
+            {
+                let path = format!("{}/.s.PGSQL.{}", address.host, address.port);
+                let stream = tokio::net::UnixStream::connect(path).await?;
+                return Ok((Wire::new(Box::new(stream)), None));
+            }
         }
-        let found = lookup_host((address.host.as_str(), address.port)).await?;
-        let stream = race(found.collect()).await?;
+        let stream = race(found.to_vec()).await?;
         tune(&stream, silence);
-        Ok(Wire::new(Box::new(stream)))
+        let reached = stream.peer_addr().ok();
+        Ok((Wire::new(Box::new(stream)), reached))
     };
+    within(limit, connecting).await
+}
+
+async fn within<T>(limit: Duration, work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     let silent = |_| {
         Err(io::Error::new(
             io::ErrorKind::TimedOut,
             format!("no answer in {limit:?}"),
         ))
     };
-    timeout(limit, connecting).await.unwrap_or_else(silent)
+    timeout(limit, work).await.unwrap_or_else(silent)
 }
 
 /// Where the system refuses that, our own signs of life find out the same.

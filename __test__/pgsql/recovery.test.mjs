@@ -1,0 +1,110 @@
+// After a connection fails, a process cleans up what is its own, trusts only what the server has confirmed, and continues.
+// time limit: 600 s
+import { once } from "node:events"
+import { connect, createServer } from "node:net"
+import { after, test } from "node:test"
+import assert from "node:assert/strict"
+import { watchLeaks } from "../support/leaks.mjs"
+import { startProxy } from "../support/proxy.mjs"
+import { opened, watch } from "../conformance/world.mjs"
+import { pgbouncer, postgres, waitFor } from "./patient.mjs"
+
+watchLeaks()
+const alive = setInterval(() => {}, 1000)
+after(() => clearInterval(alive))
+
+/** The process ids of the sessions that hold a lock, or wait for one. */
+const pids = async (server, granted) => (await server.admin.locks()).filter((lock) => !lock.pair && lock.granted === granted).map(({ pid }) => pid)
+
+/** A proxy that does not tell the server when a client is gone. After `mute()`, the open connections get no replies; `cut()` closes their clients' side. */
+async function startRelay (t, server) {
+    const links = []
+    const relay = createServer((client) => {
+        const upstream = connect(server.port, "127.0.0.1")
+        links.push([ client, upstream ].map((end) => end.on("error", () => {})))
+        client.pipe(upstream).pipe(client)
+    }).listen(0, "127.0.0.1")
+    await once(relay, "listening")
+    t.after(() => {
+        relay.close()
+        links.flat().forEach((end) => end.destroy())
+    })
+    return {
+        port: relay.address().port,
+        mute: () => links.forEach(([ , upstream ]) => upstream.unpipe()),
+        cut: () => links.forEach(([ client ]) => client.destroy()),
+    }
+}
+
+test("a session that a pooler has passed to another client is not ended", async (t) => {
+    const server = await postgres(t, { database: "postgres" })
+    const pooler = await pgbouncer(t, server, { mode: "session", config: [ "default_pool_size = 20" ] })
+    const proxy = await startProxy(pooler, t)
+    const former = await opened(t, server.url("foo", {}, proxy.port))
+    await former.acquire()
+    await former.release()
+    await proxy.refuse()
+    proxy.reset()
+    await waitFor(async () => (await server.admin.locks()).length === 0, { what: "the pooler to reset the session" })
+    const next = await opened(t, pooler.url("foo"))
+    await next.acquire()
+    await proxy.pass()
+    assert.equal(await former.tryAcquire(), false)
+    await next.release()
+    await Promise.all([ former.close(), next.close() ])
+})
+
+test("a session that a pooler keeps for a dead connection is ended", async (t) => {
+    const server = await postgres(t, { database: "postgres" })
+    const relay = await startRelay(t, await pgbouncer(t, server, { mode: "session" }))
+    const mutex = await opened(t, server.url("foo", { ttl: 600 }, relay.port))
+    await mutex.lock()
+    relay.cut()
+    await waitFor(async () => (await pids(server, true)).length === 0, { what: "the lock to be free" })
+    await mutex.close()
+})
+
+test("a grant after a long wait counts only when the server has confirmed that the session still exists", async (t) => {
+    const server = await postgres(t, { database: "postgres" })
+    const proxy = await startProxy(server, t)
+    const [ holder, waiter ] = [ await opened(t, server.url("foo")), await opened(t, server.url("foo", {}, proxy.port)) ]
+    await holder.acquire()
+    const asked = watch(waiter.acquire())
+    const long = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'advisory' AND query_start < now() - interval '1.5 s'"
+    await waitFor(async () => (await server.admin.query(long)).length === 1, { what: "the wait to be a long one" })
+    proxy.dropRequests()
+    await holder.release()
+    await waitFor(async () => (await pids(server, true)).length === 1, { what: "the grant" })
+    await server.admin.terminate(await pids(server, true))
+    await holder.acquire()
+    assert.equal(asked.settled, false)
+    await proxy.pass()
+    await holder.release()
+    await asked.promise
+    await waiter.release()
+})
+
+test("further connections go straight to the host that worked", async (t) => {
+    const server = await postgres(t)
+    const dead = await startProxy(1, t)
+    const mutex = await opened(t, server.url("foo", { connect_timeout: 120 }).replace("127.0.0.1", `127.0.0.1:${dead.port},127.0.0.1`))
+    await (await mutex.tryLock()).release()
+    assert.equal(dead.accepted, 1)
+})
+
+test("a try whose reply was lost does not mistake its own session for another holder", async (t) => {
+    const server = await postgres(t, { database: "postgres" })
+    const relay = await startRelay(t, server)
+    await server.admin.query("REVOKE EXECUTE ON FUNCTION pg_terminate_backend FROM PUBLIC")
+    const mutex = await opened(t, server.url("foo", { ttl: 600 }, relay.port))
+    await mutex.acquire()
+    await mutex.release()
+    relay.mute()
+    const rejected = assert.rejects(mutex.tryAcquire(), { code: /ERR_(AUTH|CONNECT)/ })
+    await waitFor(async () => (await pids(server, true)).length === 1, { what: "the try to take the lock" })
+    relay.cut()
+    await rejected
+    await server.admin.query("GRANT EXECUTE ON FUNCTION pg_terminate_backend TO PUBLIC")
+    await waitFor(async () => (await pids(server, true)).length === 0, { what: "the lock to be free" })
+    await mutex.close()
+})
