@@ -1,7 +1,6 @@
 // A Redis that is a node of a Redis Cluster: there a script may only use keys of one slot.
 import assert from "node:assert/strict"
 import { test } from "node:test"
-import { setTimeout as sleep } from "node:timers/promises"
 import { contender, ended, freed, opened, pending } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { returnPort, takePort } from "../support/ports.mjs"
@@ -54,7 +53,8 @@ test("all keys of a lock are in one slot, whatever is asked for", async (t) => {
     await noLeftovers(server)
 })
 
-test("a lock whose slot is on another node is an error that says so", async (t) => {
+/** A node that has all slots but that of the lock "foo", which another node has. */
+async function withoutFoo (t) {
     const [ one, other ] = [ await node(t), await node(t) ]
     const slot = await one.admin.command("CLUSTER", "KEYSLOT", "foo/lock.IPC-Mutex-rpm")
     await own(one, 0, slot - 1)
@@ -62,6 +62,11 @@ test("a lock whose slot is on another node is an error that says so", async (t) 
     await own(other, slot, slot)
     await one.admin.command("CLUSTER", "MEET", "127.0.0.1", String(other.port), String(other.bus))
     await works(one)
+    return one
+}
+
+test("a lock whose slot is on another node is an error that says so", async (t) => {
+    const one = await withoutFoo(t)
     const mutex = await opened(t, one.url("foo"))
     await assert.rejects(mutex.acquire(), (error) => {
         assert.equal(error.code, "ERR_SERVER")
@@ -70,23 +75,33 @@ test("a lock whose slot is on another node is an error that says so", async (t) 
     })
 })
 
-test("when the address leads to another node, as after a failover, old connections to the former one keep nobody from the lock", async (t) => {
+test("such a lock costs the others no connection, though its request is cleared away again and again", async (t) => {
+    const one = await withoutFoo(t)
+    const mutex = await opened(t, one.url("foo", { connect_timeout: 1, max_hold: 600 }))
+    const connections = async () => (await one.admin.clients()).map(({ id }) => id)
+    const before = await connections()
+    await assert.rejects(mutex.acquire(), { code: "ERR_SERVER" })
+    const refused = async () => Number(/errorstat_MOVED:count=(\d+)/.exec(await one.admin.command("INFO", "errorstats"))?.[1])
+    await waitFor(async () => await refused() > 8, { what: "the tries to clear away" })
+    assert.deepEqual(await connections(), before)
+})
+
+test("after a failover, connections to the former primary keep nobody from the lock", async (t) => {
     const [ one, other ] = [ await node(t), await node(t) ]
     await own(one, 0, 16383)
     await one.admin.command("CLUSTER", "MEET", "127.0.0.1", String(other.port), String(other.bus))
     await works(other)
+    await other.admin.command("CLUSTER", "REPLICATE", await one.admin.command("CLUSTER", "MYID"))
+    const says = (server, what) => waitFor(async () => (await server.admin.command("INFO", "replication")).includes(what), { what, timeout: 60_000 })
+    await says(other, "master_link_status:up")
     const proxy = await startProxy(one, t)
     // In the express lane, and by the addon's thread.
     const mutexes = await Promise.all([ {}, { max_hold: 600 } ].map((params) => opened(t, one.url("foo", params, proxy.port))))
     for (const mutex of mutexes)
         await mutex.withLock(() => {})
-    await one.admin.command("FLUSHALL")
-    const slot = String(await one.admin.command("CLUSTER", "KEYSLOT", "foo/lock.IPC-Mutex-rpm"))
-    const id = await other.admin.command("CLUSTER", "MYID")
-    for (const server of [ other, one ])
-        await server.admin.command("CLUSTER", "SETSLOT", slot, "NODE", id)
+    await other.admin.command("CLUSTER", "FAILOVER")
+    await says(one, "role:slave")
     proxy.turnTo(other.port, { keep: true })
-    await sleep(1000) // a connection that is new is believed
     for (const mutex of mutexes)
         await mutex.withLock({ timeout: 10_000 }, () => {})
 })

@@ -9,6 +9,7 @@ import { inspect, promisify } from "node:util"
 import { LockManager, Mutex } from "../../index.mjs"
 import { opened, pending } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
+import { startProxy } from "../support/proxy.mjs"
 import { redis, tlsFiles } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
 
@@ -152,6 +153,12 @@ test("a database that is there, and one that is not", async (t) => {
 test("a read-only replica", async (t) => {
     const server = await redis(t, { config: [ "replicaof 127.0.0.1 1" ] })
     assert.match((await fails(server.url("foo"), "ERR_SERVER", server.port)).message, /replica/)
+})
+
+test("a Sentinel, which says HELLO like any Redis", async (t) => {
+    const proxy = await startProxy(await redis(t), t)
+    proxy.lie((bytes) => Buffer.from(bytes.toString("latin1").replace("$10\r\nstandalone", "$8\r\nsentinel"), "latin1"))
+    assert.match((await fails(`rpm+redis://127.0.0.1:${proxy.port}/foo`, "ERR_SERVER", proxy.port)).message, /Sentinel/)
 })
 
 test("a server that is out of memory refuses new locks, and still lets go of old ones", async (t) => {

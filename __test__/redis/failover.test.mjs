@@ -3,6 +3,7 @@ import assert from "node:assert/strict"
 import { test } from "node:test"
 import { opened, pending } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
+import { startProxy } from "../support/proxy.mjs"
 import { noLeftovers, redis } from "../support/servers.mjs"
 import { lines, warm } from "./lane.mjs"
 import { waitFor } from "../support/waiting.mjs"
@@ -62,4 +63,31 @@ test("what is withdrawn while the server is a replica is cleared away when it is
     await promote(server)
     await near.release()
     await waitFor(async () => (await near.query()).held.length + (await near.query()).pending.length === 0, { what: "the lock to be free" })
+})
+
+test("a grant by the new primary is not heard by who still listens at the former one", async (t) => {
+    const [ former, next ] = [ await redis(t), await redis(t) ]
+    await next.follow(former)
+    const near = await startProxy(former, t)
+    const far = await startProxy(former, t)
+    const holder = await opened(t, former.url("foo", {}, near.port))
+    const waiter = await opened(t, former.url("foo", { max_hold: 600 }, far.port))
+    await holder.acquire()
+    let granted = false
+    const waits = waiter.acquire().then(() => { granted = true })
+    await pending(holder, 1)
+    await next.promote(0)
+    await former.follow(next)
+    near.turnTo(next.port)
+    await holder.release()
+    const other = await opened(t, next.url("foo"))
+    await other.acquire()
+    // What the new primary has published is at the former one by then, and at the waiter when that has an answer, be it a refusal.
+    await next.admin.command("SET", "mark", "1")
+    await waitFor(async () => await former.admin.command("GET", "mark") !== null, { what: "replication" })
+    await waiter.query().catch(() => {})
+    assert.equal(granted, false)
+    await other.release()
+    far.turnTo(next.port)
+    await waits
 })

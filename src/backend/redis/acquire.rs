@@ -11,23 +11,15 @@ use crate::core::time::Moment;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// The answer to one question.
-struct Answer {
-    /// When the question was sent.
-    sent: Moment,
-    /// What the server calls the question.
-    asked: Micros,
-    standing: Standing,
-}
-
 impl Redis {
     /// Takes the lock for `ask`, or waits for it.
     pub(super) async fn take(&self, ask: &Rc<Ask>) -> Result<Taken, Refusal> {
         let taken = match ask.attempt {
             Attempt::Wait => self.wait_for(ask).await?,
             Attempt::Try | Attempt::Steal => {
-                let answer = tokio::time::timeout(self.patience, self.ask_at_once(ask)).await;
-                let Answer { sent, standing, .. } = answer.map_err(|_| self.peer.silent())??;
+                let asking = async { self.ask_once(ask, &*self.foreground.live().await?, None).await };
+                let answer = tokio::time::timeout(self.peer.patience(), asking).await;
+                let (sent, _, standing) = answer.map_err(|_| self.peer.silent())??;
                 match standing {
                     Standing::Held { token } => Taken { token, leased_at: sent },
                     Standing::Busy => return Err(Refusal::Busy),
@@ -49,7 +41,7 @@ impl Redis {
             let live = self.foreground.live().await?;
             let channel = live.listening.get().then_some(&*live.channel);
             let answer = self.ask_once(ask, &live, channel).await;
-            let Answer { sent, asked, standing } = answer.map_err(|fault| match fault.cure {
+            let (sent, asked, standing) = answer.map_err(|fault| match fault.cure {
                 Cure::Means if ask.waited.get() => Refusal::Away(fault.error),
                 _ => fault.into(),
             })?;
@@ -65,7 +57,7 @@ impl Redis {
                         return Ok(taken);
                     }
                 }
-                Standing::Busy => self.foreground.listen(&live, self.patience).await?,
+                Standing::Busy => self.foreground.listen(&live).await?,
                 Standing::Gone => return Err(self.peer.unexpected().into()),
             }
         }
@@ -78,19 +70,20 @@ impl Redis {
         });
     }
 
-    async fn ask_at_once(&self, ask: &Ask) -> Result<Answer, Fault> {
-        let live = self.foreground.live().await?;
-        self.ask_once(ask, &live, None).await
-    }
-
-    async fn ask_once(&self, ask: &Ask, live: &Live, channel: Option<&str>) -> Result<Answer, Fault> {
+    /// Gives when the question was sent, what the server calls it, and how the owner stands.
+    async fn ask_once(
+        &self,
+        ask: &Ask,
+        live: &Live,
+        channel: Option<&str>,
+    ) -> Result<(Moment, Micros, Standing), Fault> {
         let call = match ask.attempt {
             Attempt::Steal => self.calls.steal(ask),
             Attempt::Wait | Attempt::Try => self.calls.acquire(ask, channel),
         };
-        let (sent, value) = self.foreground.call(live, &call, self.patience).await?;
-        let (asked, standing) = answer::acquired(&value).ok_or_else(|| self.peer.unexpected())?;
-        Ok(Answer { sent, asked, standing })
+        let (sent, value) = self.foreground.call(live, &call).await?;
+        let (asked, standing) = answer::stands(&value).ok_or_else(|| self.peer.unexpected())?;
+        Ok((sent, asked, standing))
     }
 }
 

@@ -1,7 +1,7 @@
 //! What the scripts answer, as types.
 
 use super::legacy;
-use redis::Value;
+use redis::{PushKind, Value};
 use std::time::Duration;
 
 /// Microseconds since 1970 on the server's clock; here only to tell one question of a waiter from the next.
@@ -45,20 +45,17 @@ pub(super) enum Standing {
     Gone,
 }
 
-/// The answer of `acquire.lua`.
-pub(super) fn acquired(value: &Value) -> Option<(Micros, Standing)> {
-    let (shown, standings) = renewed(value)?;
-    match standings.as_slice() {
-        [standing] => Some((shown, *standing)),
-        _ => None,
-    }
+/// The answer of `renew.lua`: how each owner stands.
+pub(super) fn renewed(value: &Value) -> Option<Vec<Standing>> {
+    value.as_sequence()?.iter().map(standing).collect()
 }
 
-/// The answer of `renew.lua`: the server's clock and how each owner stands.
-pub(super) fn renewed(value: &Value) -> Option<(Micros, Vec<Standing>)> {
-    let (shown, standings) = array(value)?.split_first()?;
-    let standings: Option<Vec<Standing>> = standings.iter().map(standing).collect();
-    Some((number(shown)?, standings?))
+/// The answer of `acquire.lua` and `steal.lua`: the server's clock, and how the owner stands.
+pub(super) fn stands(value: &Value) -> Option<(Micros, Standing)> {
+    match value.as_sequence()? {
+        [shown, found] => Some((text(shown)?.parse().ok()?, standing(found)?)),
+        _ => None,
+    }
 }
 
 /// The answer of `release.lua` to an owner whose hold was stolen.
@@ -99,19 +96,17 @@ pub(super) fn message(text: &str) -> Option<(&str, Message)> {
     Some((owner, message))
 }
 
+/// The same of what came without being asked for; `None` if it is anything else.
+pub(super) fn published<'a>(kind: &PushKind, data: &'a [Value]) -> Option<(&'a str, Message)> {
+    let published = data.get(1).filter(|_| *kind == PushKind::Message);
+    message(text(published?)?)
+}
+
 /// Text of a simple or bulk string.
 pub(super) fn text(value: &Value) -> Option<&str> {
     match value {
         Value::BulkString(bytes) => std::str::from_utf8(bytes).ok(),
         Value::SimpleString(text) => Some(text),
-        _ => None,
-    }
-}
-
-/// Elements of an array.
-pub(super) fn array(value: &Value) -> Option<&[Value]> {
-    match value {
-        Value::Array(values) => Some(values),
         _ => None,
     }
 }
@@ -125,7 +120,7 @@ pub(super) fn token(word: &str) -> Option<Option<u64>> {
 }
 
 fn standing(value: &Value) -> Option<Standing> {
-    let (name, details) = array(value)?.split_first()?;
+    let (name, details) = value.as_sequence()?.split_first()?;
     match (text(name)?, details) {
         ("held", [minted]) => Some(Standing::Held {
             token: token(text(minted)?)?,
@@ -139,10 +134,6 @@ fn standing(value: &Value) -> Option<Standing> {
         ("gone", []) => Some(Standing::Gone),
         _ => None,
     }
-}
-
-fn number(value: &Value) -> Option<u64> {
-    text(value)?.parse().ok()
 }
 
 #[cfg(test)]
@@ -160,10 +151,8 @@ mod tests {
                 let Ok(value) = redis::parse_redis_value(&rest[..length]) else {
                     break;
                 };
-                for (_, standing) in acquired(&value).into_iter() {
-                    if let Standing::Queued(place) = standing {
-                        assert!(place.pause(ttl, |span| span) <= ttl + Duration::from_secs(3));
-                    }
+                if let Some((_, Standing::Queued(place))) = stands(&value) {
+                    assert!(place.pause(ttl, |span| span) <= ttl + Duration::from_secs(3));
                 }
                 let _ = (renewed(&value), released(&value), info::read(&value));
                 let _ = text(&value).map(message);

@@ -3,6 +3,7 @@
 use super::fault::{Cure, Fault, Peer};
 use crate::backend::bounded::{Bounded, Came};
 use crate::backend::dial::{self, Stream};
+use crate::backend::express::Name;
 use crate::backend::tls;
 use crate::error::{Kind, Result};
 use crate::options::{Credentials, Tls};
@@ -11,9 +12,9 @@ use futures_util::future::{FutureExt, LocalBoxFuture};
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Cmd, Pipeline, ProtocolVersion, PushInfo, RedisConnectionInfo, Value};
 use std::cell::Cell;
+use std::cmp::Ordering;
 use std::collections::HashMap;
 use std::net::SocketAddr;
-use tokio::net::lookup_host;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_rustls::TlsConnector;
@@ -29,36 +30,34 @@ pub(super) struct Opened {
     pub address: Option<SocketAddr>,
 }
 
-/// A connection as the server knows it. A server that was restarted gives its numbers anew, so the name tells whether it is still the same.
-#[derive(Debug, Clone)]
-pub(super) struct Known {
-    pub id: i64,
-    pub name: String,
-}
+/// The address of the last connection, and whether it is tried before the others of its name or, because it went silent, after them.
+pub(super) type Reached = (SocketAddr, Ordering);
 
 /// Opens a connection called `name` within `connect_timeout`, and makes the server drop the connection `before`, whose last commands may
 /// still be on their way. Needs Redis 6.2 or Valkey, as a primary.
 ///
-/// A name may have several addresses: each in turn has its share of the time, `reached` first.
+/// A name may have several addresses: each in turn has its share of the time.
 pub(super) async fn open(
     peer: &Peer,
     name: &str,
     pushes: Option<mpsc::UnboundedSender<PushInfo>>,
-    before: Option<Known>,
-    reached: Option<SocketAddr>,
+    before: Option<Name>,
+    reached: Option<Reached>,
 ) -> Result<Opened, Fault> {
-    let deadline = Instant::now() + peer.server.options.patience();
+    let deadline = Instant::now() + peer.patience();
     let host = &peer.server.addresses[0];
     // `None` is the Unix socket.
     let addresses: Vec<Option<SocketAddr>> = if host.host.starts_with('/') {
         vec![None]
     } else {
-        let mut found: Vec<SocketAddr> = timeout_at(deadline, lookup_host((host.host.as_str(), host.port)))
+        let mut found = timeout_at(deadline, dial::resolve(&host.host, host.port, 0))
             .await
             .map_err(|_| peer.error(Kind::Connect, "its name was not resolved in time"))?
-            .map_err(|error| peer.unreachable().because(error))?
-            .collect();
-        found.sort_by_key(|address| reached != Some(*address));
+            .map_err(|error| peer.unreachable().because(error))?;
+        found.sort_by_key(|address| match reached {
+            Some((last, place)) if last == *address => place,
+            _ => Ordering::Equal,
+        });
         found.into_iter().map(Some).collect()
     };
     let mut failure = Fault::from(peer.error(Kind::Connect, "its name has no address"));
@@ -85,7 +84,7 @@ async fn attempt(
     address: Option<SocketAddr>,
     name: &str,
     pushes: Option<mpsc::UnboundedSender<PushInfo>>,
-    before: Option<&Known>,
+    before: Option<&Name>,
     step: &Cell<&'static str>,
 ) -> Result<Opened, Fault> {
     step.set("no credentials in time (option credentials)");
@@ -168,14 +167,15 @@ fn login(server: &Server, credentials: &Credentials) -> RedisConnectionInfo {
 async fn introduce(
     connection: &mut MultiplexedConnection,
     name: &str,
-    before: Option<&Known>,
+    before: Option<&Name>,
     listens: bool,
 ) -> redis::RedisResult<Value> {
     let mut pipeline = redis::pipe();
     pipeline.cmd("CLIENT").arg("SETNAME").arg(name);
     pipeline.cmd("HELLO");
-    if let Some(before) = before {
-        pipeline.add_command(list(before.id));
+    let before = before.and_then(|before| Some((before.client?, &before.text)));
+    if let Some((number, _)) = before {
+        pipeline.add_command(client("LIST", number));
     }
     let count = pipeline.len();
     let mut listener = connection.clone();
@@ -192,31 +192,24 @@ async fn introduce(
         Some(Value::ServerError(error)) => return Err(error.into()),
         answer => answer.unwrap_or_default(),
     };
-    // The number may be somebody else's by now, another connection of this process too. A user without the
-    // permission for this leaves it to time: what comes late is undone by its expiry.
-    if let (Some(before), Some(listed)) = (before, answers.next())
-        && is_called(&listed, &before.name)
+    // The number may be somebody else's by now, another connection of this process too: a server that was restarted gives them anew. A user without
+    // the permission for this leaves it to time: what comes late is undone by its expiry.
+    if let (Some((number, name)), Some(listed)) = (before, answers.next())
+        && is_called(&listed, name)
     {
-        connection.send_packed_command(&kill(before.id)).await?;
+        connection.send_packed_command(&client("KILL", number)).await?;
     }
     Ok(hello)
 }
 
-/// Shows the connection that the server numbers so.
-pub(super) fn list(id: i64) -> Cmd {
-    let mut list = redis::cmd("CLIENT");
-    list.arg("LIST").arg("ID").arg(id);
-    list
+/// `LIST` shows the connection that the server numbers so. `KILL` ends it: nothing that is still on its way on it is done any more.
+pub(super) fn client(what: &str, number: i64) -> Cmd {
+    let mut command = redis::cmd("CLIENT");
+    command.arg(what).arg("ID").arg(number);
+    command
 }
 
-/// Ends the connection that the server numbers so: nothing that is still on its way on it is done any more.
-pub(super) fn kill(id: i64) -> Cmd {
-    let mut kill = redis::cmd("CLIENT");
-    kill.arg("KILL").arg("ID").arg(id);
-    kill
-}
-
-/// Whether the connection that [`list`] shows has this name.
+/// Whether the connection that is `listed` has this name.
 pub(super) fn is_called(listed: &Value, name: &str) -> bool {
     redis::from_redis_value_ref::<String>(listed).is_ok_and(|line| line.contains(&format!(" name={name} ")))
 }
@@ -250,6 +243,7 @@ struct Hello {
     id: Option<i64>,
     version: Option<String>,
     is_replica: bool,
+    is_sentinel: bool,
 }
 
 impl Hello {
@@ -260,6 +254,7 @@ impl Hello {
             id: text("id").and_then(|id| id.parse().ok()),
             version: text("version"),
             is_replica: matches!(text("role").as_deref(), Some("replica" | "slave")),
+            is_sentinel: text("mode").as_deref() == Some("sentinel"),
         })
     }
 }
@@ -267,6 +262,10 @@ impl Hello {
 /// Makes sure that whoever says this can keep locks. Gives the server's number for the connection.
 fn inspect(answer: &Value, peer: &Peer) -> Result<Option<i64>, Fault> {
     let hello = Hello::read(answer).ok_or_else(|| peer.unexpected())?;
+    if hello.is_sentinel {
+        let what = "this is a Redis Sentinel, which keeps no locks: name the primary";
+        return Err(peer.error(Kind::Server, what).into());
+    }
     if hello.is_replica {
         return Err(Fault {
             error: peer.error(Kind::Server, "the server is a read-only replica"),

@@ -5,13 +5,13 @@ use super::calls::Calls;
 use super::connect;
 use super::fault::{self, Cure};
 use super::frame;
-use super::script::Call;
 use crate::backend::express::{Answer, Garbled, News, Question, Wire};
 use crate::backend::{Ask, Attempt, Identity, Owner};
 use crate::options::Tls;
 use crate::url::Server;
-use redis::{Cmd, PushKind, Value};
+use redis::{PushKind, Value};
 use std::collections::VecDeque;
+use std::mem::take;
 use std::sync::Arc;
 
 /// One connection's language; `None` where the bytes are not for JavaScript to move.
@@ -23,9 +23,9 @@ pub fn express(server: &Server, identity: &Arc<Identity>) -> Option<Box<dyn Wire
 struct Express {
     server: Server,
     calls: Calls,
-    /// Which of its own scripts the server has, or gets with a call that is on its way; before that, they are sent whole.
-    has_acquire: bool,
-    has_release: bool,
+    /// Which of its own scripts are to be sent whole, with the next call: the server does not have them.
+    lacks_acquire: bool,
+    lacks_release: bool,
     /// Answers to the greeting that are still to come; the last is to the subscription.
     greetings: usize,
     /// Whether grants for this connection's waiters come here.
@@ -43,8 +43,8 @@ impl Express {
         Self {
             server: server.clone(),
             calls: Calls::new(server, identity.clone()),
-            has_acquire: false,
-            has_release: false,
+            lacks_acquire: true,
+            lacks_release: true,
             greetings: 0,
             listens: false,
             channel: String::new(),
@@ -66,11 +66,7 @@ impl Express {
 
     /// Something that nobody asked for: keeps what waiters want to know.
     fn pushed(&mut self, kind: &PushKind, data: &[Value]) {
-        if *kind != PushKind::Message {
-            return;
-        }
-        let text = data.get(1).and_then(answer::text);
-        let Some((owner, message)) = text.and_then(answer::message) else {
+        let Some((owner, message)) = answer::published(kind, data) else {
             return;
         };
         let owner = Owner(owner.into());
@@ -101,7 +97,7 @@ impl Express {
                 None => Answer::Busy,
             });
         }
-        let (_, standing) = answer::acquired(value)?;
+        let (_, standing) = answer::stands(value)?;
         match standing {
             Standing::Held { token } => Some(Answer::Held { token }),
             Standing::Busy => Some(Answer::Busy),
@@ -109,16 +105,6 @@ impl Express {
             Standing::Queued(Place { foreign: false, .. }) => Some(Answer::Queued),
             Standing::Queued(_) | Standing::Gone => None,
         }
-    }
-
-    fn released(value: &Value) -> Option<Answer> {
-        let freed = answer::released(value)?;
-        Some(if freed { Answer::Freed } else { Answer::Awaited })
-    }
-
-    /// By the whole script, which says nothing of the lane's own.
-    fn handed_over(value: &Value) -> Option<Answer> {
-        answer::released(value)?.then_some(Answer::Freed)
     }
 }
 
@@ -138,21 +124,22 @@ impl Wire for Express {
 
     fn ask(&mut self, ask: &Ask, may_queue: bool, out: &mut Vec<u8>) {
         let command = if may_queue {
-            self.calls.join(ask, &self.channel).by_digest()
+            self.calls.join(ask, &self.channel).command(false)
         } else if ask.attempt == Attempt::Try {
-            self.calls.acquire(ask, None).by_digest()
+            self.calls.acquire(ask, None).command(false)
         } else {
-            sent(&self.calls.acquire_simply(ask), &mut self.has_acquire)
+            self.calls.acquire_simply(ask).command(take(&mut self.lacks_acquire))
         };
         command.write_packed_command(out);
     }
 
     fn release(&mut self, ask: &Ask, out: &mut Vec<u8>) {
-        sent(&self.calls.release_simply(ask), &mut self.has_release).write_packed_command(out);
+        let release = self.calls.release_simply(ask).command(take(&mut self.lacks_release));
+        release.write_packed_command(out);
     }
 
     fn hand_over(&mut self, ask: &Ask, out: &mut Vec<u8>) {
-        self.calls.release(ask).by_digest().write_packed_command(out);
+        self.calls.release(ask).command(false).write_packed_command(out);
     }
 
     fn feed(&mut self, bytes: &[u8]) {
@@ -174,15 +161,19 @@ impl Wire for Express {
         let understood = match question {
             Question::Greeting => self.greeted(&value),
             Question::Ask => Self::asked(&value),
-            Question::Release => Self::released(&value),
-            Question::HandOver => Self::handed_over(&value),
+            Question::Release | Question::HandOver => match answer::released(&value) {
+                Some(true) => Some(Answer::Freed),
+                // The whole script says nothing of the lane's own.
+                Some(false) if question == Question::Release => Some(Answer::Awaited),
+                _ => None,
+            },
         };
         Ok(Some(understood.unwrap_or_else(|| {
             let Value::ServerError(error) = value else {
                 return Answer::Unclear;
             };
             // The server may have forgotten the scripts.
-            (self.has_acquire, self.has_release) = (false, false);
+            (self.lacks_acquire, self.lacks_release) = (true, true);
             match fault::cure(&error.into()) {
                 Some(Cure::Connection) => Answer::Elsewhere,
                 _ => Answer::Unclear,
@@ -202,14 +193,6 @@ impl Wire for Express {
             }
         }
         Ok(self.news.pop_front())
-    }
-}
-
-fn sent(call: &Call<'_>, is_known: &mut bool) -> Cmd {
-    if std::mem::replace(is_known, true) {
-        call.by_digest()
-    } else {
-        call.by_text()
     }
 }
 

@@ -5,6 +5,7 @@ use crate::error::{Error, Kind};
 use crate::url::Server;
 use redis::{ErrorKind, RedisError};
 use std::rc::Rc;
+use std::time::Duration;
 
 /// What may end a failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,6 +66,11 @@ impl Peer {
         let name = server.addresses[0].to_string();
         let server = Rc::new(server.clone());
         Self { name, server }
+    }
+
+    /// The limit of every exchange that the server should answer at once.
+    pub fn patience(&self) -> Duration {
+        self.server.options.patience()
     }
 
     pub fn error(&self, kind: Kind, what: &str) -> Error {
@@ -194,31 +200,23 @@ mod tests {
     use crate::url::{self, Target};
     use redis::{Value, parse_redis_value};
 
-    fn explained(answer: &str) -> (Kind, String, Cure) {
-        let Target::Remote(remote) = url::parse("rpm+redis://[::1]:7/x").unwrap().target else {
+    fn explained(url: &str, answer: &str) -> Fault {
+        let Target::Remote(remote) = url::parse(url).unwrap().target else {
             unreachable!();
         };
         let Ok(Value::ServerError(refusal)) = parse_redis_value(format!("-{answer}\r\n").as_bytes()) else {
             panic!("{answer} is no error");
         };
-        let Fault { error, cure } = Peer::new(&remote.server).explain(&refusal.into());
-        (error.kind, error.message, cure)
+        Peer::new(&remote.server).explain(&refusal.into())
     }
 
     #[test]
     fn the_beginning_of_a_long_password_is_not_told() {
         let password = "hunter2".repeat(30);
-        let Target::Remote(remote) = url::parse(&format!("rpm+redis://x:{password}@h/x")).unwrap().target else {
-            unreachable!();
-        };
-        let answer = format!(
-            "-ERR unknown command 'HELLO', with args beginning with: '3' 'AUTH' '{}' \r\n",
-            &password[..100]
-        );
-        let Ok(Value::ServerError(refusal)) = parse_redis_value(answer.as_bytes()) else {
-            panic!("{answer} is no error");
-        };
-        let cause = Peer::new(&remote.server).explain(&refusal.into()).error.cause.unwrap();
+        let said = &password[..100];
+        let answer = format!("ERR unknown command 'HELLO', with args beginning with: '3' 'AUTH' '{said}' ");
+        let fault = explained(&format!("rpm+redis://x:{password}@h/x"), &answer);
+        let cause = fault.error.cause.unwrap();
         assert!(cause.ends_with("unknown command 'HELLO'"), "{cause}");
     }
 
@@ -252,12 +250,13 @@ mod tests {
             ),
         ] {
             for text in [answer.to_owned(), format!("{wrapped}-{answer}")] {
-                let (found, message, by) = explained(&text);
-                assert_eq!((found, by), (kind, cure), "{text}");
-                assert!(message.contains(words), "{text}: {message}");
+                let fault = explained("rpm+redis://[::1]:7/x", &text);
+                assert_eq!((fault.error.kind, fault.cure), (kind, cure), "{text}");
+                assert!(fault.error.message.contains(words), "{text}: {fault:?}");
             }
         }
         let denied = "The user executing the script can't run this command or subcommand";
-        assert_eq!(explained(&format!("{wrapped}{denied}")).0, Kind::Auth);
+        let fault = explained("rpm+redis://h/x", &format!("{wrapped}{denied}"));
+        assert_eq!(fault.error.kind, Kind::Auth);
     }
 }

@@ -1,6 +1,6 @@
 //! What the server keeps about a holder or waiter for [`query`](crate::backend::Backend::query), and how it is read back.
 
-use super::answer::{array, text, token};
+use super::answer::{text, token};
 use super::legacy;
 use crate::backend::{Ask, Identity, Info, Snapshot};
 use crate::core::mode::Mode;
@@ -22,13 +22,13 @@ pub(super) fn write(ask: &Ask, identity: &Identity) -> String {
 
 /// The answer of `query.lua`.
 pub(super) fn read(value: &Value) -> Option<Snapshot> {
-    let [main, readers, waiters] = array(value)? else {
+    let [main, readers, waiters] = value.as_sequence()? else {
         return None;
     };
-    let mut held: Vec<Info> = array(readers)?.iter().filter_map(entry).collect();
+    let mut held: Vec<Info> = readers.as_sequence()?.iter().filter_map(entry).collect();
     held.extend(exclusive(text(main)?));
     let waiter = |value| entry(value).map(|info| Info { token: None, ..info });
-    let pending = array(waiters)?.iter().filter_map(waiter).collect();
+    let pending = waiters.as_sequence()?.iter().filter_map(waiter).collect();
     Some(Snapshot { held, pending })
 }
 

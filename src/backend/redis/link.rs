@@ -1,36 +1,40 @@
 //! One connection to the server: opened on demand, shared by all calls, replaced when it breaks.
 
-use super::connect::{self, Known, Opened};
+use super::connect::{self, Reached};
 use super::fault::{Cure, Fault, Peer};
 use super::script::Call;
+use super::waiting::Waiting;
 use crate::backend::bounded::Came;
-use crate::backend::{Identity, SingleFlight, contained};
+use crate::backend::express::Name;
+use crate::backend::{Context, Event, SingleFlight, contained};
 use crate::clock;
 use crate::core::time::Moment;
 use redis::{Cmd, PushInfo, RedisError, Value};
 use std::cell::{Cell, RefCell};
+use std::cmp::Ordering as Order;
 use std::collections::HashSet;
 use std::net::SocketAddr;
-use std::rc::{Rc, Weak};
+use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
+use tokio::time::sleep;
 
 /// The number of the next connection, to any server: two URLs may lead to the same one.
 static COUNT: AtomicU64 = AtomicU64::new(1);
 
-/// How long a connection counts as new.
-const NEW: Duration = Duration::from_secs(1);
+/// The first and the longest pause between attempts to get a connection back. One that lasted no longer than the latter was new.
+const PAUSES: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
 /// How many exchanges may be under way on one connection.
 const AT_ONCE: usize = 256;
 
 /// A connection that works, as far as is known.
 pub(super) struct Live {
     connection: redis::aio::MultiplexedConnection,
+    address: Option<SocketAddr>,
     /// Ends with this.
     driver: RefCell<JoinSet<()>>,
-    broken: Cell<bool>,
     /// Where grants for those who wait on this connection are published: no other connection of any process has this channel.
     pub channel: String,
     /// Whether the channel is subscribed.
@@ -41,72 +45,56 @@ pub(super) struct Live {
     /// Whose turn it is to send. What is sent would else wait here for longer than the lease lasts that counts from then, where thousands ask at once.
     turns: Semaphore,
     /// The digests of the scripts whose text went over this connection.
-    brought: RefCell<HashSet<String>>,
+    brought: RefCell<HashSet<&'static str>>,
 }
 
-impl Live {
-    /// Whether the call is the first on this connection for which the server did not have the script.
-    fn brings(&self, call: &Call<'_>) -> bool {
-        self.brought.borrow_mut().insert(call.digest().to_owned())
-    }
-
-    fn stop(&self) {
-        self.broken.set(true);
-        self.driver.borrow_mut().abort_all();
-    }
-}
-
-/// What the owner of a link wants to know about it.
-pub(super) trait Watch {
-    /// It was open, broke, and is open again.
-    fn reopened(&self);
-    /// It broke.
-    fn broke(&self);
+/// Whoever waits for what the server says without being asked.
+pub(super) struct Listener {
+    pub pushes: mpsc::UnboundedSender<PushInfo>,
+    pub waiting: Rc<Waiting>,
 }
 
 pub(super) struct Link {
     peer: Peer,
-    /// What the server shows of this process's connections, and of nobody else's, is made from this; with a number, of one of them.
-    instance: String,
-    pushes: Option<mpsc::UnboundedSender<PushInfo>>,
-    /// The last connection, which may be broken.
+    context: Context,
+    listener: Option<Listener>,
+    /// The connection, unless it was given up.
     live: RefCell<Option<Rc<Live>>>,
     opening: SingleFlight<Result<Rc<Live>, Fault>>,
     /// The connection before the present one: it is closed at the server before anything is sent on a
     /// new one, so that a command still on its way on the old one cannot overtake.
-    previous: RefCell<Option<Known>>,
+    previous: RefCell<Option<Name>>,
     /// Where the server was reached last, by any link to it: where there is a choice, they all choose that.
-    reached: Rc<Cell<Option<SocketAddr>>>,
+    reached: Rc<Cell<Option<Reached>>>,
     /// When the last connection was opened.
     pub opened: Cell<Option<Moment>>,
-    watch: Option<Weak<dyn Watch>>,
+    recovering: SingleFlight<()>,
 }
 
 impl Link {
-    /// A link that is not open yet. `pushes` gets what the server sends without being asked.
+    /// A link that is not open yet. What becomes of it is told if it has a `listener`.
     pub fn new(
         peer: &Peer,
-        identity: &Identity,
-        reached: &Rc<Cell<Option<SocketAddr>>>,
-        pushes: Option<mpsc::UnboundedSender<PushInfo>>,
-        watch: Option<Weak<dyn Watch>>,
+        context: &Context,
+        reached: &Rc<Cell<Option<Reached>>>,
+        listener: Option<Listener>,
     ) -> Rc<Self> {
         Rc::new(Self {
             peer: peer.clone(),
-            instance: identity.instance.clone(),
-            pushes,
+            listener,
+            context: context.clone(),
             live: RefCell::default(),
             opening: SingleFlight::default(),
             previous: RefCell::new(None),
             reached: reached.clone(),
             opened: Cell::new(None),
-            watch,
+            recovering: SingleFlight::default(),
         })
     }
 
     /// The connection if it is open.
     pub fn current(&self) -> Option<Rc<Live>> {
-        self.live.borrow().clone().filter(|live| !live.broken.get())
+        self.live.borrow().clone()
     }
 
     /// The connection, opened if need be. Bounded by `connect_timeout`.
@@ -129,70 +117,80 @@ impl Link {
         let link = self.clone();
         self.opening.join(async move {
             let number = COUNT.fetch_add(1, Ordering::Relaxed);
-            let name = format!("ipc-mutex:{}-{number}", link.instance);
+            // What the server shows of this process's connections, and of nobody else's, begins so.
+            let name = format!("ipc-mutex:{}-{number}", link.context.identity.instance);
             let (previous, reached) = (link.previous.borrow().clone(), link.reached.get());
-            let opening = connect::open(&link.peer, &name, link.pushes.clone(), previous, reached);
+            let pushes = link.listener.as_ref().map(|listener| listener.pushes.clone());
+            let opening = connect::open(&link.peer, &name, pushes, previous, reached);
             let opened = contained(opening).await?;
-            let live = link.install(opened, name, number);
+            let (client, address) = (opened.client_id, opened.address);
+            link.previous.replace(Some(Name { text: name, client }));
+            link.reached.set(address.map(|address| (address, Order::Less)));
+            let live = Rc::new(Live {
+                connection: opened.connection,
+                address,
+                driver: RefCell::default(),
+                channel: format!("IPC-Mutex-rpm:{}:{number}", link.context.identity.instance),
+                listening: Cell::new(false),
+                answered: Cell::new(clock::now()),
+                came: opened.came,
+                turns: Semaphore::new(AT_ONCE),
+                brought: RefCell::default(),
+            });
             link.live.replace(Some(live.clone()));
-            if link.opened.replace(Some(clock::now())).is_some()
-                && let Some(watch) = link.watcher()
-            {
-                watch.reopened();
+            let (owner, driven) = (Rc::downgrade(&link), Rc::downgrade(&live));
+            live.driver.borrow_mut().spawn_local(async move {
+                opened.driver.await;
+                if let (Some(link), Some(live)) = (owner.upgrade(), driven.upgrade()) {
+                    link.discard(&live);
+                }
+            });
+            if link.opened.replace(Some(clock::now())).is_some() && link.listener.is_some() {
+                link.context.tell(Event::Reconnected);
             }
             Ok(live)
         })
     }
 
-    fn install(self: &Rc<Self>, opened: Opened, name: String, number: u64) -> Rc<Live> {
-        self.previous.replace(opened.client_id.map(|id| Known { id, name }));
-        self.reached.set(opened.address);
-        let live = Rc::new(Live {
-            connection: opened.connection,
-            driver: RefCell::default(),
-            broken: Cell::new(false),
-            channel: format!("IPC-Mutex-rpm:{}:{number}", self.instance),
-            listening: Cell::new(false),
-            answered: Cell::new(clock::now()),
-            came: opened.came,
-            turns: Semaphore::new(AT_ONCE),
-            brought: RefCell::default(),
-        });
-        let (link, driven) = (Rc::downgrade(self), Rc::downgrade(&live));
-        live.driver.borrow_mut().spawn_local(async move {
-            opened.driver.await;
-            if let (Some(link), Some(live)) = (link.upgrade(), driven.upgrade()) {
-                link.discard(&live);
-            }
-        });
-        live
-    }
-
     pub fn address(&self) -> Option<SocketAddr> {
-        self.reached.get()
-    }
-
-    fn watcher(&self) -> Option<Rc<dyn Watch>> {
-        self.watch.as_ref()?.upgrade()
+        self.reached.get().map(|(address, _)| address)
     }
 
     /// Gives up a connection: the next call opens a new one.
-    pub fn discard(&self, live: &Live) {
-        if live.broken.get() {
-            return;
+    fn discard(self: &Rc<Self>, live: &Live) {
+        let present = self.live.borrow_mut().take_if(|present| std::ptr::eq(&**present, live));
+        if present.is_none() {
+            return; // Somebody else did, or the link was closed.
         }
-        live.stop();
-        self.live.borrow_mut().take_if(|present| std::ptr::eq(&**present, live));
-        if let Some(watch) = self.watcher() {
-            watch.broke();
+        live.driver.borrow_mut().abort_all();
+        if let Some(listener) = &self.listener {
+            self.context.tell(Event::Disconnected);
+            listener.waiting.ask_again();
+            self.recover();
         }
+    }
+
+    /// Gets the connection back, so that a server that lost its data is found out soon.
+    fn recover(self: &Rc<Self>) {
+        let link = self.clone();
+        drop(self.recovering.join(async move {
+            let mut pause = PAUSES.0;
+            // A server that lets in and then refuses everything is not asked without a rest.
+            let lasted = link.opened.get().map(|opened| clock::now().since(opened));
+            if lasted.is_some_and(|lasted| lasted < PAUSES.1) {
+                sleep(PAUSES.1).await;
+            }
+            // Until nobody listens any more.
+            while !link.context.events.is_closed() && link.live().await.is_err() {
+                sleep(pause).await;
+                pause = (pause * 2).min(PAUSES.1);
+            }
+        }));
     }
 
     /// Closes without telling anybody.
     pub fn close(&self) {
-        if let Some(live) = self.live.take() {
-            live.broken.set(true);
-        }
+        self.live.take();
         self.opened.take();
     }
 
@@ -202,65 +200,65 @@ impl Link {
             .is_some_and(|live| clock::now().since(live.answered.get()) < span)
     }
 
-    /// Sends one command and waits for the answer, at most `limit`.
-    pub async fn ask(&self, live: &Live, command: &Cmd, limit: Duration) -> Result<Value, Fault> {
+    /// The connection, on which the server has just answered.
+    pub async fn ping(self: &Rc<Self>) -> Result<Rc<Live>, Fault> {
+        let live = self.live().await?;
+        match self.ask(&live, &redis::cmd("PING")).await? {
+            Value::SimpleString(_) | Value::BulkString(_) | Value::Okay => Ok(live),
+            _ => Err(self.peer.unexpected().into()),
+        }
+    }
+
+    /// Sends one command and waits for the answer.
+    pub async fn ask(self: &Rc<Self>, live: &Live, command: &Cmd) -> Result<Value, Fault> {
         let mut connection = live.connection.clone();
-        match self
-            .answer(live, connection.send_packed_command(command), limit)
-            .await?
-        {
-            Value::ServerError(error) => Err(self.refused(live, error)),
+        let answer = connection.send_packed_command(command);
+        match self.answer(live, answer, self.peer.patience()).await? {
+            Value::ServerError(error) => Err(self.refused(live, error).await),
             value => Ok(value),
         }
     }
 
     /// Calls a script; gives also when the call that was answered was sent.
-    pub async fn call(&self, live: &Live, call: &Call<'_>, limit: Duration) -> Result<(Moment, Value), Fault> {
-        let (sent, mut values) = self.call_all(live, std::slice::from_ref(call), limit).await?;
+    pub async fn call(self: &Rc<Self>, live: &Live, call: &Call) -> Result<(Moment, Value), Fault> {
+        let calls = std::slice::from_ref(call);
+        let (sent, mut values) = self.call_all(live, calls, self.peer.patience()).await?;
         match values.pop() {
-            Some(Value::ServerError(error)) => Err(self.refused(live, error)),
+            Some(Value::ServerError(error)) => Err(self.refused(live, error).await),
             value => Ok((sent, value.unwrap_or_default())),
         }
     }
 
     /// Calls scripts in one exchange, each with an answer or an error of its own.
     pub async fn call_all(
-        &self,
+        self: &Rc<Self>,
         live: &Live,
-        calls: &[Call<'_>],
+        calls: &[Call],
         limit: Duration,
     ) -> Result<(Moment, Vec<Value>), Fault> {
-        let exchange = |how: fn(&Live, &Call<'_>) -> Cmd| {
-            self.pipeline(live, calls.iter().map(move |call| how(live, call)), limit)
-        };
-        let mut answer = exchange(|_, call| call.by_digest()).await?;
+        let mut answer = self.pipeline(live, calls, |_| false, limit).await?;
         if answer.1.iter().any(is_unknown_script) {
             // One call brings the script, and those behind it find it there: thousands that begin at once do not all send it.
-            answer = exchange(|live, call| {
-                if live.brings(call) {
-                    call.by_text()
-                } else {
-                    call.by_digest()
-                }
-            })
-            .await?;
+            let brings = |call: &Call| live.brought.borrow_mut().insert(call.digest());
+            answer = self.pipeline(live, calls, brings, limit).await?;
         }
         if answer.1.iter().any(is_unknown_script) {
             // The server has forgotten it since.
-            answer = exchange(|_, call| call.by_text()).await?;
+            answer = self.pipeline(live, calls, |_| true, limit).await?;
         }
         Ok(answer)
     }
 
     async fn pipeline(
-        &self,
+        self: &Rc<Self>,
         live: &Live,
-        commands: impl Iterator<Item = Cmd>,
+        calls: &[Call],
+        is_whole: impl Fn(&Call) -> bool,
         limit: Duration,
     ) -> Result<(Moment, Vec<Value>), Fault> {
         let mut pipeline = redis::pipe();
-        for command in commands {
-            pipeline.add_command(command);
+        for call in calls {
+            pipeline.add_command(call.command(is_whole(call)));
         }
         // Never closed.
         let _turn = live.turns.acquire().await;
@@ -271,10 +269,11 @@ impl Link {
     }
 
     /// Subscribes the connection to its channel; returns when the server has confirmed.
-    pub async fn listen(&self, live: &Live, limit: Duration) -> Result<(), Fault> {
+    pub async fn listen(self: &Rc<Self>, live: &Live) -> Result<(), Fault> {
         if !live.listening.get() {
             let mut connection = live.connection.clone();
-            self.answer(live, connection.subscribe(&live.channel), limit).await?;
+            let answer = connection.subscribe(&live.channel);
+            self.answer(live, answer, self.peer.patience()).await?;
             live.listening.set(true);
         }
         Ok(())
@@ -283,7 +282,7 @@ impl Link {
     /// Waits for an answer. A connection that breaks, or on which none comes for `limit`, is given up at once. As long as others come, this one is
     /// only behind them: to ask a busy server again would make it busier.
     async fn answer<T>(
-        &self,
+        self: &Rc<Self>,
         live: &Live,
         answer: impl Future<Output = redis::RedisResult<T>>,
         limit: Duration,
@@ -305,6 +304,7 @@ impl Link {
                 }
                 Err(_) if live.answered.get() > silent_since => silent_since = live.answered.get(),
                 Err(_) => {
+                    self.reached.set(live.address.map(|address| (address, Order::Greater)));
                     self.discard(live);
                     return Err(self.peer.silent().into());
                 }
@@ -312,23 +312,27 @@ impl Link {
         }
     }
 
-    /// Whether the last connection was opened a moment ago.
-    pub fn is_new(&self) -> bool {
-        self.opened.get().is_some_and(|opened| clock::now().since(opened) < NEW)
-    }
-
     /// What an error that the server answered means. A connection that cannot be used for locks any more is given up.
-    pub fn refused(&self, live: &Live, error: redis::ServerError) -> Fault {
+    pub async fn refused(self: &Rc<Self>, live: &Live, error: redis::ServerError) -> Fault {
         let is_elsewhere = error.code() == "MOVED";
         let mut fault = self.peer.explain(&RedisError::from(error));
-        if is_elsewhere && self.is_new() {
-            // Another connection would lead to the same node.
+        if is_elsewhere && self.is_primary(live).await {
+            // It has other slots, and another connection would lead to it again.
             fault.cure = Cure::Nothing;
         }
         if fault.cure == Cure::Connection {
             self.discard(live);
         }
         fault
+    }
+
+    /// Whether this connection still leads to a primary.
+    async fn is_primary(self: &Rc<Self>, live: &Live) -> bool {
+        let mut connection = live.connection.clone();
+        let hello = redis::cmd("HELLO");
+        let answer = connection.send_packed_command(&hello);
+        let answer = self.answer(live, answer, self.peer.patience()).await;
+        answer.is_ok_and(|hello| connect::welcomed(&hello).is_some())
     }
 }
 

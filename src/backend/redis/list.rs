@@ -4,7 +4,7 @@
 use super::Redis;
 use super::answer::text;
 use super::info;
-use super::script::{self, Call};
+use super::script;
 use crate::backend::Snapshots;
 use crate::error::Result;
 use redis::Value;
@@ -30,7 +30,7 @@ impl Redis {
                 .arg(script::EVERY_LOCK)
                 .arg("COUNT")
                 .arg(PAGE);
-            let answer = self.foreground.ask(&live, &page, self.patience).await?;
+            let answer = self.foreground.ask(&live, &page).await?;
             let (next, keys): (String, Vec<Value>) =
                 redis::from_redis_value(answer).map_err(|_| self.peer.unexpected())?;
             // A lock has several keys, and a page may name a key again.
@@ -40,8 +40,8 @@ impl Redis {
                 .filter(|id: &Arc<str>| seen.insert(id.clone()))
                 .collect();
             for ids in fresh.chunks(TOGETHER) {
-                let calls: Vec<Call<'_>> = ids.iter().map(|id| self.calls.query(id)).collect();
-                let (_, values) = self.foreground.call_all(&live, &calls, self.patience).await?;
+                let calls: Vec<_> = ids.iter().map(|id| self.calls.query(id)).collect();
+                let (_, values) = self.foreground.call_all(&live, &calls, self.peer.patience()).await?;
                 for (id, value) in ids.iter().zip(&values) {
                     let snapshot = info::read(value).ok_or_else(|| self.peer.unexpected())?;
                     all.push((id.clone(), snapshot));

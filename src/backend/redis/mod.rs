@@ -46,7 +46,7 @@ mod waiting;
 use self::answer::Message;
 use self::calls::Calls;
 use self::fault::{Cure, Fault, Peer};
-use self::link::{Link, Live, Watch};
+use self::link::{Link, Listener};
 use self::waiting::Waiting;
 use crate::backend::express::Name;
 use crate::backend::{Ask, Backend, Context, Event, Owner, Refusal, Released, Snapshot, Snapshots, Taken};
@@ -58,11 +58,10 @@ use crate::options::Tls;
 use crate::url::Server;
 use async_trait::async_trait;
 pub use express::express;
-use redis::{PushInfo, PushKind, Value};
-use std::cell::Cell;
+use redis::PushInfo;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::rc::{Rc, Weak};
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -71,19 +70,13 @@ use tokio::sync::mpsc;
 const FRESH: Duration = Duration::from_secs(1);
 
 struct Redis {
-    /// Itself, for tasks that outlive a call.
-    this: Weak<Redis>,
     peer: Peer,
     terms: Terms,
-    is_plain: bool,
-    /// The limit of every exchange that the server should answer at once.
-    patience: Duration,
     calls: Calls,
     foreground: Rc<Link>,
     renewal: Rc<Link>,
     waiting: Rc<Waiting>,
     context: Context,
-    recovering: Cell<bool>,
 }
 
 /// Connects to the server; resolves when it has answered.
@@ -91,69 +84,34 @@ struct Redis {
 /// Errors: `Kind::Connect` (nobody answers within `connect_timeout`), `Kind::Auth`, `Kind::Tls`, and `Kind::Server` for what is
 /// not a primary of Redis 6.2 or Valkey. Must run inside a `LocalSet`.
 pub async fn connect(server: &Server, context: Context) -> Result<Rc<dyn Backend>> {
-    let (peer, reached) = (Peer::new(server), Rc::default());
-    let identity = context.identity.clone();
-    let link = |pushes, watch| Link::new(&peer, &identity, &reached, pushes, watch);
-    let (sender, pushes) = mpsc::unbounded_channel();
-    let redis = Rc::new_cyclic(|this: &Weak<Redis>| Redis {
-        this: this.clone(),
-        peer: peer.clone(),
+    let (peer, reached, waiting) = (Peer::new(server), Rc::default(), Rc::<Waiting>::default());
+    let link = |listener| Link::new(&peer, &context, &reached, listener);
+    let (pushes, pushed) = mpsc::unbounded_channel();
+    tokio::task::spawn_local(listen(context.clone(), waiting.clone(), pushed));
+    let redis = Redis {
         terms: renew::terms(server.options.ttl),
-        is_plain: server.options.tls == Tls::Off,
-        patience: server.options.patience(),
-        calls: Calls::new(server, identity.clone()),
-        foreground: link(Some(sender), Some(this.clone())),
-        renewal: link(None, None),
-        waiting: Rc::default(),
+        calls: Calls::new(server, context.identity.clone()),
+        foreground: link(Some(Listener {
+            pushes,
+            waiting: waiting.clone(),
+        })),
+        renewal: link(None),
+        peer,
+        waiting,
         context,
-        recovering: Cell::new(false),
-    });
-    tokio::task::spawn_local(listen(Rc::downgrade(&redis), pushes));
+    };
     redis.foreground.live().await?;
-    Ok(redis)
+    Ok(Rc::new(redis))
 }
 
-/// Passes grants on to the waiters, and thefts to the runtime, as long as the backend lives.
-async fn listen(redis: Weak<Redis>, mut pushes: mpsc::UnboundedReceiver<PushInfo>) {
-    while let Some(push) = pushes.recv().await {
-        let Some(redis) = redis.upgrade() else { return };
-        if push.kind == PushKind::Message
-            && let Some(message) = push.data.get(1).and_then(answer::text)
-        {
-            redis.hear(message);
-        }
-    }
-}
-
-impl Redis {
-    /// Something was published for a waiter or a holder of this process.
-    fn hear(&self, text: &str) {
-        match answer::message(text) {
-            Some((owner, Message::Stolen)) => self.context.tell(Event::Stolen(Owner(owner.into()))),
-            Some((owner, message)) => self.waiting.tell(owner, |wait| wait.hear(message, clock::now())),
+/// Passes grants on to the waiters, and thefts to the runtime, as long as a link may bring them.
+async fn listen(context: Context, waiting: Rc<Waiting>, mut pushed: mpsc::UnboundedReceiver<PushInfo>) {
+    while let Some(PushInfo { kind, data }) = pushed.recv().await {
+        match answer::published(&kind, &data) {
+            Some((owner, Message::Stolen)) => context.tell(Event::Stolen(Owner(owner.into()))),
+            Some((owner, message)) => waiting.tell(owner, |wait| wait.hear(message, clock::now())),
             None => {}
         }
-    }
-
-    /// The first connection, which has answered.
-    async fn ping(&self) -> Result<Rc<Live>> {
-        let live = self.foreground.live().await?;
-        match self.foreground.ask(&live, &redis::cmd("PING"), self.patience).await? {
-            Value::SimpleString(_) | Value::BulkString(_) | Value::Okay => Ok(live),
-            _ => Err(self.peer.unexpected()),
-        }
-    }
-}
-
-impl Watch for Redis {
-    fn broke(&self) {
-        self.context.tell(Event::Disconnected);
-        self.waiting.ask_again();
-        self.recover();
-    }
-
-    fn reopened(&self) {
-        self.context.tell(Event::Reconnected);
     }
 }
 
@@ -167,9 +125,10 @@ impl Backend for Redis {
         if self.foreground.answered_within(FRESH) {
             return Ok(());
         }
-        let late = |_| Err(self.peer.silent());
-        let pinged = tokio::time::timeout(self.patience, self.ping()).await;
-        pinged.unwrap_or_else(late).map(drop)
+        let late = |_| Err(self.peer.silent().into());
+        let pinged = tokio::time::timeout(self.peer.patience(), self.foreground.ping()).await;
+        pinged.unwrap_or_else(late)?;
+        Ok(())
     }
 
     async fn acquire(&self, ask: Rc<Ask>) -> Result<Taken, Refusal> {
@@ -179,7 +138,7 @@ impl Backend for Redis {
     async fn release(&self, ask: Rc<Ask>) -> Result<Released> {
         let call = self.calls.release(&ask);
         let live = self.foreground.live().await?;
-        let (_, value) = self.foreground.call(&live, &call, self.patience).await?;
+        let (_, value) = self.foreground.call(&live, &call).await?;
         if value == answer::STOLEN {
             ask.lease.end();
         }
@@ -197,7 +156,7 @@ impl Backend for Redis {
     async fn query(&self, id: Arc<str>) -> Result<Snapshot> {
         let call = self.calls.query(&id);
         let live = self.foreground.live().await?;
-        let (_, value) = self.foreground.call(&live, &call, self.patience).await?;
+        let (_, value) = self.foreground.call(&live, &call).await?;
         info::read(&value).ok_or_else(|| self.peer.unexpected())
     }
 
@@ -214,14 +173,14 @@ impl Backend for Redis {
     }
 
     async fn cut(&self, line: &Name) -> Result<()> {
-        let line = line.clone();
-        let Some(client) = line.client else { return Ok(()) };
+        let Some(number) = line.client else { return Ok(()) };
         let live = self.foreground.live().await?;
-        let listed = self.foreground.ask(&live, &connect::list(client), self.patience).await;
-        let killed = match listed {
-            Ok(listed) if connect::is_called(&listed, &line.text) => {
-                self.foreground.ask(&live, &connect::kill(client), self.patience).await
-            }
+        let ask = async |what| {
+            let command = connect::client(what, number);
+            self.foreground.ask(&live, &command).await
+        };
+        let killed = match ask("LIST").await {
+            Ok(listed) if connect::is_called(&listed, &line.text) => ask("KILL").await,
             other => other,
         };
         match killed {
@@ -233,7 +192,8 @@ impl Backend for Redis {
 
     fn address(&self) -> Option<SocketAddr> {
         // JavaScript cannot be asked to encrypt.
-        self.foreground.address().filter(|_| self.is_plain)
+        let is_plain = self.peer.server.options.tls == Tls::Off;
+        self.foreground.address().filter(|_| is_plain)
     }
 
     async fn close(&self) {

@@ -8,14 +8,10 @@ use crate::backend::{Ask, Owner, Stage};
 use crate::core::lease::Terms;
 use crate::core::mode::Mode;
 use crate::error::Result;
-use futures_util::future::{FutureExt, select_ok};
+use futures_util::future::{FutureExt, join_all, select_ok};
 use redis::Value;
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::time::sleep;
-
-/// The first and the longest pause between attempts to get the connection back while something is held.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
 
 /// How long an idle connection is believed in; also short enough for firewalls that forget connections. Renewals come as often, however long the
 /// ttl is: they find out what a connection that went silent did not tell, a grant above all.
@@ -65,23 +61,24 @@ impl Redis {
             .cloned()
             .partition(|ask| is_held(ask) && ask.mode == Mode::Exclusive);
         rest.extend(self.keep_simply(&simple).await?);
+        rest.sort_by(|a, b| a.id.cmp(&b.id));
+        // As they are now: one that is granted meanwhile must not be taken for a hold that the server does not have.
         let (held, waiting): (Vec<_>, Vec<_>) = rest.into_iter().partition(is_held);
+        let held = held.chunks(PART).map(|part| (Stage::Held, part));
         let mut refused = Ok(());
-        for part in held.chunks(PART).chain(waiting.chunks(PART)) {
-            let groups = by_lock(part);
-            let calls: Vec<_> = groups
-                .iter()
-                .map(|group| self.calls.renew(&group[0].0.id, group.iter().map(|(ask, _)| &**ask)))
-                .collect();
+        for (stage, part) in held.chain(waiting.chunks(PART).map(|part| (Stage::Waiting, part))) {
+            let locks: Vec<_> = part.chunk_by(|a, b| a.id == b.id).collect();
+            let calls: Vec<_> = locks.iter().map(|asks| self.calls.renew(asks)).collect();
             let (link, live) = self.renewing().await?;
             let (sent, values) = link.call_all(&live, &calls, self.limit()).await?;
-            for (group, value) in groups.iter().zip(values) {
+            let mut errors = Vec::new();
+            for (asks, value) in locks.into_iter().zip(values) {
                 if let Value::ServerError(error) = value {
-                    refused = Err(link.refused(&live, error));
+                    errors.push(link.refused(&live, error));
                     continue;
                 }
-                let (_, standings) = answer::renewed(&value).ok_or_else(|| self.peer.unexpected())?;
-                for ((ask, stage), standing) in group.iter().zip(standings) {
+                let standings = answer::renewed(&value).ok_or_else(|| self.peer.unexpected())?;
+                for (ask, standing) in asks.iter().zip(standings) {
                     match (stage, standing) {
                         (Stage::Held, Standing::Held { .. }) => ask.prove(sent),
                         (Stage::Held, _) => gone.push(ask.clone()),
@@ -92,11 +89,14 @@ impl Redis {
                     }
                 }
             }
+            if let Some(fault) = join_all(errors).await.pop() {
+                refused = Err(fault);
+            }
         }
         refused
     }
 
-    /// Renews exclusive holds; gives those that the server did not renew, for whatever reason.
+    /// Renews exclusive holds; gives those that the server did not renew, for whatever reason: a replica finds what it has, and changes nothing.
     async fn keep_simply(&self, asks: &[Rc<Ask>]) -> Result<Vec<Rc<Ask>>, Fault> {
         let mut rest = Vec::new();
         for part in asks.chunks(SIMPLE_PART) {
@@ -116,7 +116,7 @@ impl Redis {
 
     /// Not longer than the time to the next renewal, so that a cut connection is replaced in time.
     fn limit(&self) -> Duration {
-        self.patience.min(self.terms.renew_every)
+        self.peer.patience().min(self.terms.renew_every)
     }
 
     /// The connection for renewals. What ended it may have silenced the other one as well: while there is none, the first that answers will do.
@@ -125,7 +125,7 @@ impl Redis {
             return Ok((&self.renewal, live));
         }
         let own = async { Ok::<_, Fault>((&self.renewal, self.renewal.live().await?)) };
-        let other = async { Ok::<_, Fault>((&self.foreground, self.ping().await?)) };
+        let other = async { Ok::<_, Fault>((&self.foreground, self.foreground.ping().await?)) };
         let (found, _) = select_ok([own.boxed_local(), other.boxed_local()]).await?;
         Ok(found)
     }
@@ -135,42 +135,10 @@ impl Redis {
         if self.foreground.current().is_none() || self.foreground.answered_within(silence) {
             return;
         }
-        let Some(redis) = self.this.upgrade() else { return };
+        let link = self.foreground.clone();
         // A failure discards the connection, which wakes the waiters.
-        tokio::task::spawn_local(async move { redis.ping().await });
+        tokio::task::spawn_local(async move { link.ping().await });
     }
-
-    /// After the connection was cut: gets it back, so that a server that lost its data is found out soon.
-    pub(super) fn recover(&self) {
-        let Some(redis) = self.this.upgrade() else { return };
-        if redis.recovering.replace(true) {
-            return;
-        }
-        tokio::task::spawn_local(async move {
-            let mut pause = PAUSES.0;
-            // A server that lets in and then refuses everything is not asked without a rest.
-            if redis.foreground.is_new() {
-                sleep(PAUSES.1).await;
-            }
-            // Until nobody listens any more.
-            while !redis.context.events.is_closed() && redis.foreground.live().await.is_err() {
-                sleep(pause).await;
-                pause = (pause * 2).min(PAUSES.1);
-            }
-            redis.recovering.set(false);
-        });
-    }
-}
-
-/// One group per lock, none of them empty, each ask with the stage that it is in now: what the server answers is about this
-/// moment, and an ask that is granted meanwhile must not be taken for a hold that the server does not have.
-fn by_lock(asks: &[Rc<Ask>]) -> Vec<Vec<(Rc<Ask>, Stage)>> {
-    let mut sorted: Vec<_> = asks.iter().map(|ask| (ask.clone(), ask.stage.get())).collect();
-    sorted.sort_by(|(a, _), (b, _)| a.id.cmp(&b.id));
-    sorted
-        .chunk_by(|(a, _), (b, _)| a.id == b.id)
-        .map(<[_]>::to_vec)
-        .collect()
 }
 
 #[cfg(test)]

@@ -5,88 +5,68 @@ use std::sync::LazyLock;
 
 /// One script: the state that all of them share, then its own steps.
 pub(super) struct Script {
+    /// How many of a lock's keys it needs, the first ones.
+    keys: usize,
     text: &'static str,
     /// The hexadecimal SHA-1 by which the server knows it.
     digest: String,
 }
 
-/// All that is ever run on the server.
-pub(super) struct Scripts {
-    pub acquire: Script,
-    pub release: Script,
-    pub renew: Script,
-    pub steal: Script,
-    pub query: Script,
-    pub express_acquire: Script,
-    pub express_release: Script,
-    pub express_renew: Script,
-}
-
 macro_rules! script {
     ($name:literal) => {
-        script!("words.lua", "state.lua", "legacy.lua", "queue.lua", $name)
+        script!(KEYS, "words.lua", "state.lua", "legacy.lua", "queue.lua", $name)
     };
-    ($($part:literal),+) => {
-        Script::new(concat!($(include_str!(concat!("lua/", $part)), "\n"),+))
+    ($keys:expr, $($part:literal),+) => {
+        LazyLock::new(|| Script::new($keys, concat!($(include_str!(concat!("lua/", $part)), "\n"),+)))
     };
 }
 
-/// Once for all connections: a digest each is work.
-pub(super) static SCRIPTS: LazyLock<Scripts> = LazyLock::new(|| Scripts {
-    acquire: script!("acquire.lua"),
-    release: script!("release.lua"),
-    renew: script!("renew.lua"),
-    steal: script!("steal.lua"),
-    query: script!("words.lua", "state.lua", "query.lua"),
-    express_acquire: script!("words.lua", "express_acquire.lua"),
-    express_release: Script::new(include_str!("lua/express_release.lua")),
-    express_renew: Script::new(include_str!("lua/express_renew.lua")),
-});
+// All that is ever run on the server. Once for all connections: a digest each is work.
+pub(super) static ACQUIRE: LazyLock<Script> = script!("acquire.lua");
+pub(super) static RELEASE: LazyLock<Script> = script!("release.lua");
+pub(super) static RENEW: LazyLock<Script> = script!("renew.lua");
+pub(super) static STEAL: LazyLock<Script> = script!("steal.lua");
+pub(super) static QUERY: LazyLock<Script> = script!(KEYS, "words.lua", "state.lua", "query.lua");
+pub(super) static EXPRESS_ACQUIRE: LazyLock<Script> = script!(3, "words.lua", "express_acquire.lua");
+pub(super) static EXPRESS_RELEASE: LazyLock<Script> = script!(4, "express_release.lua");
+pub(super) static EXPRESS_RENEW: LazyLock<Script> = script!(1, "express_renew.lua");
 
 impl Script {
-    fn new(text: &'static str) -> Self {
+    fn new(keys: usize, text: &'static str) -> Self {
         let digest = redis::Script::new(text).get_hash().to_owned();
-        Self { text, digest }
+        Self { keys, text, digest }
     }
 
     /// A call for the lock `id`.
-    pub fn call(&self, id: &str, arguments: Vec<String>) -> Call<'_> {
-        self.call_with(KEYS, id, arguments)
-    }
-
-    /// A call that needs only the first `count` keys.
-    pub fn call_with(&self, count: usize, id: &str, arguments: Vec<String>) -> Call<'_> {
+    pub fn call(&'static self, id: &str, arguments: Vec<String>) -> Call {
+        let keys = keys(id, self.keys);
         Call {
             script: self,
-            keys: keys(id, count),
+            keys,
             arguments,
         }
     }
 }
 
 /// A call of one script for one lock.
-pub(super) struct Call<'a> {
-    script: &'a Script,
+pub(super) struct Call {
+    script: &'static Script,
     keys: Vec<String>,
     arguments: Vec<String>,
 }
 
-impl Call<'_> {
-    pub fn digest(&self) -> &str {
+impl Call {
+    pub fn digest(&self) -> &'static str {
         &self.script.digest
     }
 
-    /// By digest, which is all that goes over the wire once the server knows the script.
-    pub fn by_digest(&self) -> Cmd {
-        self.complete("EVALSHA", &self.script.digest)
-    }
-
-    /// With the script's text, which the server keeps from then on.
-    pub fn by_text(&self) -> Cmd {
-        self.complete("EVAL", self.script.text)
-    }
-
-    fn complete(&self, name: &str, script: &str) -> Cmd {
+    /// By the script's digest, which is all that goes over the wire once the server knows it; or `whole`, with its text, which the server keeps
+    /// from then on.
+    pub fn command(&self, whole: bool) -> Cmd {
+        let (name, script) = match whole {
+            true => ("EVAL", self.script.text),
+            false => ("EVALSHA", self.digest()),
+        };
         let mut command = redis::cmd(name);
         command
             .arg(script)

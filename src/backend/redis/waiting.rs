@@ -4,12 +4,12 @@ use super::answer::{Message, Micros, Place, Standing};
 use crate::backend::{Owner, Taken};
 use crate::clock;
 use crate::core::time::Moment;
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Notify;
+use tokio::sync::watch;
 
 /// What a waiter knows: a state machine without I/O and clock. News only bring the next question forward, so it does not matter in which order
 /// they come, by which connection.
@@ -84,52 +84,35 @@ impl Wait {
     }
 }
 
-/// One waiter's knowledge, and who sleeps until it changes.
-#[derive(Debug, Default)]
-struct Entry {
-    wait: Cell<Wait>,
-    changed: Notify,
-}
-
-impl Entry {
-    fn change(&self, change: impl FnOnce(&mut Wait)) {
-        let mut wait = self.wait.get();
-        change(&mut wait);
-        self.wait.set(wait);
-        self.changed.notify_one();
-    }
-}
-
 /// All waiters, by owner. A waiter is in here from before its first question until its `acquire` ends or is dropped.
 #[derive(Debug, Default)]
 pub(super) struct Waiting {
-    entries: RefCell<HashMap<Arc<str>, Rc<Entry>>>,
+    entries: RefCell<HashMap<Arc<str>, Rc<watch::Sender<Wait>>>>,
 }
 
 impl Waiting {
     pub fn enter(self: &Rc<Self>, owner: &Owner) -> Waiter {
-        let entry = Rc::<Entry>::default();
-        self.entries.borrow_mut().insert(owner.0.clone(), entry.clone());
+        let wait = Rc::<watch::Sender<Wait>>::default();
+        self.entries.borrow_mut().insert(owner.0.clone(), wait.clone());
         Waiter {
             waiting: self.clone(),
             owner: owner.clone(),
-            entry,
+            wait,
         }
     }
 
     /// There is news for this owner, if it waits.
     pub fn tell(&self, owner: &str, news: impl FnOnce(&mut Wait)) {
-        let entry = self.entries.borrow().get(owner).cloned();
-        if let Some(entry) = entry {
-            entry.change(news);
+        if let Some(wait) = self.entries.borrow().get(owner) {
+            wait.send_modify(news);
         }
     }
 
     /// What all know may no longer be true.
     pub fn ask_again(&self) {
         let now = clock::now();
-        for entry in self.entries.borrow().values() {
-            entry.change(|wait| wait.ask_by(now));
+        for wait in self.entries.borrow().values() {
+            wait.send_modify(|wait| wait.ask_by(now));
         }
     }
 }
@@ -138,31 +121,34 @@ impl Waiting {
 pub(super) struct Waiter {
     waiting: Rc<Waiting>,
     owner: Owner,
-    entry: Rc<Entry>,
+    wait: Rc<watch::Sender<Wait>>,
 }
 
 impl Waiter {
     pub fn change(&self, change: impl FnOnce(&mut Wait)) {
-        self.entry.change(change);
+        self.wait.send_modify(change);
     }
 
     /// Sleeps until the lock is handed over (`Some`) or it is time to ask again.
     pub async fn granted(&self, asked: Micros) -> Option<Taken> {
+        let mut news = self.wait.subscribe();
         loop {
             let now = clock::now();
-            let mut wait = self.entry.wait.get();
-            let next = wait.next(asked, now);
-            self.entry.wait.set(wait);
+            let mut next = Next::Ask;
+            self.wait.send_if_modified(|wait| {
+                next = wait.next(asked, now);
+                false
+            });
             let until = match next {
                 Next::Take(taken) => return Some(taken),
                 Next::Ask => return None,
                 Next::Wait(until) => until,
             };
-            let changed = self.entry.changed.notified();
+            let changed = news.changed();
             match until {
                 // The time is looked at again: a timer does not count a suspended machine.
                 Some(until) => drop(tokio::time::timeout(until.since(now), changed).await),
-                None => changed.await,
+                None => drop(changed.await),
             }
         }
     }
@@ -170,12 +156,6 @@ impl Waiter {
 
 impl Drop for Waiter {
     fn drop(&mut self) {
-        let mut entries = self.waiting.entries.borrow_mut();
-        if entries
-            .get(&self.owner.0)
-            .is_some_and(|entry| Rc::ptr_eq(entry, &self.entry))
-        {
-            entries.remove(&self.owner.0);
-        }
+        self.waiting.entries.borrow_mut().remove(&self.owner.0);
     }
 }

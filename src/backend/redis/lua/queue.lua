@@ -1,5 +1,11 @@
 -- Who waits, and who is next. Put behind state.lua and legacy.lua.
 
+-- Whether a waiter listens there, at this server. What is published goes to replicas as well, one of which may be the former primary, with connections
+-- that nobody has closed: a grant is published only if it is heard here.
+local function is_heard (channel)
+    return call('PUBSUB', 'NUMSUB', channel)[2] > 0
+end
+
 -- Brings the lock up to date: readers whose time is over leave, and a free lock (unless it is left free for 1.1.2) goes to the first waiter, or
 -- to the run of shared ones at the head. Each is told over the channel of its connection: "<owner> <token> <asked>", the last being what the
 -- waiter's entry says: which of its questions this answers. Dead waiters leave the queue. One whose connection is not there at this moment is passed
@@ -27,19 +33,15 @@ local function settle ()
         local mode, fenced, ttl, channel, asked, info = string.match(call('HGET', INFO, owner) or '', ENTRY)
         if not mode or beat <= now then
             forget_waiter(owner)
-        elseif state == 'shared' and mode == 'x' then
-            if call('PUBSUB', 'NUMSUB', channel)[2] > 0 then
-                return false
-            end
+        elseif not is_heard(channel) then
             rank = rank + 1
+        elseif state == 'shared' and mode == 'x' then
+            return false
         else
             local minted = mint(fenced)
-            if call('PUBLISH', channel, owner .. ' ' .. minted .. ' ' .. asked) > 0 then
-                forget_waiter(owner)
-                take(owner, minted, mode, fenced, ttl, channel, info)
-            else
-                rank = rank + 1
-            end
+            call('PUBLISH', channel, owner .. ' ' .. minted .. ' ' .. asked)
+            forget_waiter(owner)
+            take(owner, minted, mode, fenced, ttl, channel, info)
         end
     end
     return false
@@ -54,7 +56,7 @@ local function rank_of (owner)
         while true do
             local first = call('ZRANGE', QUEUE, deaf, deaf)[1]
             local _, _, _, channel = string.match(first and call('HGET', INFO, first) or '', ENTRY)
-            if not first or channel and call('PUBSUB', 'NUMSUB', channel)[2] > 0 then
+            if not first or channel and is_heard(channel) then
                 break
             end
             deaf = deaf + 1

@@ -270,8 +270,8 @@ impl Interpreter {
     }
 
     /// What the server answers to a call. The clock moves on by a microsecond, so that no two questions are asked at the same time.
-    pub fn run(&self, server: &mut Server, call: &Call<'_>) -> Value {
-        let command = call.by_digest();
+    pub fn run(&self, server: &mut Server, call: &Call) -> Value {
+        let command = call.command(false);
         let mut words = words(&command).skip(1);
         let digest = words.next().unwrap();
         let keys: usize = words.next().unwrap().parse().unwrap();
@@ -281,7 +281,7 @@ impl Interpreter {
         lua.globals().set("KEYS", keys).unwrap();
         lua.globals().set("ARGV", arguments).unwrap();
         let load = || {
-            let command = call.by_text();
+            let command = call.command(true);
             let text = self::words(&command).nth(1).unwrap();
             lua.load(text).into_function().unwrap()
         };

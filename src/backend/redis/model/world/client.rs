@@ -1,6 +1,6 @@
 //! What a process does: as the backend and the runtime do it, with the real rules by which a waiter waits.
 
-use super::{Cast, ID, TERMS, World, channel};
+use super::{Cast, TERMS, World, channel};
 use crate::backend::redis::answer::{self, Message, Micros, Standing};
 use crate::backend::redis::waiting::{Next, Wait};
 use crate::backend::{Attempt, Taken};
@@ -9,6 +9,7 @@ use crate::core::time::Moment;
 use redis::Value;
 use std::collections::VecDeque;
 use std::rc::Rc;
+use std::slice::from_ref;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Phase {
@@ -112,8 +113,8 @@ impl World {
         let standing = if is_held && self.run(cast, None, &cast.calls.renew_simply(ask))? == Value::Int(1) {
             Standing::Held { token: None }
         } else {
-            let value = self.run(cast, None, &cast.calls.renew(ID, [ask].into_iter()))?;
-            answer::renewed(&value).ok_or("no answer to a renewal")?.1[0]
+            let value = self.run(cast, None, &cast.calls.renew(from_ref(&cast.asks[at])))?;
+            answer::renewed(&value).ok_or("no answer to a renewal")?[0]
         };
         let client = &mut self.clients[at];
         client.has_renewed = true;
@@ -158,7 +159,7 @@ impl World {
                     _ => (cast.calls.acquire(ask, Some(&channel(at, client.line))), None),
                 };
                 let value = self.run(cast, thief, &call)?;
-                let (asked, standing) = answer::acquired(&value).ok_or("no answer to a question")?;
+                let (asked, standing) = answer::stands(&value).ok_or("no answer to a question")?;
                 Reply::Standing(sent, asked, standing)
             }
             Request::Release => {

@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 impl World {
     /// Runs a script, brings what it publishes on its way, and looks whether it did right.
-    pub(super) fn run(&mut self, cast: &Cast, thief: Option<usize>, call: &Call<'_>) -> Result<redis::Value, String> {
+    pub(super) fn run(&mut self, cast: &Cast, thief: Option<usize>, call: &Call) -> Result<redis::Value, String> {
         let (before, queue) = (self.holders(), self.queue());
         let value = cast.interpreter.run(&mut self.server, call);
         for (channel, text) in std::mem::take(&mut self.server.published) {
