@@ -260,7 +260,9 @@ describe("a module that NODE_OPTIONS loads, such as tracing, and that ends progr
         const url = server.url("traced", { ...PATIENT, ttl: 2 })
         const alone = [ "--", "flock", "-n", join(place(t).folder, "alone") ]
         const work = [ ...alone, "sh", "-c", "trap '' TERM; echo works; exec sleep 1000" ]
-        const job = start(t, "ipc-mutex", [ "exec", url, ...work ], loading(`setImmediate(()=>${LISTEN})`))
+        // The program listens for uncaught exceptions in the same step in which it removes the listeners of signals.
+        const late = `process.on('newListener',(name)=>name==='uncaughtException'&&setImmediate(()=>${LISTEN}))`
+        const job = start(t, "ipc-mutex", [ "exec", url, ...work ], loading(late))
         await job.says("works")
         job.signal("SIGTERM")
         assert.equal((await run(t, "ipc-mutex", [ "exec", url, ...alone, "echo", "alone" ])).stdout, "alone\n")

@@ -74,3 +74,11 @@ test("one in a session of its own, while this program can open no file", { skip 
     const { code, stderr } = await run(t, "ipc-mutex", [ "exec", url, ...shell(command) ])
     assert.deepEqual([ code, stderr, existsSync(join(folder, "done")) ], [ 0, "", true ])
 })
+
+test("none, with as few open files as a command can start with, while this program has other children", { skip }, async (t) => {
+    const { url } = place(t)
+    const limited = (limit) => run(t, "ipc-mutex", [ "exec", url, ...shell("exit 4") ], { by: [ "sh", "-c", `true & ulimit -n ${limit}; exec "$@"`, "sh" ] })
+    let code
+    for (let limit = 24; code !== 4; limit++)
+        ({ code } = await limited(limit))
+})

@@ -32,6 +32,8 @@ const SCRIPTS = {
     "a closed pipe": "RUN yes | head -1; echo ${PIPESTATUS[0]}",
     "an ignored SIGHUP, by nohup": "nohup RUN sh -c 'kill -HUP $$; echo survived'; true",
     "ignored signals, by a script": "trap '' INT TERM; RUN sh -c 'kill -INT $$; kill -TERM $$; echo survived'; true",
+    "an ignored SIGHUP, by nohup of its parent": "nohup flock outer env -u _ RUN sh -c 'kill -HUP $$; echo survived'; true",
+    "ignored signals, by a shell with the name of a script": "ln -s $BASH job; trap '' TERM; ./job -c '\"$@\"; true' job RUN sh -c 'kill $$; echo survived'",
     "signals that are not ignored": "RUN sh -c 'kill -HUP $$; echo survived'; echo $?",
     "a real-time signal": "RUN sh -c 'kill -34 $$'; echo $?",
     "signals with a core": "ulimit -c 0; for name in SEGV QUIT; do RUN sh -c \"kill -$name \\$\\$\"; echo $?; done",

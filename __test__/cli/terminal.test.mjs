@@ -3,7 +3,7 @@ import { after, describe, test } from "node:test"
 import assert from "node:assert/strict"
 import { spawnSync } from "node:child_process"
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
-import { tmpdir } from "node:os"
+import { release, tmpdir } from "node:os"
 import { join } from "node:path"
 import { watchLeaks } from "../support/leaks.mjs"
 import { noLeftovers, redis } from "../support/servers.mjs"
@@ -29,6 +29,8 @@ const COUNTER = [ "--", process.execPath, "-e", [
     'console.log("ready " + process.ppid + " " + process.pid)',
     "setInterval(() => {}, 1000)"
 ].join("; ") ]
+/** Leaves a process behind that uses the terminal once that has been taken from its group. */
+const SURVIVOR = shell("(while [ $(ps -o tpgid= -p $PPID) = $$ ]; do sleep 0.05; done; stty sane; echo ready; read line; echo \"got <$line>\") </dev/tty &")
 
 /** A counter that runs, and the process ids of it and of its wrapper. */
 async function counter (t, terminal) {
@@ -118,6 +120,25 @@ describe("a command on a terminal", { skip }, () => {
         await job.says("got <words>")
         assert.equal((await job.end()).code, 0)
     })
+
+    test("gets the terminal in a pipeline for its child, though it does not stop with it", async (t) => {
+        if (release().localeCompare("5.17", "en", { numeric: true }) < 0)
+            return t.skip("needs Linux 5.17")
+        const command = [ "--", "timeout", "--foreground", "1000", "sh", "-c", "echo ready; read line; echo \"got <$line>\"" ]
+        const job = start(t, "ipc-mutex", [ "exec", freshUrl(), ...command ], { terminal: (line) => `${line} | cat` })
+        await job.says("ready")
+        job.input.write("words\n")
+        await job.says("got <words>")
+        assert.equal((await job.end()).code, 0)
+    })
+
+    test("leaves the terminal to a process that outlives it, and then to the next one", async (t) => {
+        const job = start(t, "ipc-mutex", [ "exec", freshUrl(), ...SURVIVOR ], { terminal: (line) => `${line}; read line; echo "next <$line>"` })
+        await job.says("ready")
+        job.input.write("one\ntwo\n")
+        await job.says(/got <one>[^]*next <two>/)
+        assert.equal((await job.end()).code, 0)
+    })
 })
 
 describe("job control", { skip }, () => {
@@ -159,7 +180,7 @@ describe("job control", { skip }, () => {
         const [ away, deaf ] = [ "one", "two" ].map((name) => Number(job.stdout.match(new RegExp(`${name} (\\d+)`))[1]))
         job.input.write("\x1a")
         await job.says("Stopped")
-        assert.deepEqual([ state(away), state(deaf) ], [ "T", "T" ])
+        await waitFor(() => state(away) === "T" && state(deaf) === "T", patient("both to stop"))
         job.input.write("fg\n")
         await waitFor(() => state(away) === "S" && state(deaf) === "S", patient("both to go on"))
         signal(away, "SIGKILL")
@@ -175,12 +196,46 @@ describe("job control", { skip }, () => {
         await waitFor(() => state(command) === undefined, patient("the command to end"))
         job.input.write("\x1a")
         await job.says("Stopped")
-        assert.equal(state(left), "T")
+        await waitFor(() => state(left) === "T", patient("it to stop"))
         job.input.write("fg\n")
         await waitFor(() => state(left) === "S", patient("it to go on"))
         signal(left, "SIGKILL")
         job.input.write("exit $?\n")
         assert.equal((await job.end()).code, 0)
+    })
+
+    test("stops a process that has outlived the command and got the terminal", async (t) => {
+        const { job } = await inShell(t, freshUrl(), SURVIVOR)
+        await job.says("ready\r")
+        job.input.write("\x1a")
+        await job.says("Stopped")
+        job.input.write("fg\nwords\n")
+        await job.says("got <words>")
+        job.input.write("exit $?\n")
+        assert.equal((await job.end()).code, 0)
+    })
+
+    test("leaves the terminal alone when a command in the background cannot be started", async (t) => {
+        const form = (line) => `(${line}; echo groups $$ $(ps -o tpgid= -p $$) end) &`
+        const { job } = await inShell(t, freshUrl(), [ "--", "./missing" ], form)
+        await job.says(/groups \d+ \d+ end/)
+        assert.match(job.stdout, /groups (\d+) \1 end/)
+        job.input.write("wait; exit\n")
+        await job.end()
+    })
+
+    test("stops a whole pipeline whose command reads from the background, so that fg continues it", async (t) => {
+        const { job } = await inShell(t, freshUrl(), shell("read line; echo \"got <$line>\""), (line) => `set -b; ${line} | cat &`)
+        await job.says("Stopped")
+        job.input.write("fg\nwords\n")
+        await job.says("got <words>")
+        job.input.write("exit $?\n")
+        assert.equal((await job.end()).code, 0)
+    })
+
+    test("lets timeout(1) end a child that reads from the background", async (t) => {
+        const { job } = await inShell(t, freshUrl(), [ "--", "timeout", "2", "head", "-1" ], (line) => `${line} & wait $!; exit $?`)
+        assert.equal((await job.end()).code, 124)
     })
 
     test("stops a wait without keeping the lock from others", async (t) => {

@@ -16,6 +16,8 @@ const ENDING = [ "SIGHUP", "SIGINT", "SIGQUIT", "SIGTERM" ]
 const NUMBERS = os.constants.signals
 /** How often to look whether the command stands still without a word, in milliseconds. */
 const PERIOD = 500
+/** How long signals that were sent together may take to be heard, in milliseconds. */
+const SOON = 20
 /** A signal's name; real-time signals have none. */
 const nameOf = (number) => Object.keys(NUMBERS).find((name) => NUMBERS[name] === number) ?? number
 
@@ -27,6 +29,7 @@ class Command {
     #stopped = false
     #stopping = false
     #timer
+    #continuing
 
     static async start ({ file, args, url, lock, grace }, failure) {
         // When this process is killed, its lease goes on for half the time to live at least.
@@ -49,8 +52,17 @@ class Command {
                 this.#hear(bytes[at], bytes[at + 1])
         })
         this.gone = new Promise((resolve) => events.once("close", resolve))
-        if (isatty(0) || isatty(1))
-            this.#timer = setInterval(() => native.commandStuck() && this.#halt(NUMBERS.SIGTSTP), PERIOD)
+        // Also if no standard stream is a terminal: prompts for passwords open /dev/tty.
+        this.#timer = setInterval(() => this.#poll(), PERIOD)
+    }
+
+    /** The system reports the stops of the command, but not those of its children. */
+    #poll () {
+        if (this.#continuing !== undefined)
+            return
+        const number = native.commandStuck()
+        if (number > 0)
+            this.#halt(number)
     }
 
     #hear (what, number) {
@@ -68,11 +80,18 @@ class Command {
         const forwarded = this.#stopping
         this.#stopping = false
         this.#stopped = true
-        if (!native.commandStopped(number, forwarded))
-            return
-        // Time has passed. Without its lock it may not go on, and is ended by whoever hears of the loss.
-        if (!this.#lock.signal.aborted)
-            this.#continue()
+        if (native.commandStopped(number, forwarded))
+            this.#continueSoon()
+    }
+
+    /** A signal that came with SIGCONT, as from `kill %1`, is forwarded first. Otherwise the command could stop us again before that. */
+    #continueSoon () {
+        this.#continuing ??= setTimeout(setImmediate, SOON, () => {
+            this.#continuing = undefined
+            // Time has passed. Without its lock it may not go on, and is ended by whoever hears of the loss.
+            if (!this.#lock.signal.aborted)
+                this.#continue()
+        })
     }
 
     #continue () {
@@ -84,7 +103,7 @@ class Command {
     signal (name) {
         if (name === "SIGCONT") {
             if (this.#stopped)
-                this.#continue()
+                this.#continueSoon()
             return
         }
         if (name === "SIGTSTP") {
@@ -109,6 +128,7 @@ class Command {
 
     leave () {
         clearInterval(this.#timer)
+        clearTimeout(this.#continuing)
         native.commandLeave()
     }
 }

@@ -61,7 +61,7 @@ async function runCommand ({ command, url, lock, grace, close, signals, speaker 
     if (!close || signal.aborted) {
         const behind = setTimeout(() => {
             if (!signal.aborted)
-                speaker.say("the command has ended, but processes that it started still run and keep the lock (see --close)")
+                speaker.say("the command has ended, but processes that it started still run and keep the lock (see ipc-mutex exec --close)")
         }, PATIENCE)
         await child.gone
         clearTimeout(behind)

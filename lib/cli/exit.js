@@ -65,7 +65,7 @@ function verdict (error) {
         return error
     const code = typeof error?.code === "string" ? error.code : ""
     const because = error?.cause?.message
-    const message = because === undefined ? String(error?.message ?? error) : `${error.message}: ${because}`
+    const message = because === undefined ? String(error?.message ?? error) : `${error.message.replace(/[^?]$/, "$&:")} ${because}`
     if (code === "ERR_INVALID_URL" || code === "ERR_INVALID_ARG_TYPE")
         return new Exit(EXIT.USAGE, message)
     if (code === "ERR_LOCK_LOST")

@@ -81,19 +81,29 @@ function status (pid, field) {
     }
 }
 
+/** A shell that was started by the first line of a script has the script's name, so its file counts too. */
+function isShell (pid) {
+    const shell = /^(ba|da|a|k|z)?sh$/
+    try {
+        return shell.test(status(pid, "Name")) || shell.test(path.basename(fs.readlinkSync(`/proc/${pid}/exe`)))
+    }
+    catch {
+        return false // another user's process
+    }
+}
+
 /**
  * The signals that this process was told to ignore, as far as that can still be known: by `nohup`, which the shell has named as the last
- * command, or by a shell script that ignores them itself. Other parents and interactive shells ignore signals for reasons of their own.
+ * command or which has started the parent, or by a shell script that ignores them itself. Interactive shells ignore signals for reasons of their
+ * own, and so do other parents, except for SIGHUP.
  */
 const ignored = (() => {
     const names = new Set(path.basename(process.env._ ?? "") === "nohup" ? [ "SIGHUP" ] : [])
-    if (/^(ba|da|a|k|z)?sh$/.test(status(parent, "Name"))) {
-        const bits = BigInt(`0x${status(parent, "SigIgn") || 0}`)
-        const isIgnored = (name) => (bits >> BigInt(os.constants.signals[name] - 1) & 1n) === 1n
-        if (!isIgnored("SIGTTOU"))
-            for (const name of IGNORABLE.filter(isIgnored))
-                names.add(name)
-    }
+    const bits = BigInt(`0x${status(parent, "SigIgn") || 0}`)
+    const isIgnored = (name) => (bits >> BigInt(os.constants.signals[name] - 1) & 1n) === 1n
+    if (process.platform === "linux" && !isIgnored("SIGTTOU"))
+        for (const name of (isShell(parent) ? IGNORABLE : [ "SIGHUP" ]).filter(isIgnored))
+            names.add(name)
     return [ ...names ]
 })()
 

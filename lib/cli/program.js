@@ -21,8 +21,8 @@ async function main ({ name, help, read }, args) {
     const speaker = new Speaker(name, isWritable)
     process.on("uncaughtException", (error) => leave(error, speaker))
     // What NODE_OPTIONS loads, such as tracing, often ends the process at a signal, while the command still works.
-    for (const name of process.eventNames().filter((each) => /^SIG/.test(String(each))))
-        process.removeAllListeners(name)
+    for (const event of process.eventNames().filter((each) => /^SIG/.test(String(each))))
+        process.removeAllListeners(event)
     process.removeAllListeners("warning")
     process.on("warning", ({ name: kind, message }) => {
         if (kind === "MutexWarning")

@@ -9,6 +9,7 @@ mod guard;
 #[cfg(not(target_os = "linux"))]
 #[path = "child/guard_elsewhere.rs"]
 mod guard;
+mod job_control;
 mod own;
 mod process;
 mod start;
@@ -19,7 +20,7 @@ use super::raw::{Function, Js, Value, entry};
 use family::{Family, Orphans};
 use guard::Guard;
 use libc::{c_int, pid_t};
-use own::{die, is_orphaned, leave_session, own_group, stop};
+use own::{die, own_group};
 use parking_lot::{Mutex, MutexGuard};
 use std::fs::File;
 use std::io::{self, Write};
@@ -73,6 +74,8 @@ struct State {
     foreground: bool,
     /// Who was stopped so as not to go on while this process stands still, and does not renew the lease.
     halted: Vec<pid_t>,
+    /// The signal by which the terminal has stopped an orphan, until that is handled.
+    orphan_stop: Option<c_int>,
 }
 
 static CHILD: OnceLock<Child> = OnceLock::new();
@@ -120,15 +123,18 @@ entry! {
 }
 
 entry! {
-    /// `commandStuck()`: whether the keyboard has stopped what the command has started, but not the command.
-    command_stuck(0) |js, _args| js.flag(CHILD.get().is_some_and(|child| child.has_terminal() && child.family.is_stuck()))
+    /// `commandStuck()`: the signal by which the terminal has stopped what the command has started, but not the command; otherwise 0.
+    command_stuck(0) |js, _args| js.int(CHILD.get().and_then(Child::unreported_stop).unwrap_or(0))
 }
 
 entry! {
     /// `commandLeave()`: what is left of the command does not end with this process any more.
     command_leave(0) |js, _args| {
         environment::HAS_COMMAND.store(false, Relaxed);
-        done(js, |child| child.guard.dismiss())
+        done(js, |child| {
+            child.take_terminal();
+            child.guard.dismiss();
+        })
     }
 }
 
@@ -211,8 +217,12 @@ impl Child {
 
     /// Whether nobody is left that comes from the command, which has ended.
     fn is_over(&self, state: &mut MutexGuard<State>, has_no_children: bool) -> bool {
+        let lent = self.terminal.as_ref().filter(|_| self.has_terminal());
         if self.family.has_lost_group() {
             self.guard.forget_group();
+            if let Some(terminal) = lent {
+                terminal.give_to(own_group());
+            }
         }
         // Processes of other users may be hidden. Where all children come from the command, the end of the last one is the proof.
         let is_alone = matches!(self.family.orphans, Orphans::Children);
@@ -241,6 +251,9 @@ impl Child {
         // SAFETY: a number and a pointer to a local.
         let taken = unsafe { libc::waitpid(pid, &mut status, libc::WNOHANG | libc::WUNTRACED | libc::WCONTINUED) };
         if taken != pid || pid != self.family.group() {
+            if libc::WIFSTOPPED(status) {
+                self.orphan_stopped(pid, libc::WSTOPSIG(status), state);
+            }
             return None;
         }
         let (what, number) = if libc::WIFSTOPPED(status) {
@@ -256,7 +269,7 @@ impl Child {
         };
         if !matches!(what, STOPPED | CONTINUED) {
             state.ended = true;
-            // What is left of the group is in the background, and Ctrl-C is ours to forward.
+            // What is left of the group is in the background until it asks for the terminal, and Ctrl-C is ours to forward.
             state.foreground = false;
             self.take_terminal();
             if what == INTERRUPTED {
@@ -277,70 +290,6 @@ impl Child {
             self.family.send(signal, everybody || ended);
         }
         ended
-    }
-
-    fn has_terminal(&self) -> bool {
-        self.terminal
-            .as_ref()
-            .is_some_and(|terminal| terminal.group() == self.family.group())
-    }
-
-    fn take_terminal(&self) {
-        if let Some(terminal) = self.terminal.as_ref().filter(|_| self.has_terminal()) {
-            terminal.give_to(own_group());
-        }
-    }
-
-    fn stopped(&self, signal: c_int, forwarded: bool) -> bool {
-        match (signal, &self.terminal) {
-            // It asks for the terminal.
-            (libc::SIGTTIN | libc::SIGTTOU, Some(terminal)) => {
-                self.state.lock().foreground = true;
-                terminal.is_ours()
-                    || self.has_terminal()
-                    // Then its group is an orphan as well: to read fails, where it would ask again and again.
-                    || (is_orphaned() && leave_session(self.family.group()))
-                    || self.stop(signal, own_group() == 0)
-            }
-            (libc::SIGTSTP, _) if forwarded || self.has_terminal() => {
-                let keyboard = self.has_terminal();
-                self.take_terminal();
-                self.stop(signal, keyboard)
-            }
-            // Whoever has stopped it lets it go on; this process has a lock to keep meanwhile, and hears the keyboard in its place.
-            _ => {
-                self.take_terminal();
-                false
-            }
-        }
-    }
-
-    /// Stops this process, with all that comes from the command.
-    fn stop(&self, signal: c_int, whole_group: bool) -> bool {
-        let mut state = self.state.lock();
-        if !state.over {
-            let halted = self.family.halt();
-            state.halted.extend(halted);
-        }
-        drop(state);
-        stop(signal, whole_group)
-    }
-
-    fn proceed(&self) {
-        let mut state = self.state.lock();
-        if let Some(terminal) = self
-            .terminal
-            .as_ref()
-            .filter(|terminal| state.foreground && terminal.is_ours())
-        {
-            terminal.give_to(self.family.group());
-        }
-        let halted = mem::take(&mut state.halted);
-        if !halted.is_empty() {
-            self.family.proceed(&halted);
-        }
-        drop(state);
-        self.send(libc::SIGCONT, false);
     }
 }
 

@@ -17,6 +17,7 @@ pub const FUNCTIONS: &[Function] = &[
     ("lockFileKeep", keep),
     ("lockFileLeave", leave),
     ("lockFileIsKept", is_kept),
+    ("lockFileClear", clear),
 ];
 
 /// How many folders are kept at once, as each takes a thread. JavaScript keeps the others fresh.
@@ -82,4 +83,9 @@ entry! {
 entry! {
     /// `lockFileIsKept(path)`: whether a living process keeps the folder, or that cannot be told.
     is_kept(1) |js, args| js.flag(lock_file::is_kept(Path::new(&js.string(args[0]).unwrap_or_default())))
+}
+
+entry! {
+    /// `lockFileClear(path, modified)`: removes an abandoned folder, unless it is another's by now; whether that could be done.
+    clear(2) |js, args| js.flag(lock_file::clear(Path::new(&js.string(args[0]).unwrap_or_default()), js.u53(args[1])))
 }

@@ -14,6 +14,10 @@ pub const NOBODY: pid_t = pid_t::MAX;
 /// The variable that marks them: a list, as a command may run another `exec`.
 pub const MARK: &str = "IPC_MUTEX_EXEC";
 
+/// What a terminal sends to a whole group when one of its processes uses it from the background.
+#[cfg(target_os = "linux")]
+const FROM_BACKGROUND: [c_int; 2] = [libc::SIGTTIN, libc::SIGTTOU];
+
 /// Who is an orphan of the command.
 #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
 pub enum Orphans {
@@ -137,6 +141,30 @@ impl Family {
             && self.members().is_ok_and(|members| members.iter().any(is_stopped_child))
     }
 
+    /// Whether the command itself stops when a process of its group asks for the terminal. `timeout`, `runuser` and `strace` do not.
+    #[cfg(target_os = "linux")]
+    pub fn stops_for_terminal(&self) -> bool {
+        matches!(Process::read(self.group()), Ok(Some(command))
+            if command.signal_in(&["SigBlk", "SigIgn", "SigCgt"], &FROM_BACKGROUND).is_none())
+    }
+
+    /// The signal by which the terminal has stopped processes of the group: the one that was `heard`, or one that the system still shows.
+    /// A stop for an unknown reason does not count, as somebody may have sent SIGSTOP on purpose.
+    #[cfg(target_os = "linux")]
+    pub fn terminal_stop(&self, heard: Option<c_int>) -> Option<c_int> {
+        let (_, mut group) = Process::all().ok()?;
+        group.retain(|process| process.group == self.group() && !process.is_over());
+        if !group.iter().any(|member| matches!(member.state, 'T' | 't')) {
+            return None;
+        }
+        let shown = |member: &Process| {
+            let stop = member.stop_signal.filter(|signal| FROM_BACKGROUND.contains(signal));
+            // Where the signal is blocked, it is pending until SIGCONT.
+            stop.or_else(|| member.signal_in(&["ShdPnd"], &FROM_BACKGROUND))
+        };
+        heard.or_else(|| group.iter().find_map(shown))
+    }
+
     /// Whether an orphan comes from the command.
     #[cfg(target_os = "linux")]
     fn is_ours(&self, process: &Process) -> io::Result<bool> {
@@ -154,6 +182,16 @@ impl Family {
     #[cfg(not(target_os = "linux"))]
     pub fn is_stuck(&self) -> bool {
         false
+    }
+
+    #[cfg(not(target_os = "linux"))]
+    pub fn stops_for_terminal(&self) -> bool {
+        true
+    }
+
+    #[cfg(not(target_os = "linux"))]
+    pub fn terminal_stop(&self, heard: Option<c_int>) -> Option<c_int> {
+        heard
     }
 }
 

@@ -2,7 +2,7 @@
 
 #[cfg(target_os = "linux")]
 use super::family::MARK;
-use libc::pid_t;
+use libc::{c_int, pid_t};
 #[cfg(target_os = "linux")]
 use std::{fs, io, io::Read, path::Path, path::PathBuf, thread, time::Duration};
 
@@ -15,6 +15,8 @@ pub struct Process {
     pub state: char,
     pub parent: pid_t,
     pub group: pid_t,
+    /// What has stopped it, until its parent has heard of that. Linux shows it since 5.17.
+    pub stop_signal: Option<c_int>,
     threads: i32,
     /// Or will have one: while a process becomes another program, or ends, it is empty.
     has_environment: bool,
@@ -85,6 +87,17 @@ impl Process {
         numbers.split_ascii_whitespace().map(|each| each.parse().ok()).collect()
     }
 
+    /// The first of `signals` that is in one of its `sets`, named as in proc(5).
+    pub fn signal_in(&self, sets: &[&str], signals: &[c_int]) -> Option<c_int> {
+        let status = fs::read_to_string(format!("/proc/{}/status", self.number)).ok()?;
+        let bits = status
+            .lines()
+            .filter_map(|line| line.split_once(':').filter(|(name, _)| sets.contains(name)))
+            .filter_map(|(_, set)| u64::from_str_radix(set.trim(), 16).ok())
+            .fold(0, |all, set| all | set);
+        signals.iter().copied().find(|signal| bits & (1 << (signal - 1)) != 0)
+    }
+
     /// `None` for what is no process, no more, or hidden.
     ///
     /// # Errors
@@ -108,6 +121,7 @@ impl Process {
             state: fields.first()?.chars().next()?,
             parent: field(1)?,
             group: field(2)?,
+            stop_signal: field(49).filter(|signal| *signal != 0 && matches!(fields[0], "T" | "t")),
             threads: field(17)?,
             // Fields 50 and 51 of proc(5): its limits.
             has_environment: *fields.get(48)? == "0" || fields[47] != fields[48],

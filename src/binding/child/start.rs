@@ -36,6 +36,8 @@ pub fn start(
     let marks: Vec<String> = env::var(MARK).into_iter().chain([mark.clone()]).collect();
     command.env("IPC_MUTEX_TOKEN", token).env(MARK, marks.join(" "));
     let (listening, telling) = pipe()?;
+    // Free again when the command runs: looking for processes needs two, and JavaScript opens one to read from the pipe.
+    let _reserved = (pipe()?, pipe()?);
     let terminal = Terminal::open();
     set_signal(libc::SIGTTIN, libc::SIG_IGN);
     set_signal(libc::SIGTTOU, libc::SIG_IGN);
@@ -66,7 +68,7 @@ pub fn start(
         });
     }
     let process = command.spawn().inspect_err(|_| {
-        if let Some(terminal) = &terminal {
+        if let Some(terminal) = terminal.as_ref().filter(|_| foreground) {
             terminal.give_to(own_group());
         }
     })?;

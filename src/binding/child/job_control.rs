@@ -1,0 +1,104 @@
+//! Who has the terminal, and what happens when the command's processes stop and continue.
+
+use super::family::send;
+use super::own::{is_orphaned, leave_session, own_group, stop};
+use super::{Child, State};
+use libc::{c_int, pid_t};
+use std::mem;
+
+impl Child {
+    pub(super) fn has_terminal(&self) -> bool {
+        self.terminal
+            .as_ref()
+            .is_some_and(|terminal| terminal.group() == self.family.group())
+    }
+
+    pub(super) fn take_terminal(&self) {
+        if let Some(terminal) = self.terminal.as_ref().filter(|_| self.has_terminal()) {
+            terminal.give_to(own_group());
+        }
+    }
+
+    pub(super) fn stopped(&self, signal: c_int, forwarded: bool) -> bool {
+        match (signal, &self.terminal) {
+            // It asks for the terminal.
+            (libc::SIGTTIN | libc::SIGTTOU, Some(terminal)) => {
+                self.state.lock().foreground = true;
+                terminal.is_ours()
+                    || self.has_terminal()
+                    // Then its group is an orphan as well: to read fails, where it would ask again and again.
+                    || (is_orphaned() && leave_session(self.family.group()))
+                    // The whole job, as the terminal would: a shell does not continue one of which a part still runs.
+                    || self.stop(signal, true)
+            }
+            (libc::SIGTSTP, _) if forwarded || self.has_terminal() => {
+                let keyboard = self.has_terminal();
+                self.take_terminal();
+                self.stop(signal, keyboard)
+            }
+            // Whoever has stopped it lets it go on; this process has a lock to keep meanwhile, and hears the keyboard in its place.
+            _ => {
+                self.take_terminal();
+                false
+            }
+        }
+    }
+
+    /// Stops this process, with all that comes from the command.
+    fn stop(&self, signal: c_int, whole_group: bool) -> bool {
+        let mut state = self.state.lock();
+        if !state.over {
+            let halted = self.family.halt();
+            state.halted.extend(halted);
+        }
+        drop(state);
+        stop(signal, whole_group)
+    }
+
+    pub(super) fn proceed(&self) {
+        let mut state = self.state.lock();
+        if let Some(terminal) = self
+            .terminal
+            .as_ref()
+            .filter(|terminal| state.foreground && terminal.is_ours())
+        {
+            terminal.give_to(self.family.group());
+        }
+        state.orphan_stop = None;
+        let halted = mem::take(&mut state.halted);
+        if !halted.is_empty() {
+            self.family.proceed(&halted);
+        }
+        drop(state);
+        self.send(libc::SIGCONT, false);
+    }
+
+    /// Notes that the terminal has stopped an orphan in the command's group. Once a parent has heard the signal, `/proc` no longer shows it.
+    pub(super) fn orphan_stopped(&self, pid: pid_t, signal: c_int, state: &mut State) {
+        let by_terminal = matches!(signal, libc::SIGTTIN | libc::SIGTTOU)
+            || (signal == libc::SIGTSTP && state.ended && self.has_terminal());
+        // SAFETY: numbers only.
+        if by_terminal && unsafe { libc::getpgid(pid) } == self.family.group() {
+            state.orphan_stop = Some(signal);
+        }
+    }
+
+    /// The signal by which the terminal has stopped processes of the command's group, but not the command itself.
+    pub(super) fn unreported_stop(&self) -> Option<c_int> {
+        let terminal = self.terminal.as_ref()?;
+        let mut state = self.state.lock();
+        if !send(-self.family.group(), 0) {
+            // The last process may have left the group without ending, as a daemon does.
+            self.take_terminal();
+            return None;
+        }
+        if !state.ended && self.has_terminal() {
+            return self.family.is_stuck().then_some(libc::SIGTSTP);
+        }
+        // Reading all of `/proc` takes a while, and most commands stop with their group. In the background, one that does not goes on.
+        if !state.ended && (!terminal.is_ours() || self.family.stops_for_terminal()) {
+            return None;
+        }
+        self.family.terminal_stop(state.orphan_stop.take())
+    }
+}
