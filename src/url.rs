@@ -230,9 +230,11 @@ fn local_id(id: &str) -> Result<String> {
     if ordinary {
         Ok(id.to_owned())
     } else {
+        let given = mask::shorten(&mask(id));
         Err(invalid(
             "invalid mutex id given: an id starts with a letter a-z or A-Z and continues with letters, digits and hyphens",
-        ))
+        )
+        .because(format!("\"{given}\" does not; class LockManager accepts any name")))
     }
 }
 
@@ -270,7 +272,7 @@ fn remote(scheme: Scheme, length: usize, rest: &str) -> Result<Parsed> {
     if !fragment.is_empty() {
         ignored = format!("{ignored}#{fragment}");
     }
-    if query::is_hidden_in(&id) {
+    if query::is_hidden_in(path) {
         return Err(invalid(
             "the first parameter in URL follows a \"?\" (in a name, write \"%26\" for \"&\" and \"%3B\" for \";\")",
         ));

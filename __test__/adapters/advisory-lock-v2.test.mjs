@@ -61,6 +61,14 @@ test("unlock() gives back the oldest hold, does nothing where there never was on
     assert.equal(await a.tryLock(), undefined)
 })
 
+test("unlock() leaves the hold of a running withLock alone", async (t) => {
+    const { key, a, sql } = contenders(t)
+    await a.withLock(async () => {
+        await a.unlock()
+        assert.equal(await sql.tryLock(key), false)
+    })
+})
+
 test("a program that only holds a lock stays alive", async (t) => {
     const { name, b } = contenders(t)
     const code = `

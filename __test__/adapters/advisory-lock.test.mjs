@@ -6,6 +6,7 @@ import advisoryLock, { strToKey, mutexUrl } from "ipc-mutex/advisory-lock"
 import Mutex from "ipc-mutex"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startChild } from "../support/children.mjs"
+import { signal } from "../support/processes.mjs"
 import { noLeftovers, postgres, waitFor } from "../pgsql/patient.mjs"
 import { conString, hearLosses, queued, session, waiters } from "./databases.mjs"
 
@@ -227,6 +228,16 @@ describe("withLock", () => {
         assert.equal(inside, true)
     })
 
+    test("keeps no results while an outer lock lasts", { skip: v8.queryObjects === undefined && "needs Node.js 20.13 or newer" }, async (t) => {
+        class Result {}
+        const { mutexes: [ a ] } = contenders(t, 1)
+        await a.withLock(async () => {
+            for (let i = 0; i < 100; i++)
+                await a.withLock(() => new Result())
+            assert.ok(v8.queryObjects(Result) < 50)
+        })
+    })
+
     test("never lets two in", async (t) => {
         const { mutexes } = contenders(t, 12)
         let inside = 0
@@ -342,6 +353,32 @@ describe("a connection that ends", () => {
             await waitFor(() => b.tryLock(), { what: "the lost hold to be cleared away" })
             await b.unlock()
         }
+    })
+
+    test("is noticed by a loop that only re-enters its lock, without a turn of the event loop", async (t) => {
+        const pause = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5)
+        for (const [ lock, again ] of [ [ "lock", "tryLock" ], [ "lock", "withLock" ], [ "lockShared", "tryLockShared" ] ]) {
+            await noLeftovers(server)
+            const { mutexes: [ a ] } = contenders(t, 1)
+            await a[lock]()
+            for (const { pid } of await server.admin.locks())
+                signal(pid, "SIGTERM")
+            await assert.rejects(async () => {
+                for (const end = Date.now() + 60_000; Date.now() < end; pause())
+                    await a[again]()
+            }, { code: "ERR_LOCK_LOST" })
+            assert.equal(await a.unlock(), false, "told once")
+        }
+    })
+
+    test("by client.end() ends the calls that wait behind a try, and calls back", async (t) => {
+        const { key, sql } = contenders(t, 0)
+        await sql.lock(key)
+        const create = advisoryLock(conString(server))
+        const mutex = create(key)
+        const calls = Promise.allSettled([ mutex.tryLock(), mutex.lock(), mutex.lockShared() ])
+        assert.ifError(await new Promise((resolve) => create.client.end(resolve)))
+        assert.deepEqual((await calls).map(({ value, reason }) => value ?? reason.code), [ false, "ERR_CLOSED", "ERR_CLOSED" ])
     })
 
     test("of one call of advisoryLock is that of all its objects, and client.end() gives everything back", async (t) => {

@@ -88,7 +88,7 @@ describe("a connection string", () => {
             "postgres://u:12/hunter2@h/d", "pg://:12/hunter2@h:5432/d", "postgres://u:12/hunter2@h", "postgres://u:/hunter2@h/d", "postgres://u:12?hunter2@h/d",
             "postgres://u:hunter2@h/d?sslmode=hunter2", "postgres://u:hunter2@h/d?ssl=hunter2", "postgres://u:hunter2@h/d?hunter2", "postgres://u:hunter2@h/d?connect_timeout=hunter2",
             "postgres://u:hunter2@h/d?sslcert=/c.pem&sslmode=require", "postgres://u:hunter2@h1,h2:5/d?port=1,2,3", "host=h\0 password=hunter2",
-            "postgres://u:hunter2@h/." ]
+            "postgres://u:hunter2@h/.", "postgres://u:hunter2@h/d?sslmode=verify-ca&uselibpqcompat=true" ]
         for (const text of wrong)
             assert.throws(() => advisoryLock(text), (error) => {
                 assert.equal(error.code, "ERR_INVALID_URL", text)
@@ -149,6 +149,15 @@ describe("the PG* environment variables", () => {
         assert.equal(meaning("postgres://u:p@h:1/d?sslmode=disable&connect_timeout=3&application_name=a"),
             "u:p@h:1/d tls=undefined connect_timeout=3 application_name=a")
         assert.equal(meaning("dbname=d sslmode=disable"), "envuser:env%20pw@env.example:6000/d tls=undefined connect_timeout=9 application_name=env app")
+    })
+
+    test("do not weaken the TLS that the string asks for, nor the reverse", (t) => {
+        const cases = [ [ "disable", "ssl=true&sslrootcert=/ca.pem" ], [ "no-verify", "sslrootcert=/ca.pem" ],
+            [ "require", "uselibpqcompat=true" ], [ "verify-full", "ssl=false" ] ]
+        for (const [ PGSSLMODE, query ] of cases) {
+            environment(t, { PGSSLMODE })
+            assert.match(meaning(`postgres://u@h/d?${query}`), / tls=true/, query)
+        }
     })
 
     test("PGHOSTADDR says where a host is not named, and an empty variable counts as not set", (t) => {

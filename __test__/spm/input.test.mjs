@@ -80,22 +80,39 @@ test("an id is what the URL parser makes of it, for text and URL objects alike",
     assert.equal(new Mutex("rpm+pgsql://%2Frun%2Fpg/d{/a{").id, "a%7B")
 })
 
-test("what follows the id is ignored, unless it is about TLS, with a warning that names it", async () => {
+/** The warnings of the process while `act` runs: their codes and messages. */
+async function warnings (act) {
     const warned = []
-    const listener = (warning) => warned.push(warning)
+    const listener = ({ code, message }) => warned.push([ code, message ])
     process.on("warning", listener)
-    new Mutex("rpm+redis://h/orders/1?ttl=5")
-    new Mutex("rpm+redis://h/orders/")
-    new Mutex(new URL("rpm+redis://h/build#1"))
-    new LockManager("rpm+redis://h/?ttl=5#1")
-    for (const url of [ "rpm+redis://h/build#1?tls=true", new URL("rpm+redis://h/build#1?tls=true") ])
-        assert.throws(() => new Mutex(url), { code: "ERR_INVALID_URL" })
-    assert.throws(() => new LockManager("rpm+redis://h/#?tls=true"), { code: "ERR_INVALID_URL" })
+    act()
     await new Promise(setImmediate)
     process.off("warning", listener)
+    return warned
+}
+
+test("what follows the id is ignored, unless it is about TLS, with a warning that names it", async () => {
+    const warned = await warnings(() => {
+        new Mutex("rpm+redis://h/orders/1?ttl=5")
+        new Mutex("rpm+redis://h/orders/")
+        new Mutex(new URL("rpm+redis://h/build#1"))
+        new LockManager("rpm+redis://h/?ttl=5#1")
+        for (const url of [ "rpm+redis://h/build#1?tls=true", new URL("rpm+redis://h/build#1?tls=true") ])
+            assert.throws(() => new Mutex(url), { code: "ERR_INVALID_URL" })
+        assert.throws(() => new LockManager("rpm+redis://h/#?tls=true"), { code: "ERR_INVALID_URL" })
+    })
     const told = (ignored, id) => [ "IPC_MUTEX_IGNORED_PATH",
         `"${ignored}" behind the id in a mutex URL is ignored: the lock is "${id}"; in a name, write "%2F" for "/" and "%23" for "#"` ]
-    assert.deepEqual(warned.map(({ code, message }) => [ code, message ]), [ told("/1", "orders"), told("#1", "build"), told("#1", "x") ])
+    assert.deepEqual(warned, [ told("/1", "orders"), told("#1", "build"), told("#1", "x") ])
+})
+
+test("a ttl that is meant to be in milliseconds leads to a warning", async () => {
+    const warned = await warnings(() => {
+        new Mutex("rpm+redis://h/orders?ttl=999")
+        new Mutex("rpm+redis://h/orders?ttl=30000")
+    })
+    assert.deepEqual(warned, [ [ "IPC_MUTEX_LONG_TTL",
+        "the ttl of a mutex URL is in seconds: after a crash of its holder, lock \"orders\" may stay locked for 30000 s" ] ])
 })
 
 test("a URL object is as good as text", () => {

@@ -3,6 +3,9 @@
 const native = require("../native.js")
 const { MutexError } = require("../errors.js")
 
+/** A time to live that is rather meant to be in milliseconds: 1000 seconds. Holds are renewed, so nobody needs such a long one. */
+const LONG_TTL = 1_000_000
+
 /**
  * What a URL means.
  * @param {string} text
@@ -20,6 +23,8 @@ function parse (text) {
     if (ignored !== "")
         warn(`"${ignored}" behind the id in a mutex URL is ignored: the lock is "${target.id}"; in a name, write "%2F" for "/" and "%23" for "#"`,
             "IGNORED_PATH")
+    if (target.ttl >= LONG_TTL)
+        warn(`the ttl of a mutex URL is in seconds: after a crash of its holder, lock "${target.id}" may stay locked for ${target.ttl / 1000} s`, "LONG_TTL")
     return target
 }
 

@@ -37,6 +37,7 @@ pub fn mask(text: &str) -> String {
         // Another kind of connection string: `host=db password=hunter2`, `db:6379,password=hunter2`.
         _ if before.contains('=') && !text.contains("://") => "***".to_owned(),
         Some((userinfo, rest)) => masked_userinfo(userinfo) + rest,
+        None if before.split('/').next().is_some_and(|host| host.contains('=')) => "***".to_owned(),
         None if text.contains("://") => masked_port(before),
         None => before.to_owned(),
     };

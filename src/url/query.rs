@@ -26,6 +26,11 @@ pub(super) fn read(scheme: Scheme, query: &str) -> Result<Query> {
     for part in query.split('&').filter(|part| !part.is_empty()) {
         let (name, raw) = named(part);
         let name = name.as_str();
+        if is_hidden_in(raw) {
+            return Err(invalid(
+                "separate the parameters in URL by \"&\", not by \"?\" or \";\"",
+            ));
+        }
         if !is_known(scheme, name) {
             refuse_protection(scheme, name)?;
             unknown.push(shown(name));
@@ -77,13 +82,13 @@ fn shown(name: &str) -> String {
     shorten(text)
 }
 
-/// Whether parameters about TLS stand in an id, where they would be ignored: `foo&tls=true`.
-pub(super) fn is_hidden_in(id: &str) -> bool {
-    id.to_ascii_lowercase()
-        .split(['&', ';'])
+/// Whether parameters about TLS stand in a path or a value, where they would be ignored: `foo&tls=true`.
+pub(super) fn is_hidden_in(text: &str) -> bool {
+    text.to_ascii_lowercase()
+        .split(['&', ';', '?'])
         .skip(1)
         .filter_map(|part| part.split_once('='))
-        .any(|(name, _)| name.contains("tls") || name.contains("ssl"))
+        .any(|(name, _)| name.contains("tls") || name.contains("ssl") || matches!(name, "ca" | "crt"))
 }
 
 fn is_known(scheme: Scheme, name: &str) -> bool {

@@ -8,16 +8,19 @@ const LONGEST = 2 ** 31 - 1
  * keeps the process alive, also where `fn` waits for nothing but the end of its lock.
  *
  * @template T
- * @param {{ loss: Promise<never>, told: (error: unknown) => void }} hold
+ * @param {object} hold as `Pool.take()` gives it
  * @param {() => Promise<unknown>} release gives the lock back
  * @param {() => T | Promise<T>} [fn]
  * @returns {Promise<T>} what `fn` resolves to; rejects with the loss as soon as the lock is lost, whatever `fn` still does
  */
 async function guarded (hold, release, fn) {
     const alive = setInterval(() => {}, LONGEST)
-    let result
+    let result, onloss
     try {
-        result = await Promise.race([ hold.loss, run(fn) ])
+        result = await new Promise((resolve, reject) => {
+            hold.listeners.add(onloss = reject)
+            run(hold, fn).then(resolve, reject)
+        })
     }
     catch (error) {
         hold.told(error)
@@ -26,14 +29,24 @@ async function guarded (hold, release, fn) {
         throw error
     }
     finally {
+        hold.listeners.delete(onloss)
         clearInterval(alive)
     }
     await release()
     return result
 }
 
-async function run (fn) {
-    return fn?.()
+async function run (hold, fn) {
+    throwIfLost(hold)
+    const result = await fn?.()
+    throwIfLost(hold)
+    return result
+}
+
+function throwIfLost (hold) {
+    const loss = hold.verify()
+    if (loss !== undefined)
+        throw loss
 }
 
 module.exports = { guarded }

@@ -29,6 +29,8 @@ declare namespace advisoryLock {
         readonly client: {
             /** Releases everything that the session holds. Waiting calls and a running `withLock()` reject with `ERR_CLOSED`. */
             end (): Promise<void>
+            /** The same with a callback, as in node-postgres. */
+            end (callback: (error?: Error) => void): void
         }
     }
 
@@ -37,8 +39,8 @@ declare namespace advisoryLock {
      * `ERR_SERVER` if the server cannot be used, and `ERR_LOCK_LOST` if the connection that held the lock has ended. If no call is
      * running at that time, the next call of any function rejects, once.
      *
-     * The object can take again what it holds, at once, and must release it as often. It can take a shared lock while it
-     * holds the exclusive one. The exclusive lock waits for shared holds, including the object's own.
+     * An object can acquire a lock again that it already holds, and must then release it as many times. It can acquire a shared lock
+     * while it holds the exclusive one. The exclusive lock waits for shared holds, including the object's own.
      */
     export interface AdvisoryMutex {
         /**

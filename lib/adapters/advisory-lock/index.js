@@ -44,11 +44,12 @@ function advisoryLock (connectionString) {
     }
     create.client = {
         /** Gives back all locks, as the end of the session does. */
-        async end () {
-            await Promise.all([ ...session ].map(async ([ key, mutex ]) => {
+        end (callback) {
+            const ended = Promise.all([ ...session ].map(async ([ key, mutex ]) => {
                 await mutex.end()
                 forget(key, mutex)
             }))
+            return typeof callback === "function" ? ended.then(() => callback(), callback) : ended.then(() => {})
         }
     }
     return create
@@ -78,6 +79,8 @@ function createMutex (pool) {
 
     /** Each call begins so: the first one after a loss hears of it. */
     function begin () {
+        exclusive.hold?.verify()
+        shared.hold?.verify()
         const error = loss
         loss = undefined
         if (error !== undefined)
@@ -85,9 +88,11 @@ function createMutex (pool) {
     }
 
     async function enterShared (wait) {
+        const { ending } = pool
         // The calls of a session are served in turn, and the exclusive lock covers the shared one. It may wait for the one that is held already.
         while (wait && shared.hold === null && exclusive.asked !== undefined)
             await (shared.asked ?? exclusive.asked)
+        ending.throwIfAborted()
         if (exclusive.hold === null)
             return shared.enter(wait)
         covered++

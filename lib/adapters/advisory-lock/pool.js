@@ -14,7 +14,6 @@ class Pool {
     #onempty
     #idle = []
     #timer
-    /** Aborts at the next `end()`. */
     #ending = new AbortController()
 
     /**
@@ -28,6 +27,11 @@ class Pool {
 
     get isEmpty () {
         return this.#idle.length === 0
+    }
+
+    /** Aborts at the next `end()`. */
+    get ending () {
+        return this.#ending.signal
     }
 
     /**
@@ -83,23 +87,37 @@ async function opened (url) {
 
 /** A lock that was taken, until it is given back or lost. */
 class Hold {
-    /** Rejects when the lock is lost; never resolves, and may be left unheard. */
-    loss
+    /** Functions that are called with the reason when the lock is lost. */
+    listeners = new Set()
     /** Set by those who tell of a loss later: called when the caller has been told already. */
     ontold
     #mutex
     #over
     #isTold = false
-    #lose
+    #isReleased = false
+    #loss
 
     constructor (mutex, over) {
         this.#mutex = mutex
         this.#over = over
-        this.loss = new Promise((_, reject) => {
-            this.#lose = reject
-        })
-        this.loss.catch(() => {})
         mutex.once("lost", this.#onlost)
+    }
+
+    /**
+     * Finds out now whether the lock is lost. The event needs a turn of the event loop, which a caller that only re-enters its lock never allows.
+     * @returns {Error | undefined} the loss
+     */
+    verify () {
+        if (this.#loss === undefined && !this.#isReleased && !this.#mutex.isHeld())
+            this.#onlost(new MutexError("ERR_LOCK_LOST", `lock "${this.#mutex.id}" was lost: its connection has ended, or does not answer`))
+        return this.#loss
+    }
+
+    #lose (reason) {
+        this.#loss = reason
+        this.#mutex.off("lost", this.#onlost)
+        for (const listener of this.listeners)
+            listener(reason)
     }
 
     /** Who has called `lock()` to lead for good calls nothing any more that could tell. The original would end the process. */
@@ -119,12 +137,13 @@ class Hold {
 
     /** The caller hears of `error`, which may be the loss. */
     told (error) {
-        this.#isTold = true
+        this.#isTold = this.#loss !== undefined || this.#isReleased
         this.ontold?.(error)
     }
 
     /** Gives the lock back, once; rejects with the loss if it was lost. */
     async release () {
+        this.#isReleased = true
         try {
             await this.#mutex.release()
         }

@@ -53,7 +53,9 @@ class Stack {
             // Whoever waits is before us, and then we are not alone.
             if (!wait)
                 return null
+            const { ending } = this.#pool
             await this.#request.answer.catch(() => {})
+            ending.throwIfAborted()
             return this.enter(wait)
         }
         this.#request ??= this.#ask(wait)
@@ -66,7 +68,7 @@ class Stack {
         request.answer = this.#pool.take(this.#shared, wait).then((hold) => {
             this.#hold = hold
             this.#count = hold === null ? 0 : request.calls
-            hold?.loss.catch((error) => this.#lose(hold, error))
+            hold?.listeners.add((error) => this.#lose(hold, error))
             return hold
         }).finally(() => {
             this.#request = null

@@ -45,10 +45,12 @@ function database (text) {
     const given = connectionString.parse(text)
     if (given.ssl !== undefined && !Object.hasOwn(SSL, given.ssl))
         throw invalid(`ssl must be one of ${Object.keys(SSL).join(", ")}`)
-    // Certificates outweigh it.
-    if (given.ssl !== undefined && !hasFiles(given))
-        given.sslmode ??= SSL[given.ssl]
-    const isLibpq = given.uselibpqcompat === "true"
+    // It changes the meaning of the string's own `sslmode`, not that of PGSSLMODE.
+    const isLibpq = given.uselibpqcompat === "true" && given.sslmode !== undefined
+    // Certificates outweigh `ssl`, and both outweigh PGSSLMODE.
+    const implied = hasFiles(given) ? "verify-full" : SSL[given.ssl]
+    if (implied !== undefined)
+        given.sslmode ??= implied
     delete given.ssl
     delete given.uselibpqcompat
     const known = { ...fromEnvironment(given), ...given }
@@ -123,6 +125,9 @@ function parameters (known, modes) {
     const { sslmode, sslrootcert, sslcert, sslkey, connect_timeout: seconds, application_name: application } = known
     if (sslmode !== undefined && !Object.hasOwn(modes, sslmode))
         throw invalid(`sslmode must be one of ${Object.keys(modes).join(", ")}`)
+    // Anybody can get a certificate from the system's roots for some host name.
+    if (modes[sslmode] === "verify-ca" && (sslrootcert ?? "system") === "system")
+        throw invalid("sslmode=verify-ca needs a file as sslrootcert; give one, or use verify-full")
     // Who asks for nothing gets what there is; who names certificates wants them used. A root certificate makes libpq's "require" verify.
     const mode = sslmode === "require" && sslrootcert !== undefined ? "verify-ca" : sslmode ?? (hasFiles(known) ? "verify-full" : undefined)
     const tls = mode === undefined ? "prefer" : modes[mode]

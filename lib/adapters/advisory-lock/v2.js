@@ -29,7 +29,7 @@ const LONGEST = 2 ** 31 - 1
 
 /** The functions of one mode; each hold is independent of all others. */
 function calls (pool, shared) {
-    /** The unlock functions of what is held, oldest first. */
+    /** The unlock functions of what is held, oldest first. `withLock` has none: nobody else may release its hold. */
     const held = new Set()
     /** The latest one, also when it has been called. */
     let latest
@@ -50,7 +50,7 @@ function calls (pool, shared) {
             await hold.release()
         }
         held.add(latest = unlock)
-        hold.loss.catch(over)
+        hold.listeners.add(over)
         return unlock
     }
 
@@ -68,7 +68,7 @@ function calls (pool, shared) {
         },
         async withLock (fn) {
             const hold = await pool.take(shared, true)
-            return guarded(hold, holding(hold), fn)
+            return guarded(hold, () => hold.release(), fn)
         }
     }
 }

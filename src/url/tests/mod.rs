@@ -58,6 +58,13 @@ fn local_ids_are_refused_in_the_words_of_1x() {
             );
         }
     }
+    for (text, given) in [
+        ("lpm:order_42", "\"order_42\""),
+        ("spm://joe:hunter2@db/a", "\"***@db/a\""),
+    ] {
+        let cause = refusal(text).cause.unwrap();
+        assert!(cause.contains(given) && cause.contains("LockManager"), "{cause}");
+    }
     let error = refusal(&format!("spm:{}", "a".repeat(10_240)));
     assert!(
         error.message.starts_with("invalid mutex id given: 10240 bytes"),
@@ -115,6 +122,7 @@ fn a_secret_is_masked_however_malformed_the_url_is() {
         ("foo://h/id?password=hunter2&ttl=5", "foo://h/id?password=***&ttl=5"),
         ("foo://h/id?key=hunter2", "foo://h/id?key=***"),
         ("host=db password=hun@ter2", "***"),
+        ("foo://db,password=hunter2", "foo://***"),
         ("db:6379,password=hunter2,ssl=True", "***"),
     ];
     for (text, shown) in cases {
@@ -173,6 +181,11 @@ fn what_asks_for_protection_is_never_among_what_is_ignored() {
         "build#1?tls=true",
         "build?ttl=5#&tls=true",
         "build&tls=true",
+        "build&ca=ca.pem",
+        "build/&tls=true",
+        "build?application_name=app?tls=true",
+        "build?user=app?ca=ca.pem",
+        "build?foo=1;sslmode=require",
         "build;ttl=5;tls=true",
         "build?%74ls=yes",
         "build?ttl=5&%20%20ca=",
