@@ -25,10 +25,10 @@ class FolderLock {
     #heard = () => {}
     #note
 
-    /** @returns {FolderLock | undefined} undefined where the machine has no such table; the folder alone decides then */
+    /** @returns {FolderLock | undefined} undefined where there is no such table, and on systems other than Linux; the folder alone decides then */
     static open (folder) {
         try {
-            return new FolderLock(folder)
+            return process.platform === "linux" ? new FolderLock(folder) : undefined
         }
         catch {
             return undefined
@@ -38,11 +38,13 @@ class FolderLock {
     /** @throws {Error} */
     constructor (folder) {
         // Services and containers with file systems of their own have other folders by the same path.
-        const { dev, ino } = fs.statSync(path.dirname(folder), { bigint: true })
+        const { dev, ino, birthtimeNs } = fs.statSync(path.dirname(folder), { bigint: true })
         const hash = createHash("sha256").update(`${dev} ${ino} ${path.basename(folder)}`).digest("hex")
         this.isHeld  = false
         this.#folder = folder
-        this.#lock   = new MachineLock("lpm:files", `file-${hash}`, folder)
+        // A new folder often gets the number of one that was deleted, in which somebody may still try to lock the file. The note is found without the time,
+        // which changes when a container writes to a folder of its image for the first time.
+        this.#lock   = new MachineLock("lpm:files", `file-${hash}-${birthtimeNs}`, folder)
         this.#lock.ended = () => this.#forgetRequest()
         this.#lock.openNow()
         this.#note   = path.join(path.dirname(this.#lock.path), "files", hash)
@@ -158,6 +160,13 @@ function identity (folder) {
 }
 
 /**
+ * Removes an abandoned folder, unless somebody else does or did so, and may have taken the lock.
+ * @param {number} modified when it was last modified
+ * @returns {boolean | undefined} false, or undefined, where that cannot be told
+ */
+const clearFolder = (folder, modified) => native.lockFileClear?.(folder, modified)
+
+/**
  * Keeps a folder fresh that was just made, from a thread of the addon.
  * @param {(message: string) => void} compromised called once, if the folder stops being that one
  * @returns {(() => void) | undefined} what ends this, also after that; undefined where it cannot be done
@@ -181,4 +190,4 @@ function keepFresh (folder, { update, stale }, compromised) {
     end()
 }
 
-module.exports = { FolderLock, keepFresh }
+module.exports = { FolderLock, clearFolder, keepFresh }

@@ -3,7 +3,7 @@
 
 use crate::error::{Error, Kind};
 use parking_lot::{Condvar, Mutex};
-use std::fs::{File, FileTimes, Metadata, OpenOptions};
+use std::fs::{File, FileTimes, Metadata, OpenOptions, TryLockError};
 use std::io;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
@@ -90,6 +90,40 @@ fn open(path: &Path) -> io::Result<File> {
 /// Whether a living process keeps the folder, or that cannot be told.
 pub fn is_kept(path: &Path) -> bool {
     open(path).map_or(true, |folder| folder.try_lock_shared().is_err())
+}
+
+/// Removes the folder of a lock that was found abandoned and last modified at that time (milliseconds). Of several that do so at once, none removes the
+/// folder that the quickest has made meanwhile. `false` if the folder cannot be opened, locked or removed.
+pub fn clear(path: &Path, modified: u64) -> bool {
+    match clear_found(path, modified) {
+        Ok(()) => true,
+        // Somebody else was quicker, and may have made a new one by now.
+        Err(error) => error.kind() == io::ErrorKind::NotFound,
+    }
+}
+
+fn clear_found(path: &Path, modified: u64) -> io::Result<()> {
+    let folder = open(path)?;
+    // JavaScript rounds, and its numbers come without a sign.
+    let is_found = |status: &Metadata| {
+        let (seconds, nanoseconds) = time(status);
+        let milliseconds = (seconds * 1000 + nanoseconds / 1_000_000).max(0);
+        milliseconds.abs_diff(modified.cast_signed()) <= 1
+    };
+    let mine = folder.metadata()?;
+    // The lock of a new folder is left to its maker.
+    if !is_found(&mine) {
+        return Ok(());
+    }
+    match folder.try_lock() {
+        Err(TryLockError::WouldBlock) => return Ok(()),
+        locked => locked?,
+    }
+    let there = path.symlink_metadata()?;
+    if is_same(&mine, &there) && is_found(&there) {
+        std::fs::remove_dir(path)?;
+    }
+    Ok(())
 }
 
 impl Kept {
@@ -240,6 +274,25 @@ mod tests {
             .set_times(FileTimes::new().set_modified(SystemTime::UNIX_EPOCH))
             .unwrap();
         assert!(world.news.recv().unwrap().message.contains("stale threshold"));
+    }
+
+    #[test]
+    fn only_the_folder_that_was_found_abandoned_is_cleared_away() {
+        let world = world("clear", 3_600_000);
+        let set = |path: &Path, time| File::open(path).unwrap().set_times(FileTimes::new().set_modified(time));
+        set(&world.path, SystemTime::UNIX_EPOCH).unwrap();
+        assert!(clear(&world.path, 0));
+        assert!(world.path.exists(), "the folder of a living process was removed");
+
+        let other = world.parent.join("b.lock");
+        std::fs::create_dir(&other).unwrap();
+        assert!(clear(&other, 0));
+        assert!(other.exists(), "a newer folder was removed");
+        set(&other, SystemTime::UNIX_EPOCH).unwrap();
+        assert!(clear(&other, 0));
+        assert!(!other.exists());
+        // Whoever was quicker may have made a new one, which the slower one must not remove in another way.
+        assert!(clear(&other, 0));
     }
 
     #[test]

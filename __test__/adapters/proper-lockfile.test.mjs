@@ -46,9 +46,9 @@ async function holder (t, name, file, options = {}) {
 
 /** What stands about a folder in the table of the machine. */
 function lookAt (t, folder) {
-    const { dev, ino } = statSync(dirname(folder))
+    const { dev, ino, birthtimeNs } = statSync(dirname(folder), { bigint: true })
     const hash = createHash("sha256").update(`${dev} ${ino} ${basename(folder)}`).digest("hex")
-    const lock = new MachineLock("lpm:files", `file-${hash}`)
+    const lock = new MachineLock("lpm:files", `file-${hash}-${birthtimeNs}`)
     lock.openNow()
     t.after(() => { lock.closeNow() })
     return {
@@ -135,6 +135,63 @@ describe("the API", () => {
             renameSync(join(parent, "new"), folder)
             await assert.rejects(unlock(file), code("ECOMPROMISED"))
             rmdirSync(folder)
+        }
+    })
+
+    test("a folder whose number changes, as on some overlays, still is the same", async (t) => {
+        const { file, folder } = place(t)
+        let ino = 0
+        const stat = (path, done) => fs.stat(path, (error, found) => done(error, found && Object.assign(found, { ino: ++ino })))
+        const release = await lockfile.lock(file, { fs: { ...fs, stat } })
+        await release()
+        assert.equal(existsSync(folder), false)
+    })
+
+    test("a program may change its working directory while it holds a lock", async (t) => {
+        const { parent, file } = place(t)
+        const program = `
+            const { existsSync } = require("node:fs")
+            const lockfile = require(${JSON.stringify(require.resolve(OURS))})
+            process.chdir(${JSON.stringify(parent)})
+            lockfile.lockSync("data.json", { lockfilePath: "named" })
+            process.chdir("/")
+            lockfile.unlockSync(${JSON.stringify(file)}, { lockfilePath: "named" })
+            console.log(existsSync(${JSON.stringify(join(parent, "named"))}))`
+        assert.equal(execFileSync(process.execPath, [ "-e", program ], { encoding: "utf8" }), "false\n")
+    })
+
+    test("a new folder often has the number of the one before it, and still is another's", async (t) => {
+        const { file, folder } = place(t)
+        const stat = (path, done) => fs.stat(path, (error, found) => done(error, found && Object.assign(found, { ino: 1 })))
+        const release = await lockfile.lock(file, { fs: { ...fs, stat } })
+        rmdirSync(folder)
+        mkdirSync(folder)
+        utimesSync(folder, 1, 1)
+        await assert.rejects(release(), code("ECOMPROMISED"))
+        assert.equal(existsSync(folder), true)
+    })
+
+    test("a release works while the folder is updated", async (t) => {
+        const { file, folder } = place(t)
+        for (const isBefore of [ true, false ]) {
+            const hook = { utimes: fs.utimes }
+            const release = await lockfile.lock(file, { update: 1000, fs: { ...fs, utimes: (...args) => hook.utimes(...args) } })
+            await new Promise((resolve, reject) => {
+                hook.utimes = async (path, accessed, modified, done) => {
+                    if (isBefore)
+                        await release().catch(reject)
+                    fs.utimes(path, accessed, modified, async (error) => {
+                        if (!isBefore)
+                            await release().catch(reject)
+                        done(error)
+                        resolve()
+                    })
+                }
+                // A lock alone does not keep a process alive.
+                t.after(() => clearTimeout(timer))
+                const timer = setTimeout(() => {}, HOUR)
+            })
+            assert.equal(existsSync(folder), false)
         }
     })
 
@@ -291,16 +348,23 @@ describe("what the original cannot do", () => {
         await release()
     })
 
-    test("as the table is full, nobody removes the folder of a killed process before it is stale: several may find it at once", onLinux, async (t) => {
-        const { file } = place(t)
-        const child = await holder(t, OURS, file, { stale: HOUR })
-        await child.kill("SIGKILL")
-        const full = t.mock.method(MachineLock.prototype, "request", () => { throw new Error("full") })
-        await assert.rejects(lockfile.lock(file, { stale: HOUR }), code("ELOCKED"))
-        full.mock.restore()
-        const release = await lockfile.lock(file, { stale: HOUR })
-        await release()
-    })
+    for (const abandoned of [ "stale", "a killed process's" ])
+        test(`of two that find a folder ${abandoned} at the same moment, one gets the lock, although only the folder decides`, onLinux, async (t) => {
+            const { file, folder } = place(t)
+            const options = { stale: HOUR }
+            await (await holder(t, OURS, file, options)).kill("SIGKILL")
+            if (abandoned === "stale")
+                utimesSync(folder, 1, 1)
+            t.mock.method(MachineLock.prototype, "request", () => { throw new Error("full") })
+            const { stat } = fs
+            let releaseSync
+            t.mock.method(fs, "stat", (path, done) => stat(path, (...found) => {
+                releaseSync = lockfile.lockSync(file, options)
+                done(...found)
+            }), { times: 1 })
+            await assert.rejects(lockfile.lock(file, options), code("ELOCKED"))
+            releaseSync()
+        })
 
     test("a lock is that of a folder, not of its path, which leads elsewhere after a deployment or in a container", onLinux, (t) => {
         const { parent } = place(t)
@@ -312,6 +376,18 @@ describe("what the original cannot do", () => {
             assert.ok(lock.take())
             renameSync(current, join(parent, version))
         }
+    })
+
+    test("whoever still tries in a deleted folder keeps nobody out of the next one with the same number", onLinux, (t) => {
+        const { folder } = place(t)
+        const open = () => {
+            const lock = FolderLock.open(folder)
+            t.after(() => lock.close())
+            return lock.take()
+        }
+        assert.deepEqual([ open(), open() ], [ true, false ])
+        t.mock.method(fs, "statSync", (...args) => Object.assign(statSync(...args), { birthtimeNs: 1n }))
+        assert.equal(open(), true)
     })
 
     test("whoever waits while the table is deleted takes the folder from nobody", onLinux, async (t) => {
@@ -375,6 +451,29 @@ describe("what the original cannot do", () => {
         assert.deepEqual(order, [ 1, 2, 3 ])
     })
 
+    test("whose turn it is, but finds that another package was quicker, goes on waiting", onLinux, async (t) => {
+        const { file, folder } = place(t)
+        const releaseSync = lockfile.lockSync(file)
+        const { waiters } = lookAt(t, folder)
+        const { mkdir, stat } = fs
+        t.mock.method(fs, "mkdir", (path, done) => {
+            mkdirSync(path)
+            mkdir(path, done)
+        }, { times: 1 })
+        const found = new Promise((resolve) => {
+            t.mock.method(fs, "stat", (path, done) => stat(path, (...answer) => {
+                done(...answer)
+                resolve()
+            }), { times: 1 })
+        })
+        const waiting = lockfile.lock(file, { stale: HOUR, retries: { retries: 1, minTimeout: HOUR } })
+        await waitFor(() => waiters() === 1, { what: "it to wait" })
+        releaseSync()
+        await found
+        rmdirSync(folder)
+        await (await waiting)()
+    })
+
     test("whoever tries again keeps its place in the line", onLinux, async (t) => {
         const { file, folder } = place(t)
         const release = await lockfile.lock(file)
@@ -386,6 +485,7 @@ describe("what the original cannot do", () => {
             await releaseIt()
         }
         const impatient = wait("impatient", { forever: true, minTimeout: 1, factor: 1 })
+        await waitFor(() => waiters() === 1, { what: "the first to wait" })
         const patient = wait("patient", { retries: 1, minTimeout: HOUR })
         await waitFor(() => waiters() === 2, { what: "both to wait" })
         await sleep(20)

@@ -1,7 +1,6 @@
 "use strict"
 
 const nodeFs = require("node:fs")
-const path = require("node:path")
 const { FolderLock, keepFresh } = require("../../lock-file.js")
 const { failure, folderOf, give, refresh, runSync } = require("./steps.js")
 
@@ -9,7 +8,7 @@ const { failure, folderOf, give, refresh, runSync } = require("./steps.js")
 const locks = new Map()
 
 /** The lock of the machine for a folder. There is none if the program brings its own file system along. */
-const machineOf = (folder, options) => options.fs === nodeFs ? FolderLock.open(path.resolve(folder)) : undefined
+const machineOf = (folder, options) => options.fs === nodeFs ? FolderLock.open(folder) : undefined
 
 /** A lock that is being taken, and then held. */
 class Held {
@@ -22,8 +21,8 @@ class Held {
         this.run     = run
         this.isOver  = false
         this.machine = machineOf(this.folder, options)
-        /** The time of the folder. */
-        this.mtime   = undefined
+        /** What the time of the folder may be. */
+        this.times   = []
         /** Whether the addon keeps the folder fresh, and removes it when no JavaScript runs any more. */
         this.isKept  = false
     }

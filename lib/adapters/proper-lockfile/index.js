@@ -11,6 +11,8 @@ const SHORTEST_STALE = 2000, SHORTEST_UPDATE = 1000
  * abandoned in the same moment may both take it.
  */
 const LOOK = 1000
+/** A timer that is to wait longer does not wait at all. */
+const LONGEST = 2 ** 31 - 1
 
 function lockOptions (given) {
     const options = { stale: 10000, update: null, realpath: true, retries: 0, fs: nodeFs, onCompromised: (error) => { throw error }, ...given }
@@ -36,6 +38,8 @@ async function lock (file, given) {
     const errors = []
     const pauses = delays(options.retries || 0)
     const began = performance.now()
+    /** When the pause is over. A try before that, because the holder has released, does not count. */
+    let until = began
     try {
         for (;;) {
             try {
@@ -43,11 +47,15 @@ async function lock (file, given) {
                 break
             }
             catch (error) {
-                errors.push(error)
-                const { value, done } = pauses.next()
-                if (done || performance.now() - began >= (options.retries.maxRetryTime ?? Infinity))
-                    throw mainError(errors)
-                await pause(value, held)
+                const now = performance.now()
+                if (!(now < until)) {
+                    errors.push(error)
+                    const { value, done } = pauses.next()
+                    if (done || now - began >= (options.retries.maxRetryTime ?? Infinity))
+                        throw mainError(errors)
+                    until = now + value
+                }
+                await pause(Math.min(until - now, LONGEST), held)
             }
         }
     }
@@ -115,7 +123,7 @@ async function unlock (file, given) {
     const held = find(await run(canonical(file, options), options.fs))
     held.leave()
     try {
-        await run(give(held, folderOf(held.file, options)), options.fs)
+        await run(give(held), options.fs)
     }
     finally {
         held.left()
@@ -128,7 +136,7 @@ function unlockSync (file, given) {
     const held = find(runSync(canonical(file, options), options.fs))
     held.leave()
     try {
-        runSync(give(held, folderOf(held.file, options)), options.fs)
+        runSync(give(held), options.fs)
     }
     finally {
         held.left()

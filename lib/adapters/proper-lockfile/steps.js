@@ -2,6 +2,7 @@
 
 const nodeFs = require("node:fs")
 const path = require("node:path")
+const { clearFolder } = require("../../lock-file.js")
 
 /*
  * Each function here is written once for both halves of the API. It yields the calls of the file system that it needs, as a name with arguments, and gets
@@ -10,7 +11,8 @@ const path = require("node:path")
 
 const failure = (code, message, more) => Object.assign(new Error(message), { code, ...more })
 
-const folderOf = (file, options) => options.lockfilePath || `${file}.lock`
+/** Whoever is to find it again may be in another working directory then. */
+const folderOf = (file, { lockfilePath }) => lockfilePath ? path.resolve(lockfilePath) : `${file}.lock`
 
 function* canonical (file, options) {
     return options.realpath ? yield [ "realpath", file ] : path.resolve(file)
@@ -22,12 +24,12 @@ const wallClock = () => Date.now() // eslint-disable-line no-restricted-properti
 /**
  * What the folder of a lock says.
  * @param {import("../../lock-file.js").FolderLock} [machine]
- * @returns {"free" | "abandoned" | "taken"}
+ * @returns {"free" | "taken" | import("node:fs").Stats} the folder itself, if it was abandoned
  */
 function* look (folder, { stale }, machine) {
     try {
-        const { mtime } = yield [ "stat", folder ]
-        return mtime.getTime() < wallClock() - stale || machine?.wasAbandoned() ? "abandoned" : "taken"
+        const found = yield [ "stat", folder ]
+        return found.mtime.getTime() < wallClock() - stale || machine?.wasAbandoned() ? found : "taken"
     }
     catch (error) {
         if (error.code === "ENOENT")
@@ -44,11 +46,12 @@ function* enter (lock) {
         throw taken()
     if (!(yield* make(folder, options))) {
         // If the other's folder has gone meanwhile, or was abandoned, there is one more try.
-        // Without the lock of the machine, several may find it abandoned at once: then only its age counts.
-        const state = yield* look(folder, options, machine?.isHeld ? machine : undefined)
-        if (state === "abandoned")
+        const found = yield* look(folder, options, machine)
+        if (found === "taken")
+            throw taken()
+        if (found !== "free" && !(options.fs === nodeFs && clearFolder(folder, found.mtimeMs)))
             yield* remove(folder)
-        if (state === "taken" || !(yield* make(folder, options)))
+        if (!(yield* make(folder, options)))
             throw taken()
     }
     try {
@@ -66,9 +69,9 @@ function* enter (lock) {
 
 function* mark (lock) {
     // The clock of a file server may be behind.
-    yield* touch(lock.folder)
+    yield* touch(lock)
     const { ino, mtime } = yield [ "stat", lock.folder ]
-    Object.assign(lock, { ino, mtime })
+    Object.assign(lock, { ino, times: [ mtime ] })
 }
 
 /** @returns whether the folder is made, and so new that nobody can have taken it for abandoned since */
@@ -98,7 +101,7 @@ function* remove (folder) {
 const replaced = () => failure("ECOMPROMISED", "Unable to update lock within the stale threshold")
 
 /** Removes the folder of a lock, but not that of whoever has taken the lock over because this process stood still for too long. */
-function* give ({ folder, ino }, toRemove = folder) {
+function* give ({ folder, ino, times, isKept }) {
     let found
     try {
         found = yield [ "stat", folder ]
@@ -106,31 +109,33 @@ function* give ({ folder, ino }, toRemove = folder) {
     catch {
         // It has gone, or the next call says what is wrong.
     }
-    if (found !== undefined && found.ino !== ino)
+    // The next folder often gets the same number, and some overlays give the same folder another one, but not while the addon has it open.
+    if (found !== undefined && (isKept ? found.ino !== ino : !isOneOf(found.mtime, times)))
         throw replaced()
-    yield* remove(toRemove)
+    yield* remove(folder)
 }
 
 /** Sets the time of the folder again. Throws if somebody else did. */
 function* refresh (lock) {
-    const found = yield [ "stat", lock.folder ]
+    const { mtime } = yield [ "stat", lock.folder ]
     if (lock.isOver)
         return
-    if (!isTime(found.mtime, lock.mtime))
+    if (!isOneOf(mtime, lock.times))
         throw replaced()
-    lock.mtime = yield* touch(lock.folder)
+    yield* touch(lock, mtime)
 }
 
-function* touch (folder) {
+function* touch (lock, before) {
     const now = new Date(wallClock())
-    yield [ "utimes", folder, now, now ]
-    return now
+    // Whoever looks meanwhile finds the one or the other.
+    lock.times = [ before, now ]
+    yield [ "utimes", lock.folder, now, now ]
 }
 
-/** Whether a time is the one that was set, as far as the file system keeps it: some keep whole seconds. */
-function isTime (found, set) {
-    const [ a, b ] = [ found.getTime(), set.getTime() ]
-    return a === b || a === Math.floor(b / 1000) * 1000 || a === Math.ceil(b / 1000) * 1000
+/** Whether a time is one of those that were set, as far as the file system keeps them: some keep whole seconds. */
+function isOneOf (found, times) {
+    const a = found.getTime()
+    return times.map(Number).some((b) => a === b || a === Math.floor(b / 1000) * 1000 || a === Math.ceil(b / 1000) * 1000)
 }
 
 const SYNC = { realpath: "realpathSync", mkdir: "mkdirSync", stat: "statSync", rmdir: "rmdirSync", utimes: "utimesSync" }
