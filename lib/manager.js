@@ -5,7 +5,7 @@ const { debuglog, inspect } = require("node:util")
 const errors = require("./errors.js")
 const settings = require("./settings.js")
 const { createModel } = require("./models/index.js")
-const { now } = require("./timing.js")
+const { microtask, now, setImmediate } = require("./timing.js")
 
 const debug = debuglog("ipc-mutex")
 
@@ -89,7 +89,9 @@ class LockManager extends EventEmitter {
         if (Session === undefined)
             load()
         const { isPgsql, model } = this.#place
-        this.#sessions ??= new Sessions((name, idle) => this.#session(name, idle), isPgsql ? SPARE_PGSQL : SPARE[model])
+        // On a server, sessions close while it works on the next request, which mostly follows at once.
+        this.#sessions ??= new Sessions((name, idle) => this.#session(name, idle), isPgsql ? SPARE_PGSQL : SPARE[model],
+            model === "rpm" ? setImmediate : microtask)
         const anchor = new Session(this, this.#place.urlOf(ANCHOR), { model, id: ANCHOR }, undefined, false)
         anchor.model = createModel(anchor, this.#options)
         if (model !== "spm") {

@@ -15,6 +15,10 @@ class Members {
     #last
     size = 0
 
+    get first () {
+        return this.#first
+    }
+
     add (member) {
         member.among = this
         member.before = this.#last

@@ -5,7 +5,7 @@ const errors = require("./errors.js")
 const notify = require("./notify.js")
 const trace = require("./trace.js")
 const { BY_WORD, CLOSED, Hold, LOST, RELEASED } = require("./hold.js")
-const { Members } = require("./members.js")
+const { Member, Members } = require("./members.js")
 const { Request } = require("./request.js")
 
 const debug = debuglog("ipc-mutex")
@@ -17,7 +17,7 @@ const WORD = Object.freeze({ key: BY_WORD })
  * What a mutex has between `open()` and `close()`: its requests and its holds. A mutex that opens again has a new one, so nothing of before
  * is known there.
  */
-class Session {
+class Session extends Member {
     #owner
     /** Whether somebody listens to the mutex's events, or reads the debug log. */
     #isObserved
@@ -35,9 +35,10 @@ class Session {
      * @param {boolean} isObserved
      * @param {object} [named] of a manager's lock
      * @param {string} [named.name]
-     * @param {() => void} [named.idle] called whenever the last request or hold is over
+     * @param {(session: Session) => void} [named.idle] called whenever the last request or hold is over
      */
     constructor (owner, url, target, detector, isObserved, { name, idle } = {}) {
+        super()
         this.#owner      = owner
         this.#isObserved = isObserved
         this.#isNamed    = name !== undefined
@@ -83,6 +84,9 @@ class Session {
         const request = new Request(this, kind, given)
         const promise = trace.active() ? trace.asking(request, () => request.send()) : request.send()
         this.detector?.promised(request, promise)
+        // The detector would take the write for I/O that may release the lock.
+        if (debug.enabled && this.detector === undefined && request.isAsked && request.wait)
+            notify.later(request, () => debug("%s: waits (%s)", this.id, request.shared ? "shared" : "exclusive"))
         return promise
     }
 
@@ -144,7 +148,7 @@ class Session {
 
     #rest () {
         if (this.#idle !== undefined && this.isIdle)
-            this.#idle()
+            this.#idle(this)
     }
 
     #tell (hold, event, reason) {

@@ -16,7 +16,7 @@ function take () {
 }
 
 /** Whether Sinon or node:test has put others in their place. */
-const areFake = () => timers.setTimeout.clock !== undefined || timers.setTimeout.name.startsWith("bound ")
+const areFake = () => [ timers.setTimeout, timers.setImmediate ].some(({ clock, name }) => clock !== undefined || name.startsWith("bound "))
 
 let taken = take()
 let isEarly = areFake()
@@ -30,7 +30,18 @@ const late = (name) => (...args) => {
     return taken[name](...args)
 }
 
-const { clearTimeout, setImmediate, setTimeout } = isEarly ? Object.fromEntries(Object.keys(taken).map((name) => [ name, late(name) ])) : taken
+/** For such a package: what waited for a fake setImmediate() would never be called once that is gone. */
+const turn = (call) => {
+    const { MessageChannel } = require("node:worker_threads")
+    const { port1, port2 } = new MessageChannel()
+    port1.onmessage = () => {
+        port1.close()
+        call()
+    }
+    port2.postMessage(undefined)
+}
+
+const { clearTimeout, setImmediate, setTimeout } = isEarly ? { clearTimeout: late("clearTimeout"), setImmediate: turn, setTimeout: late("setTimeout") } : taken
 
 /** Milliseconds since some moment, never going back. No test fakes it, and `performance` would be a megabyte that not every program has loaded. */
 const now = () => 1000 * uptime()

@@ -1,26 +1,16 @@
 // Worker threads: what one thread has, all see; what a thread had that ends, is free; a lock can be stolen from another thread.
-import { after, test } from "node:test"
+import { test } from "node:test"
 import assert from "node:assert/strict"
 import diagnostics from "node:diagnostics_channel"
 import { Worker } from "node:worker_threads"
 import { once } from "node:events"
-import { mkdtempSync, rmSync } from "node:fs"
-import { tmpdir } from "node:os"
-import { join } from "node:path"
 import { watchLeaks } from "../support/leaks.mjs"
+import { lockFolder } from "../support/lock-folder.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { LockManager, fresh, manager, opened, rejection, watch } from "./world.mjs"
 
 watchLeaks()
 const program = new URL("./thread.mjs", import.meta.url)
-
-function machine () {
-    if (process.platform !== "linux")
-        return []
-    const folder = mkdtempSync(join(tmpdir(), "ipc-mutex-lpm-"))
-    after(() => rmSync(folder, { recursive: true }))
-    return [ `lpm:?dir=${encodeURIComponent(folder)}` ]
-}
 
 /** A thread that does what it is told, see thread.mjs. */
 async function thread (t, url) {
@@ -33,7 +23,7 @@ async function thread (t, url) {
     return worker
 }
 
-for (const url of [ "spm:", "mpm:", ...machine() ]) {
+for (const url of [ "spm:", "mpm:", `lpm:?dir=${encodeURIComponent(lockFolder())}` ]) {
     const world = { url: () => url }
 
     test(`${url.slice(0, 4)} a lock of one thread excludes the others, and query shows all threads`, async (t) => {
@@ -99,7 +89,7 @@ function unheard (worker, ...told) {
     assert.notEqual(Atomics.wait(done, 0, 0, 60_000), "timed-out")
 }
 
-for (const url of [ "spm:", "mpm:", ...machine() ])
+for (const url of [ "spm:", "mpm:", `lpm:?dir=${encodeURIComponent(lockFolder())}` ])
     test(`${url.slice(0, 4)} a call whose grant is stolen before its thread has heard of either rejects`, async (t) => {
         const name = fresh()
         const locks = manager(t, { url: () => url })
@@ -157,7 +147,7 @@ for (const [ how, again, hearing = () => {} ] of [
         await (await locks.tryLock(name)).release()
     })
 
-for (const url of [ "spm:", "mpm:", ...machine() ])
+for (const url of [ "spm:", "mpm:", `lpm:?dir=${encodeURIComponent(lockFolder())}` ])
     test(`${url.slice(0, 4)} a mutex that has not heard of a theft yet reads: the first release() is that of what was stolen`, async (t) => {
         const name = fresh()
         const locks = manager(t, { url: () => url })

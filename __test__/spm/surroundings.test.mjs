@@ -33,7 +33,7 @@ test("timers that stand still, put in place of the real ones once the package is
         for (const name of [ "setTimeout", "setImmediate", "queueMicrotask", "setInterval" ])
             globalThis[name] = still
         process.nextTick = still
-        performance.now = () => 0
+        Object.defineProperty(performance, "now", { value: () => 0 })
         for (const url of [ "spm:x", "mpm:x" ]) {
             const mutex = new Mutex(url), other = new Mutex(url)
             await mutex.open()
@@ -69,6 +69,27 @@ test("a package that was loaded under fake timers has the real ones when they ar
     assert.deepEqual(heard, [ "ERR_TIMEOUT" ])
 })
 
+test("a package that was loaded under a fake setImmediate() does not wait for it", async (t) => {
+    const before = `
+        import timers from "node:timers"
+        const { setImmediate } = timers
+        timers.setImmediate = Object.assign(() => {}, { clock: "as Sinon has it" })
+    `
+    const heard = await results(t, `
+        for (const isFake of [ true, false ]) {
+            if (!isFake)
+                Object.assign(timers, { setImmediate })
+            const mutex = new Mutex("spm:x", { detectDeadlocks: true })
+            await mutex.open()
+            await mutex.acquire()
+            results.push(await mutex.acquire().catch(({ code }) => code))
+            await mutex.close()
+        }
+        done()
+    `, undefined, before)
+    assert.deepEqual(heard, [ "ERR_DEADLOCK", "ERR_DEADLOCK" ])
+})
+
 test("once all is closed, nothing looks as if it kept the process alive, which Jest's --detectOpenHandles would tell", async (t) => {
     const heard = await results(t, `
         const open = new Map()
@@ -95,7 +116,7 @@ test("a clock that jumps, put in place of the real one, ends no wait of LockMana
     const heard = await results(t, `
         let time = 0
         const fake = () => time += 1e9
-        performance.now = fake
+        Object.defineProperty(performance, "now", { value: fake, writable: true, configurable: true })
         for (const url of [ "spm:", "mpm:" ]) {
             const locks = new Mutex.LockManager(url)
             const lock = await locks.lock("b")
@@ -146,6 +167,21 @@ test("with NODE_DEBUG a program does what it does without, and looks for no dead
     const plain = await results(t, source), debugged = await results(t, source, { env: { NODE_DEBUG: "ipc-mutex" } })
     assert.deepEqual(plain, [ "let in", "ERR_CLOSED", "ERR_CLOSED", "acquired" ])
     assert.deepEqual(debugged, plain)
+})
+
+test("with NODE_DEBUG a program that hangs shows which lock it waits for", async (t) => {
+    const child = await startChild(t, program(`
+        const mutex = new Mutex("spm:x"), locks = new Mutex.LockManager("spm:")
+        await mutex.open()
+        await mutex.acquire()
+        mutex.lock({ shared: true }).catch(() => {})
+        locks.lock("x").catch(() => {})
+        await mutex.tryLock()
+        done()
+    `, ""), [ main ], { env: { NODE_DEBUG: "ipc-mutex" } })
+    await child.message("results", { timeout: 60_000 })
+    await child.kill("SIGKILL")
+    assert.deepEqual(child.stderr.match(/x: .*/g), [ "x: open", "x: acquire (exclusive)", "x: waits (shared)", "x: waits (exclusive)" ])
 })
 
 test("no code of the program runs while a state changes: getters of reasons, Error.prepareStackTrace() and frozen messages of spans", async (t) => {

@@ -53,12 +53,16 @@ export function oursOnRedis (target) {
     return ours({ url: target.redis })
 }
 
-/** One mutex that is open, whatever the name: what the first use of a name should not be slower than. */
-export async function openMutex (target) {
+/** Mutexes that are open, taken in turn: what the first use of a name should not be slower than. One alone would always find its keys in the caches. */
+export async function openMutexes (target) {
     const { Mutex } = require("../../index.js")
-    const mutex = new Mutex(`${target.redis}bench`)
-    await mutex.open()
-    return { under: (name, fn) => mutex.withLock(fn), close: () => mutex.close() }
+    const mutexes = Array.from({ length: 100 }, (_, at) => new Mutex(`${target.redis}bench${at}`))
+    await Promise.all(mutexes.map((mutex) => mutex.open()))
+    let last = 0
+    return {
+        under: (name, fn) => mutexes[name === "proof" ? 0 : ++last % mutexes.length].withLock(fn),
+        close: () => Promise.all(mutexes.map((mutex) => mutex.close()))
+    }
 }
 
 /** A lock of a package for each function, as its users make it for a key. */

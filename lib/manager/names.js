@@ -5,8 +5,8 @@
  * that can stand there as it is names the same lock as a `Mutex` of that id, and two names never have the same id.
  */
 
-/** Names that are their own ids: what the WHATWG URL parser leaves as it is in a path segment, without "%" and "^". */
-const PLAIN = /^[!$&'()*+,\-.0-9:;=@A-Z[\\\]_a-z|~]+$/
+/** Names that are their own ids: what the WHATWG URL parser leaves as it is in a path segment, without "%" and "^". It drops dots alone. */
+const PLAIN = /^(?!\.\.?$)[!$&'()*+,\-.0-9:;=@A-Z[\\\]_a-z|~]+$/
 /** The characters of a name that its id escapes; a surrogate pair is one character. */
 const SPECIAL = /[^!$&'()*+,\-.0-9:;=@A-Z[\\\]_a-z|~]/gu
 /** What a URL's path drops, and so would not be part of an id. */
@@ -37,10 +37,10 @@ function escape (character) {
  * @returns {string} the id of the lock with this name
  */
 function idOf (name) {
-    if (DOTS.test(name))
-        return name.replaceAll(".", "%2E")
     if (PLAIN.test(name))
         return name
+    if (DOTS.test(name))
+        return name.replaceAll(".", "%2E")
     return name === "" ? EMPTY : name.replace(SPECIAL, escape)
 }
 

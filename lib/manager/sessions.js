@@ -1,7 +1,8 @@
 "use strict"
 
-const ignore = () => {}
-const resolved = Promise.resolve()
+const { Members } = require("../members.js")
+
+/** @typedef {import("../session.js").Session} Session */
 
 /**
  * The sessions of a manager's names. There is one for each name that is used, and for the last ones that were; opening and closing them costs the
@@ -10,31 +11,34 @@ const resolved = Promise.resolve()
 class Sessions {
     #create
     #limit
+    #soon
     /** By name. */
     #all = new Map()
     /** Those that nobody uses, longest unused first. */
-    #spare = new Set()
+    #spare = new Members()
     /** What closes of them. */
     #closing = new Set()
     #isTrimming = false
 
     /**
-     * @param {(name: string, idle: () => void) => import("../session.js").Session} create opens one; it calls `idle` whenever its last user is gone
+     * @param {(name: string, idle: (session: Session) => void) => Session} create opens one; it calls `idle` whenever its last user is gone
      * @param {number} limit how many that nobody uses at the moment stay open, for the next to use them
+     * @param {(call: () => void) => void} soon calls a function later, when the others are to be closed
      */
-    constructor (create, limit) {
+    constructor (create, limit, soon) {
         this.#create = create
         this.#limit  = limit
+        this.#soon   = soon
     }
 
     /**
      * @param {string} name
-     * @returns {import("../session.js").Session} for a request that is made now
+     * @returns {Session} for a request that is made now
      */
     of (name) {
         let session = this.#all.get(name)
         if (session === undefined) {
-            session = this.#create(name, () => { this.#rest(session) })
+            session = this.#create(name, this.#rest)
             this.#all.set(name, session)
         }
         else
@@ -42,7 +46,7 @@ class Sessions {
         return session
     }
 
-    /** @returns {import("../session.js").Session | undefined} of a name that is used, or was of late */
+    /** @returns {Session | undefined} of a name that is used, or was of late */
     find (name) {
         return this.#all.get(name)
     }
@@ -51,27 +55,26 @@ class Sessions {
         return this.#all.values()
     }
 
-    #rest (session) {
+    #rest = (session) => {
         if (!session.isOpen)
             return
+        // It may be there already, as a tracing subscriber that is told of the end can make a call that ends at once.
+        this.#spare.delete(session)
         this.#spare.add(session)
         if (this.#spare.size > this.#limit && !this.#isTrimming) {
             this.#isTrimming = true
-            // Not within another session's step.
-            resolved.then(() => { this.#trim() })
+            this.#soon(this.#trim)
         }
     }
 
-    #trim () {
+    #trim = () => {
         this.#isTrimming = false
-        for (const session of this.#spare) {
-            if (this.#spare.size <= this.#limit)
-                return
+        while (this.#spare.size > this.#limit) {
+            const session = this.#spare.first
+            this.#spare.delete(session)
+            // Its last user may have left within the call of the next one, as a tracing subscriber can let it.
             if (session.isIdle)
-                this.#close(session).catch(ignore)
-            else
-                // Its last user left within the call of the next one, as a tracing subscriber can let it.
-                this.#spare.delete(session)
+                this.#close(session)
         }
     }
 
@@ -79,10 +82,11 @@ class Sessions {
         this.#spare.delete(session)
         this.#all.delete(session.name)
         const closing = session.close()
+        if (closing === undefined)
+            return
         this.#closing.add(closing)
         const over = () => { this.#closing.delete(closing) }
         closing.then(over, over)
-        return closing
     }
 
     /** Withdraws all that is asked, and releases all that is held. */

@@ -35,7 +35,7 @@ class LockSet {
         if (this.#controller === undefined) {
             this.#controller = new AbortController()
             for (const { signal } of this.#locks)
-                signal.addEventListener("abort", () => { this.#controller.abort(this.#reason()) }, { once: true })
+                signal.addEventListener("abort", () => { this.#controller.abort(signal.reason) }, { once: true })
         }
         const reason = this.#reason()
         if (reason !== undefined)

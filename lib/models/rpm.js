@@ -112,12 +112,14 @@ class RpmModel {
         return snapshot.parseAll(await port.call((number) => native.remoteList(port.attach(), number, this.mutex, ids.join(" "))))
     }
 
-    async close (holds) {
+    close (holds) {
         for (const hold of holds)
             port.forget(hold.key)
         // The other model's close() withdraws and releases all.
-        if (this.id !== undefined)
-            return
+        return this.id === undefined ? this.#close() : undefined
+    }
+
+    async #close () {
         try {
             await port.call((number) => native.remoteClose(port.attach(), number, this.mutex))
         }
