@@ -1,8 +1,8 @@
 // Attacks on locks by clients at work and faults from a seeded schedule:
-//   npm run torture [-- <target> ...] [--seed <number>] [--minutes <number>] [--fault <text>] [--long <share>] [--quiet]
+//   npm run torture [-- <target> ...] [--seed <number>] [--minutes <number>] [--fault <text>] [--long <share>] [--held <number>] [--quiet]
 // A target is spm, mpm, lpm, redis, pgsql, consul or etcd; all by default. `--minutes` is for each target (1 by default). `--fault` allows only
 // faults whose name contains the text, none if there is no such fault. A violation prints what was believed, the seed that plays the schedule
-// again, and the folder with the histories; the exit code is then 1.
+// again, and the folder with the histories; the exit code is then 1. With `--held`, each client holds so many more locks all the time.
 //   npm run torture -- --broken [--only <text>] [--javascript | --addon]
 // shows instead that it catches broken variants of the product, see broken.mjs.
 //   npm run torture -- --limits [<target> ...]
@@ -20,7 +20,7 @@ const { values, positionals } = parseArgs({
     options: {
         seed: { type: "string" }, minutes: { type: "string", default: "1" }, fault: { type: "string" }, long: { type: "string" }, quiet: { type: "boolean" },
         limits: { type: "boolean" }, lies: { type: "boolean" }, broken: { type: "boolean" },
-        only: { type: "string" }, javascript: { type: "boolean" }, addon: { type: "boolean" }
+        held: { type: "string", default: "0" }, only: { type: "string" }, javascript: { type: "boolean" }, addon: { type: "boolean" }
     }
 })
 if (values.broken)
@@ -51,12 +51,15 @@ let failed = 0
 for (const target of chosen) {
     console.log(`\n${target}: seed ${seed}, ${values.minutes} min`)
     const say = values.quiet ? undefined : (line) => console.log(`    ${new Date().toISOString().slice(11, 23)} ${line}`)
-    const { violations, counts, faults, folder } = await torture({
-        target, seed, minutes: Number(values.minutes), only: values.fault, long: values.long && Number(values.long), say
+    const { violations, counts, recovery, faults, folder } = await torture({
+        target, seed, minutes: Number(values.minutes), only: values.fault, long: values.long && Number(values.long), held: Number(values.held), say
     })
     console.log(`  ${JSON.stringify(counts)}`)
-    for (const [ name, count ] of faults)
-        console.log(`  ${String(count).padStart(4)} x ${name}`)
+    for (const [ name, count ] of faults) {
+        const times = recovery.get(name) ?? []
+        const again = times.length > 0 ? `; locks again after ${times[times.length >> 1]} ms, at most ${times.at(-1)} ms` : ""
+        console.log(`  ${String(count).padStart(4)} x ${name}${again}`)
+    }
     for (const violation of violations.slice(0, 10))
         console.log(`\nVIOLATION: ${violation}`)
     if (violations.length > 0) {

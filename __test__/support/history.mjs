@@ -5,12 +5,10 @@
 // that is found is real: `ask` just before acquire is called, `grant` when it has resolved, `release` just BEFORE release
 // is called, `lost` when the loss is learned, `cancel` when acquire has rejected.
 import { closeSync, openSync, readFileSync, writeSync } from "node:fs"
-export { check } from "./checker.mjs"
+import { now } from "./runtime.mjs"
 
-/** Nanoseconds on a clock that all processes of the machine share (CLOCK_MONOTONIC), as a bigint. */
-export function now () {
-    return process.hrtime.bigint()
-}
+export { check } from "./checker.mjs"
+export { now }
 
 /** The kinds of events. `gone` ends everything that its owner asked for or holds: its process was killed. */
 export const KINDS = Object.freeze([ "ask", "grant", "release", "lost", "cancel", "gone" ])

@@ -39,7 +39,7 @@ const JAVASCRIPT = [
     {
         name: "a worker that was cut off does not know", file: "lib/machine.js",
         changes: [ [ "    refused.set(place, why)\n", "    return\n" ] ],
-        target: "mpm", only: "workers alone", minutes: 1, says: OVERLAP
+        target: "mpm", only: "workers alone", minutes: 3, says: OVERLAP
     }
 ]
 

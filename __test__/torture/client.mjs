@@ -1,6 +1,6 @@
 // A client of the torture: several flows that ask, hold, release, cancel, close and reopen at random, and record what they believe.
 //   node client.mjs <settings as JSON>
-// Settings: { target, urls, flows, seed, history, register, ttl, threads, isCalm, timed, long }. Says "listening" once it hears its parent, who sends
+// Settings: { target, urls, flows, seed, history, register, ttl, threads, isCalm, timed, long, held }. Says "listening" once it hears its parent, who sends
 // "stop" (finish what is under way and leave) and { block: ms } (compute for so long without yielding). Without a parent it goes on for a moment,
 // and leaves.
 import { parentPort, Worker, workerData, isMainThread } from "node:worker_threads"
@@ -29,11 +29,11 @@ const ORPHANED = 2000
 const LOOK = 20, STANDSTILL = 250_000_000n
 
 /**
- * Holds that the server itself ended early, by mistake, which nobody can know before it says so: etcd before 3.4.31 and 3.5.13, where a leader
- * that was stopped revokes leases when it goes on (etcd #15247). docs/etcd.md announces it. They count as over so long before the news
- * (nanoseconds); where times are not judged, from their beginning.
+ * Holds that the server itself ended early, which nobody can know before the news has come: etcd before 3.4.31 and 3.5.13, where a leader that was
+ * stopped revokes leases by mistake when it goes on (etcd #15247), and PostgreSQL, where a lock is free as soon as its connection is cut. Their pages
+ * announce it. Such holds count as over so long before the news (nanoseconds); where times are not judged, from their beginning.
  */
-const REVOKED = settings.target === "etcd" ? /its key is gone|etcd lease of this process has ended/ : /^$/
+const REVOKED = { etcd: /its key is gone|etcd lease of this process has ended/, pgsql: /the connection .*was lost/ }[settings.target] ?? /^$/
 const NEWS = settings.timed ? 300_000_000n : 2n ** 62n
 
 let stopping = false
@@ -87,6 +87,22 @@ class Flow {
         }
         for (const url of [ ...this.mutexes.keys() ])
             await this.close(url)
+    }
+
+    /** Holds a lock that nobody else wants, and takes it again when it is lost. */
+    async keep () {
+        const url = settings.urls[0].replace("torture0", `kept-${name}-${this.number}`)
+        let lock
+        while (!stopping) {
+            if (lock?.signal.aborted)
+                say("lost", { id: lock.id, owner: this.owner, reason: lock.signal.reason.message })
+            if (lock?.signal.aborted !== false)
+                lock = await this.opened(url).then((mutex) => mutex.lock({ timeout: 60_000 })).catch((error) => this.failed(error))
+            await sleep(500)
+        }
+        if (lock?.signal.aborted === false)
+            say("kept", { id: lock.id })
+        await this.close(url)
     }
 
     failed (error) {
@@ -169,6 +185,7 @@ class Flow {
         history.grant(mutex.id, this.owner, { token: lock.token, at: granted })
         let told = false
         let looked = granted
+        const ended = (at) => { history.lost(mutex.id, this.owner, { at: at > granted ? at : granted + 1n }) }
         const lost = () => {
             if (told)
                 return
@@ -177,8 +194,7 @@ class Flow {
             // must follow soon, unless this thread stood still.
             const late = now() - looked
             const reason = lock.signal.reason
-            const over = REVOKED.test(reason?.message) ? looked - NEWS : looked
-            history.lost(mutex.id, this.owner, { at: over > granted ? over : granted + 1n })
+            ended(REVOKED.test(reason?.message) ? looked - NEWS : looked)
             const stood = stoodAt > looked || now() - tick > STANDSTILL
             say("lost", { id: mutex.id, owner: this.owner, reason: reason?.message, code: reason?.code })
             if (late > 1_000_000_000n && !stood)
@@ -210,6 +226,9 @@ class Flow {
             say(REVOKED.test(lock.signal.reason?.message) ? "fenced" : "unexpected", { message, id: mutex.id, owner: this.owner })
         told = true
         await this.leave(mutex, lock, closing)
+        // The release brought the news.
+        if (REVOKED.test(lock.signal.reason?.message))
+            ended(looked - NEWS)
         if (!shared && this.random() < 0.1)
             say(await use.late() ? "late" : "refused", { id: mutex.id, owner: this.owner })
     }
@@ -246,7 +265,7 @@ if (isMainThread) {
     const cutOff = () => setTimeout(tell, ORPHANED, "stop")
     process.on("disconnect", cutOff)
     if (settings.threads)
-        worker = new Worker(new URL(import.meta.url), { workerData: { ...settings, seed: settings.seed + 1, threads: false } })
+        worker = new Worker(new URL(import.meta.url), { workerData: { ...settings, seed: settings.seed + 1, threads: false, held: 0 } })
     if (process.connected)
         process.send("listening")
     else
@@ -256,7 +275,8 @@ else
     parentPort.on("message", onmessage)
 
 const ended = worker === undefined ? undefined : new Promise((resolve) => worker.once("exit", resolve))
-await Promise.all(Array.from({ length: settings.flows }, (_, number) => new Flow(number).run()))
+const flows = Array.from({ length: settings.flows + settings.held }, (_, number) => new Flow(number))
+await Promise.all(flows.map((flow) => flow.number < settings.flows ? flow.run() : flow.keep()))
 await ended
 register.close()
 history.close()

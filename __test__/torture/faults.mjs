@@ -175,14 +175,43 @@ const named = {
     }
 }
 
+const lagging = { "a replica that lags takes over": (world, random) => world.failOver(random() * world.ttl * 500) }
+
 /** The same for what can happen to every server itself. */
 const namedServer = {
     "the disk is full": ({ server }, random) => without(random, () => server.fillDisk(), () => server.freeDisk()),
 }
 
+/** What can happen to three nodes that elect a leader. */
+const quorum = {
+    async "the leader is killed" (world, random) {
+        const leader = await world.leader()
+        await without(random, () => leader.kill(), () => leader.start())
+    },
+    async "a follower stands still" (world, random) {
+        const leader = await world.leader()
+        await stopped([ world.server.nodes.find((node) => node !== leader).pid ], span(world, random))
+    },
+    async "the leader is alone" (world, random) {
+        const leader = await world.leader()
+        await stopped(world.server.nodes.filter((node) => node !== leader).map(({ pid }) => pid), span(world, random))
+    }
+}
+
 const namedOwn = {
+    consul: { "the leader stands still": etcd["the leader stands still"], ...quorum },
     pgsql: {
-        "a synchronous replica takes over": (world) => world.failOver()
+        "a synchronous replica takes over": (world) => world.failOver(),
+        async "the synchronous standby is away" (world, random) {
+            await world.server.configure("synchronous_standby_names", "absent")
+            await sleep(span(world, random))
+            await world.server.configure("synchronous_standby_names", world.fails ? "*" : "")
+        },
+        "rights are taken away": ({ server: { admin, user } }, random) => without(random,
+            () => admin.query(`ALTER ROLE ${user} NOLOGIN`), () => admin.query(`ALTER ROLE ${user} LOGIN`)),
+        "no connection is left": ({ server: { admin, user } }, random) => without(random,
+            () => admin.query(`ALTER ROLE ${user} CONNECTION LIMIT 0`), () => admin.query(`ALTER ROLE ${user} CONNECTION LIMIT -1`)),
+        ...lagging
     },
     redis: {
         async "the clock is set forward" (world, random) {
@@ -191,7 +220,8 @@ const namedOwn = {
         async "the clock is set back" (world, random) {
             world.setClock(world.ahead - 1 - Math.floor(random() * 5))
         },
-        "a replica that lags takes over": (world, random) => world.failOver(random() * world.ttl * 500),
+        ...lagging,
+        "a replica takes over as planned": (world) => world.handOver(),
         async "the server starts again without its data" (world) {
             await world.server.restart({ wipe: true })
         },
@@ -201,23 +231,12 @@ const namedOwn = {
             () => admin.command("CONFIG", "SET", "maxclients", "1"), () => admin.command("CONFIG", "SET", "maxclients", "10000"))
     },
     etcd: {
-        async "the leader is killed" (world, random) {
-            const leader = await world.leader()
-            await without(random, () => leader.kill(), () => leader.start())
-        },
+        ...quorum,
         async "a node is cut off from the others" (world, random) {
             const { server } = world
             await server.isolate(random() < 0.5 ? await world.leader() : server.nodes[Math.floor(random() * server.nodes.length)])
             await sleep(span(world, random))
             server.reunite()
-        },
-        async "a follower stands still" (world, random) {
-            const leader = await world.leader()
-            await stopped([ world.server.nodes.find((node) => node !== leader).pid ], span(world, random))
-        },
-        async "the leader is alone" (world, random) {
-            const leader = await world.leader()
-            await stopped(world.server.nodes.filter((node) => node !== leader).map(({ pid }) => pid), span(world, random))
         },
         "the server is out of space": ({ server: { admin } }, random) => without(random,
             () => admin.call("/v3/maintenance/alarm", { action: "ACTIVATE", alarm: "NOSPACE" }),
@@ -232,16 +251,23 @@ const cluster = {
     }
 }
 
-/** The faults of a target by their names: those that contain `only`. */
+/** The faults of a target by their names: those that contain `only`, or one of its parts between "|". */
 export function faultsOf (target, only) {
     const remote = target in own ? { ...network, ...server, ...own[target] } : target === "mpm" ? cluster : {}
     const more = target in own && only !== "" ? { ...named, ...namedServer, ...namedOwn[target] } : {}
-    return Object.fromEntries(Object.entries({ ...clients, ...remote, ...more }).filter(([ name ]) => name.includes(only)))
+    return Object.fromEntries(Object.entries({ ...clients, ...remote, ...more }).filter(([ name ]) => only.split("|").some((part) => name.includes(part))))
 }
+
+/** These are no reason to lose a hold. */
+const HARMLESS = new Set([ "a client computes", "the network is slow", "scripts are forgotten", "the synchronous standby is away" ])
+export const isHarmless = (name) => HARMLESS.has(name)
 
 /** After these nobody promises exclusion, but tokens still grow, so that the register is safe. */
 const FENCED_ONLY = new Set([ "the clock is set forward", "the server starts again without its data", "a replica that lags takes over" ])
 export const endsExclusion = (name) => FENCED_ONLY.has(name)
+
+/** PostgreSQL's tokens are transaction ids, and a replica that lacks some gives them again. */
+export const endsFencing = (target, name) => target === "pgsql" && name in lagging
 
 /** Whether a fault concerns the server itself, and so everybody that it serves. */
 export function hitsServer (target, name) {

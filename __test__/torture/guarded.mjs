@@ -62,7 +62,9 @@ export class Use {
     /** A write that comes after the hold has ended, as that of a process which stood still. Its answer says whether the register took it. */
     async late () {
         const { id, owner, token } = this.#hold
-        return (await this.#register.access(id, owner, token, this.#value + 1)).refused !== true
+        // A hold that was over at once has seen no value.
+        const { value } = this.#value === undefined ? await this.#register.access(id, owner, token) : { value: this.#value }
+        return value !== undefined && (await this.#register.access(id, owner, token, value + 1)).refused !== true
     }
 
     /** @returns {Promise<number | undefined>} nothing if the hold was over before the answer was looked at */

@@ -1,7 +1,7 @@
 // The judgement of a torture: of the histories, of the register, of what clients wrote besides, of the bystander.
 import { check, now } from "../support/history.mjs"
 import { isAboutOthers, judgeRegister } from "./guarded.mjs"
-import { endsExclusion } from "./faults.mjs"
+import { endsExclusion, endsFencing, isHarmless } from "./faults.mjs"
 
 /** What clients write about the time that something took. */
 const TIMES = new Set([ "slow", "lost" ])
@@ -17,7 +17,14 @@ const OVERTAKEN = 40
 /** The longest that the server may take for a bystander's call. */
 const SERVED = 5
 
+/** What the register may see where tokens go back: one that two holders have, and a late write over a newer one. */
+const UNFENCED = { repeated: "came to the register", overwritten: "an update is lost" }
+
+/** How it may disturb a holder where exclusion ends, see guarded.mjs: it refuses the token, or has what another wrote meanwhile. */
+const DISTURBED = { holdersRefused: "the register refuses", holdersOverwritten: "the register has" }
+
 const nanoseconds = (seconds) => BigInt(Math.round(seconds * 1e9))
+const concerns = ({ pids }, owner) => pids === undefined || pids.includes(parseInt(owner))
 const overlaps = ({ from, to = now() }, begin, end, grace) => begin <= to + grace && end >= from
 
 /**
@@ -31,7 +38,7 @@ const overlaps = ({ from, to = now() }, begin, end, grace) => begin <= to + grac
  * @param {number} found.ttl
  * @param {string} found.target
  * @param {boolean} found.timed whether the time that something takes is judged
- * @returns {{ violations: string[], counts: object }}
+ * @returns {{ violations: string[], counts: object, recovery: Map<string, number[]> }} see `recoveries`
  */
 export function judge ({ histories, lines, accesses, calls, schedule, ttl, target, timed }) {
     const register = judgeRegister(accesses)
@@ -40,30 +47,48 @@ export function judge ({ histories, lines, accesses, calls, schedule, ttl, targe
     const grace = nanoseconds(ttl * 2 + 4)
     const count = (kind) => lines.filter((line) => line.kind === kind).length
     const exclusion = !schedule.some(({ name }) => endsExclusion(name))
+    const fencing = !schedule.some(({ name }) => endsFencing(target, name))
     let counts = {}
     try {
-        counts = check(histories, { order: "none", tokens: true, pending: true, exclusion })
+        counts = check(histories, { order: "none", tokens: fencing, pending: true, exclusion })
     }
     catch (error) {
         violations.push(error.message)
     }
-    violations.push(...register.violations)
+    const unfenced = Object.entries(fencing ? {} : UNFENCED).map(([ what, text ]) => [ what, register.violations.filter((each) => each.includes(text)) ])
+    violations.push(...register.violations.filter((each) => !unfenced.some(([ , found ]) => found.includes(each))))
+    for (const [ what, found ] of unfenced)
+        register.counts[what] = found.length
+    for (const [ what, text ] of exclusion ? [] : Object.entries(DISTURBED))
+        register.counts[what] = lines.filter(({ message }) => message?.startsWith(text)).length
+    const harmful = schedule.filter(({ name }) => !isHarmless(name))
     for (const { kind, at, late, file, ...details } of lines) {
         if (!timed && (late !== undefined || TIMES.has(kind)))
             continue
-        if (kind === "lost" && !schedule.some((fault) => overlaps(fault, BigInt(at), BigInt(at), grace)))
+        if (kind === "lost" && !harmful.some((fault) => concerns(fault, details.owner) && overlaps(fault, BigInt(at), BigInt(at), grace)))
             violations.push(`lost while nothing was wrong (${file}): ${JSON.stringify(details)}`)
         if (UNANNOUNCED.has(kind) && (exclusion || !isAboutOthers(details.message)))
             violations.push(`${kind} on ${target}: ${JSON.stringify(details)}`)
     }
+    const events = merged(histories)
     if (timed) {
-        const events = merged(histories)
         const order = overtaken(events, schedule, ttl)
         violations.push(...idle(events, schedule, ttl), ...order.violations, ...unserved(calls, schedule))
         counts.overtaken = order.most
     }
-    counts = { ...counts, ...register.counts, late: count("late"), refused: count("refused"), fenced: count("fenced"), served }
-    return { violations, counts }
+    counts = { ...counts, ...register.counts, late: count("late"), refused: count("refused"), fenced: count("fenced"), kept: count("kept"), served }
+    return { violations, counts, recovery: recoveries(events, schedule) }
+}
+
+/** By the name of a fault: how long after the end of each a client that it concerned was granted a lock (milliseconds), the shortest first. */
+function recoveries (events, schedule) {
+    const found = new Map()
+    for (const { name, to, pids } of schedule) {
+        const next = events.find(({ kind, owner, at }) => kind === "grant" && at > to && concerns({ pids }, owner))
+        if (next !== undefined)
+            found.set(name, [ ...found.get(name) ?? [], Number((next.at - to) / 1_000_000n) ].sort((a, b) => a - b))
+    }
+    return found
 }
 
 /** All events, the first first. */
@@ -74,8 +99,7 @@ function overtaken (events, schedule, ttl) {
     const found = []
     let most = 0
     const waiting = new Map()
-    const touched = (owner, begin, end) => schedule.some((fault) => (fault.pids === undefined || fault.pids.includes(parseInt(owner)))
-        && overlaps(fault, begin, end, nanoseconds(ttl * 2 + 4)))
+    const touched = (owner, begin, end) => schedule.some((fault) => concerns(fault, owner) && overlaps(fault, begin, end, nanoseconds(ttl * 2 + 4)))
     for (const { id, owner, kind, attempt, at } of events) {
         const key = `${owner} ${id}`, asked = waiting.get(key)
         waiting.delete(key)

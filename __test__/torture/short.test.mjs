@@ -1,10 +1,10 @@
-// The short form of `npm run torture`: every target for ten seconds with a fixed seed, and only what holds on any machine, however slow.
+// The short form of `npm run torture`: every target for eighteen seconds with a fixed seed, and only what holds on any machine, however slow.
 // time limit: 300 s
 import { describe, test } from "node:test"
 import assert from "node:assert/strict"
 import { torture } from "./torture.mjs"
 
-const SEED = 20_240_601, SECONDS = 10
+const SEED = 20_240_601, SECONDS = 18
 
 /** Targets that run one after the other, so that two at a time are at work. */
 const LANES = [ [ "consul", "redis", "spm" ], [ "etcd", "pgsql", "mpm", "lpm" ] ]

@@ -25,16 +25,17 @@ const SUDDEN = new Set([ "sessions are terminated", "a lease is revoked", "the l
  *   Without it there are no faults either after which a hold ends before its holder can know
  * @param {number} [settings.longest] how long a pause may be (milliseconds)
  * @param {number} [settings.long] how many of the holds last longer than the `ttl` (0.05 by default)
+ * @param {number} [settings.held] how many more locks each client holds all the time
  * @param {(line: string) => void} [settings.say]
- * @returns {Promise<{ violations: string[], counts: object, faults: Map<string, number>, folder: string }>}
+ * @returns {Promise<{ violations: string[], counts: object, recovery: Map<string, number[]>, faults: Map<string, number>, folder: string }>}
  */
-export async function torture ({ target, seed, minutes, only = "", timed = true, longest = Infinity, long = 0.05, say = () => {} }) {
+export async function torture ({ target, seed, minutes, only = "", timed = true, longest = Infinity, long = 0.05, held = 0, say = () => {} }) {
     const draw = randomness(seed)
     const random = () => draw(1_000_000) / 1_000_000
     const faults = Object.entries(faultsOf(target, only)).filter(([ name ]) => timed || !SUDDEN.has(name))
     const world = new World(target, seed, { longest, isCalm: faults.length === 0, timed, long, jumps: faults.some(([ name ]) => name.includes("clock")),
         fails: faults.some(([ name ]) => name.includes("replica")), divides: faults.some(([ name ]) => name.includes("cut off")),
-        fills: faults.some(([ name ]) => name.includes("disk")) })
+        held, elects: faults.some(([ name ]) => /leader|follower/.test(name)), fills: faults.some(([ name ]) => name.includes("disk")) })
     const injected = new Map()
     const schedule = []
     let kept = false
@@ -60,10 +61,10 @@ export async function torture ({ target, seed, minutes, only = "", timed = true,
         const stuck = await world.finish()
         const { lines, ...found } = world.read()
         const more = lines.filter(({ kind }) => kind === "fault").map(({ name, at, to }) => ({ name, from: BigInt(at), to: BigInt(to) }))
-        const { violations, counts } = judge({ ...found, lines, schedule: [ ...schedule, ...more ], ttl: world.ttl, target, timed })
+        const { violations, counts, recovery } = judge({ ...found, lines, schedule: [ ...schedule, ...more ], ttl: world.ttl, target, timed })
         violations.unshift(...stuck)
         kept = violations.length > 0
-        return { violations, counts, faults: injected, folder: world.folder }
+        return { violations, counts, recovery, faults: injected, folder: world.folder }
     }
     finally {
         await world.close({ keep: kept })

@@ -16,7 +16,8 @@ const TARGETS = {
     redis: { start: (options) => startRedis({ persistent: true, config: [ "appendfsync always" ], ...options }), ttl: 2 },
     pgsql: { start: (options) => startPostgres({ replicated: true, ...options }), ttl: 3 },
     etcd: { start: (options) => startEtcd({ nodes: 3, ...options }), ttl: 4 },
-    consul: { start: (options) => startConsul(options), ttl: 10 },
+    // A node that is stopped stays a member.
+    consul: { start: (options) => startConsul({ config: { autopilot: { cleanup_dead_servers: false } }, ...options }), ttl: 10 },
     spm: { ttl: 1 },
     mpm: { ttl: 1 },
     lpm: { ttl: 1 }
@@ -48,10 +49,11 @@ export class World {
     #bystander
 
     /** @param {{ longest: number, isCalm: boolean, timed: boolean, long: number }} options see torture.mjs; whether there are no faults */
-    constructor (target, seed, { longest, isCalm, timed, long, jumps, fails, divides, fills }) {
+    constructor (target, seed, { longest, isCalm, timed, long, held, jumps, fails, divides, elects, fills }) {
         this.jumps = jumps
         this.fails = fails
-        this.options = { isDivisible: divides, disk: fills && DISK }
+        this.options = { isDivisible: divides, disk: fills && DISK, ...elects && { nodes: 3 } }
+        this.held = held
         this.long = long
         this.longest = longest
         this.isCalm = isCalm
@@ -106,6 +108,16 @@ export class World {
         await old.follow(next)
     }
 
+    /** The same as an operator does it, without losing anything; connections to the old primary stay for half of the clients. */
+    async handOver () {
+        const { server: old, replica: next } = this
+        await old.admin.command("FAILOVER", "TO", "127.0.0.1", String(next.port))
+        await waitFor(async () => (await next.admin.command("INFO", "replication")).includes("role:master"), { what: "the failover" })
+        Object.assign(this, { server: next, replica: old })
+        this.#proxies.flat().forEach((proxy, at) => proxy.turnTo(next.port, { keep: at % 2 === 0 }))
+        await waitFor(async () => (await old.admin.command("INFO", "replication")).includes("master_link_status:up"), { what: "the new replica" })
+    }
+
     get #accesses () {
         return join(this.folder, "accesses")
     }
@@ -116,7 +128,7 @@ export class World {
         const urls = await this.#urls(number)
         const seed = this.seed + 1009 * number
         const settings = { target: this.target, urls, flows: FLOWS, seed, history: join(this.folder, "history"), register: join(this.folder, "register"),
-            ttl: this.ttl, threads: number % 2 === 0, isCalm: this.isCalm, timed: this.timed, long: this.long }
+            ttl: this.ttl, threads: number % 2 === 0, isCalm: this.isCalm, timed: this.timed, long: this.long, held: this.held }
         const program = this.target === "mpm" ? "./cluster.mjs" : "./client.mjs"
         const client = await startChild(undefined, new URL(program, import.meta.url), [ JSON.stringify(settings) ])
         client.number = number
@@ -130,7 +142,9 @@ export class World {
             return ids.map((id) => `lpm:${id}?dir=${encodeURIComponent(this.folder)}`)
         if (this.server === undefined)
             return ids.map((id) => `${this.target}:${id}`)
-        const ports = [ this.server.address().port ].flat()
+        const all = [ this.server.address().port ].flat()
+        // A client of Consul talks to one agent.
+        const ports = this.target === "consul" ? [ all[number % all.length] ] : all
         const proxies = await Promise.all(ports.map((port) => startProxy(port)))
         this.#proxies[number] = proxies
         const where = proxies.map((proxy) => proxy.port)
