@@ -136,7 +136,7 @@ test("core knows no clock, no randomness, no environment and nothing asynchronou
 test("Node.js is known to the binding only, and unsafe code stays there, at the clock, and where a lock table or a command meets the system", () => {
     for (const path of rust.filter((file) => moduleOf(file) !== "binding")) {
         assert.doesNotMatch(code(path), /\bnapi\w*::/, path)
-        if (![ "clock", "job" ].includes(moduleOf(path)) && path !== "src/shared_table/system.rs")
+        if (![ "clock", "job" ].includes(moduleOf(path)) && !path.startsWith("src/shared_table/system/"))
             assert.doesNotMatch(code(path), /\bunsafe\b/, path)
     }
 })

@@ -8,7 +8,7 @@ const notify = require("./notify.js")
  * warning of a leak, and pays for one listener. And they are withdrawn together, which only one who knows all of them can do.
  */
 
-/** Node's own way: a listener of the user that stops the propagation of the event does not stop this one. Node before 18.18 has none. */
+/** Node's own way: a listener of the user that stops the propagation of the event does not stop this one. Not so in Deno, or before Node 18.18. */
 const onAbort = events.addAbortListener ?? ((signal, listener) => { signal.addEventListener("abort", listener, { once: true }) })
 
 /** @type {WeakMap<AbortSignal, Watch>} */

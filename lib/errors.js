@@ -39,7 +39,7 @@ Object.defineProperty(MutexError.prototype, "name", { value: "MutexError", confi
 /* Programs written for 1.x match on the words before the colon. */
 const notOpen     = (id) => new MutexError("ERR_NOT_OPEN", `still not opened: call open() of mutex "${id}" first`)
 const alreadyOpen = (id) => new MutexError("ERR_ALREADY_OPEN", `already opened: mutex "${id}" must be closed before it can be opened again`)
-const notAcquired = (id) => new MutexError("ERR_NOT_ACQUIRED", `still not acquired: mutex "${id}" has nothing to release`)
+const notAcquired = (id) => new MutexError("ERR_NOT_ACQUIRED", `still not acquired: mutex "${id}" has no hold from acquire()`)
 const closed      = (id) => new MutexError("ERR_CLOSED", `mutex "${id}" was closed`)
 const managerClosed = () => new MutexError("ERR_CLOSED", "the lock manager was closed")
 const stolen      = (id) => new MutexError("ERR_LOCK_LOST", `lock "${id}" was lost: another request has stolen it`)

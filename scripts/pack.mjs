@@ -4,7 +4,8 @@
 // Both tarballs together install without a registry: npm install ./ipc-mutex-*.tgz
 import { execFileSync } from "node:child_process"
 import { createRequire } from "node:module"
-import { copyFileSync, existsSync, realpathSync, writeFileSync } from "node:fs"
+import { copyFileSync, cpSync, existsSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from "node:fs"
+import { tmpdir } from "node:os"
 import { join, resolve } from "node:path"
 import { fileURLToPath } from "node:url"
 import { root } from "./cargo.mjs"
@@ -21,17 +22,22 @@ export function pack (folder) {
         throw new Error(`${binary} is not built; run: npm run build`)
     if (!existsSync(packageFolder(id)))
         throw new Error(`there is no platform package for ${id}, only for those in npm/`)
-    copyFileSync(binary, join(packageFolder(id), binaryName(id)))
-    complete(id)
-    return [ root, packageFolder(id) ].map((source) => {
-        const [ { filename } ] = JSON.parse(npm([ "pack", "--json", "--pack-destination", folder ], source))
-        return join(folder, filename)
-    })
+    // In a copy: test files pack at the same time, and one must not rewrite what another reads.
+    const copy = mkdtempSync(join(tmpdir(), "ipc-mutex-pack-"))
+    try {
+        cpSync(packageFolder(id), copy, { recursive: true })
+        copyFileSync(binary, join(copy, binaryName(id)))
+        complete(id, copy)
+        return [ root, copy ].map((source) => join(folder, npmPack([ "--pack-destination", folder ], source).filename))
+    }
+    finally {
+        rmSync(copy, { recursive: true, force: true })
+    }
 }
 
 /** Puts the licences into the package of platform `id`. */
-function complete (id) {
-    const [ own, others ] = LICENCES.map((name) => join(packageFolder(id), name))
+function complete (id, folder = packageFolder(id)) {
+    const [ own, others ] = LICENCES.map((name) => join(folder, name))
     copyFileSync(join(root, "LICENSE"), own)
     writeFileSync(others, notices(platforms.find((each) => each.id === id).target))
 }
@@ -39,6 +45,11 @@ function complete (id) {
 /** Runs npm in `cwd` and gives what it printed. */
 export function npm (args, cwd) {
     return execFileSync("npm", args, { cwd, encoding: "utf8", stdio: [ "ignore", "pipe", "inherit" ], shell: process.platform === "win32" })
+}
+
+/** Runs `npm pack` in `cwd` and gives its report. Up to version 11, npm prints an array of reports, and later an object. */
+export function npmPack (args, cwd) {
+    return Object.values(JSON.parse(npm([ "pack", "--json", ...args ], cwd)))[0]
 }
 
 if (process.argv[1] && realpathSync(process.argv[1]) === fileURLToPath(import.meta.url))

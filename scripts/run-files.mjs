@@ -113,7 +113,9 @@ for (const [ signal, code ] of [ [ "SIGINT", 130 ], [ "SIGTERM", 143 ] ])
 function execute (args, limit) {
     return new Promise((resolve) => {
         const grouped = process.platform !== "win32"
-        const child = spawn(process.execPath, args, { cwd: root, detached: grouped, stdio: [ "ignore", "pipe", "pipe" ] })
+        // Node would read these certificates at each start, which takes longer than the rest of it.
+        const env = { ...process.env, NODE_EXTRA_CA_CERTS: undefined }
+        const child = spawn(process.execPath, args, { cwd: root, env, detached: grouped, stdio: [ "ignore", "pipe", "pipe" ] })
         let output = ""
         let expired = false
         const end = () => {

@@ -54,7 +54,7 @@ jobs:
               env:
                   TARGET: ${{ matrix.target }}
                   ZIG: ${{ matrix.zig && '--zig' || '' }}
-              run: node scripts/build.mjs --release --target "$TARGET" $ZIG
+              run: node scripts/build.mjs --release --target "$TARGET" ${ZIG:+"$ZIG"}
             - name: Check the oldest glibc that it needs
               if: endsWith(matrix.id, '-gnu')
               shell: bash

@@ -5,10 +5,6 @@ on:
         branches: [ main ]
     pull_request:
     workflow_call:
-        inputs:
-            cache:
-                type: boolean
-                default: true
 
 concurrency:
     group: ${{ github.workflow }}-${{ github.ref }}
@@ -26,14 +22,22 @@ jobs:
             matrix:
                 node: [ 18, 20, 22, 24, current ]
         # Debian 12 is where the tests can install the servers that they start.
-        container: node:${{ matrix.node }}-bookworm
+        container:
+            image: rust:bookworm
+            # Reaps the orphans of processes that the tests kill.
+            options: --init
         timeout-minutes: 45
         steps:
             - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
               with:
                   persist-credentials: false
-            - run: rustup toolchain install stable --profile minimal --component clippy,rustfmt
-            - if: inputs.cache != false
+            - uses: actions/setup-node@249970729cb0ef3589644e2896645e5dc5ba9c38 # v6.5.0
+              with:
+                  node-version: ${{ matrix.node }}
+                  package-manager-cache: false
+            - run: rustup component add clippy rustfmt
+            # A release takes nothing from a cache.
+            - if: github.ref_type != 'tag'
               uses: Swatinem/rust-cache@6323deb102c322ba6fcbdcafc7e3dddab59af2b6 # v2.9.2
             - run: .ci/run
 
@@ -47,6 +51,17 @@ jobs:
                   persist-credentials: false
             - run: cargo install --locked cargo-deny
             - run: cargo deny check
+
+    workflows:
+        name: lint of the workflows
+        runs-on: ubuntu-24.04
+        timeout-minutes: 10
+        steps:
+            - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+              with:
+                  persist-credentials: false
+            - run: go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
+            - run: pipx run zizmor==1.23.1 --offline .github
 
     site:
         name: documentation site
@@ -68,7 +83,7 @@ jobs:
     build:
         uses: ./.github/workflows/build.yml
         with:
-            cache: ${{ inputs.cache != false }}
+            cache: ${{ github.ref_type != 'tag' }}
 
     test:
         name: ${{ matrix.id }}, Node.js ${{ matrix.node }}
@@ -101,7 +116,7 @@ jobs:
                   name: addon-${{ matrix.id }}
             - run: npm ci --ignore-scripts
             - name: Tests that need no server
-              run: node scripts/test.mjs --only package/ --only spm --only mpm
+              run: node scripts/test.mjs --only package/ --only spm --only mpm --only lpm
 
     packed:
         name: installed by npm, pnpm and yarn
@@ -148,14 +163,28 @@ jobs:
                   IMAGE: node:${{ matrix.node }}-alpine
               run: >
                   docker run --rm --volume "$PWD:/work" --workdir /work "$IMAGE"
-                  sh -c "npm ci --ignore-scripts && node scripts/test.mjs --only package/ --only spm --only mpm"
+                  sh -c "npm ci --ignore-scripts && node scripts/test.mjs --only spm --only mpm"
+            # Packed here: the licence notices need cargo, which the image does not have.
+            - name: The packed packages install and lock on Alpine
+              env:
+                  ID: ${{ matrix.id }}
+                  IMAGE: node:${{ matrix.node }}-alpine
+              run: |
+                  cp "ipc-mutex.$ID.node" "npm/$ID/"
+                  node scripts/pack.mjs --complete "$ID"
+                  mkdir "$RUNNER_TEMP/app"
+                  npm pack . "./npm/$ID" --pack-destination "$RUNNER_TEMP/app"
+                  docker run --rm --volume "$RUNNER_TEMP/app:/app" --workdir /app "$IMAGE" \
+                      sh -c "npm install ./*.tgz && npm ci --omit=dev && node node_modules/ipc-mutex/examples/spm.mjs"
 
     runtimes:
         name: Bun and Deno
         needs: build
         runs-on: ubuntu-24.04
-        container: node:22-bookworm
-        timeout-minutes: 20
+        container:
+            image: node:22-bookworm
+            options: --init
+        timeout-minutes: 45
         steps:
             - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
               with:
@@ -167,6 +196,28 @@ jobs:
             - run: npm install --global bun deno
             - name: The examples under Bun and Deno
               run: node __test__/support/install.mjs && node scripts/test.mjs --only examples/runtimes
+            - name: The conformance suite under Bun and Deno
+              run: node scripts/test-runtimes.mjs
+
+    bundlers:
+        name: recipes for Vite, Next.js and Bun
+        needs: build
+        runs-on: ubuntu-24.04
+        timeout-minutes: 20
+        steps:
+            - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+              with:
+                  persist-credentials: false
+            - uses: actions/setup-node@249970729cb0ef3589644e2896645e5dc5ba9c38 # v6.5.0
+              with:
+                  node-version: 22
+                  package-manager-cache: false
+            - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
+              with:
+                  name: addon-linux-x64-gnu
+            - run: npm ci --ignore-scripts
+            - run: npm install --prefix "$RUNNER_TEMP/tools" vite next react react-dom bun
+            - run: PATH="$RUNNER_TEMP/tools/node_modules/.bin:$PATH" node scripts/test.mjs --only package/bundlers
 
     servers:
         name: ${{ matrix.server }} ${{ matrix.version }}

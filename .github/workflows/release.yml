@@ -12,8 +12,6 @@ permissions:
 jobs:
     ci:
         uses: ./.github/workflows/ci.yml
-        with:
-            cache: false
 
     publish:
         needs: ci

@@ -2,6 +2,7 @@
 import { test } from "node:test"
 import assert from "node:assert/strict"
 import diagnostics from "node:diagnostics_channel"
+import { runtime } from "../support/runtime.mjs"
 import { Mutex, freshId, idle, opened, rejection, takeOver, waiting } from "./world.mjs"
 
 /** Every way to get the lock: what it resolves to says whether the caller believes in it. */
@@ -63,7 +64,7 @@ export function closing (world) {
         const outcomes = new Set()
         const listen = { nobody: () => {}, event: (mutex) => { mutex.on("acquire", () => {}) }, tracing: subscribed }
         for (const [ name, begin ] of Object.entries(listen)) {
-            for (const detectDeadlocks of [ false, true ]) {
+            for (const detectDeadlocks of runtime === "node" ? [ false, true ] : [ false ]) {
                 const url = world.url(freshId())
                 const mutex = new Mutex(url, { detectDeadlocks }), other = await opened(t, url)
                 await mutex.open()

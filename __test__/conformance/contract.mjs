@@ -46,7 +46,7 @@ export function contract (world) {
         await other.acquire()
         for (const attempt of [ 1, 2 ]) {
             const error = await rejection(one.release())
-            assert.equal(error.message, `still not acquired: mutex "${one.id}" has nothing to release`, `attempt ${attempt}`)
+            assert.equal(error.message, `still not acquired: mutex "${one.id}" has no hold from acquire()`, `attempt ${attempt}`)
             assert.equal(error.code, "ERR_NOT_ACQUIRED")
         }
         assert.equal(await one.tryAcquire(), false, "the other's hold is untouched")

@@ -2,9 +2,14 @@
 import { test } from "node:test"
 import assert from "node:assert/strict"
 import { EventEmitter, once } from "node:events"
+import { runtime } from "../support/runtime.mjs"
 import { freshId, opened, rejection, waiting, watch } from "./world.mjs"
 
 export function deadlocks (world) {
+    // Bun and Deno refuse the option, which examples/runtimes.test.mjs checks.
+    if (runtime !== "node")
+        return
+
     const open = (t, url, options = { detectDeadlocks: true }) => opened(t, url, options)
 
     /** A flow of its own, which releases what `mutex` holds once somebody has waited for it for a while. */

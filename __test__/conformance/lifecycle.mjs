@@ -2,16 +2,18 @@
 import { test } from "node:test"
 import assert from "node:assert/strict"
 import { startChild } from "../support/children.mjs"
+import { now } from "../support/runtime.mjs"
 import { LONGEST_END, ended, freshId, main, opened, waiting } from "./world.mjs"
 
 /** A program that opens two mutexes; it says when it begins to end. */
 const program = (source) => new URL(`data:text/javascript,${encodeURIComponent(`
     import { createRequire } from "node:module"
     import { writeSync } from "node:fs"
+    import { now } from "${new URL("../support/runtime.mjs", import.meta.url)}"
     const [ main, url ] = process.argv.slice(2)
     const Mutex = createRequire(main)(main)
     const mutex = new Mutex(url), other = new Mutex(url)
-    const say = () => writeSync(1, process.hrtime.bigint() + " ")
+    const say = () => writeSync(1, now() + " ")
     process.on("exit", say)
     await mutex.open()
     await other.open()
@@ -20,7 +22,7 @@ const program = (source) => new URL(`data:text/javascript,${encodeURIComponent(`
 
 /** How long a program that has just ended took for that, at most, in milliseconds. */
 function endOf ({ stdout }) {
-    const milliseconds = Number(process.hrtime.bigint() - BigInt(stdout.split(" ")[0])) / 1e6
+    const milliseconds = Number(now() - BigInt(stdout.split(" ")[0])) / 1e6
     ended(milliseconds)
     return milliseconds
 }
@@ -104,7 +106,7 @@ export function lifecycle (world) {
                 const begun = performance.now()
                 await child.send("go")
                 await granted
-                const spent = performance.now() - begun, at = process.hrtime.bigint()
+                const spent = performance.now() - begun, at = now()
                 await child.exit(PATIENT)
                 const [ , last ] = child.stdout.split(" ")
                 assert.ok(at > BigInt(last), `another had the lock ${Number(BigInt(last) - at) / 1e6} ms before the last listener of "exit" returned`)

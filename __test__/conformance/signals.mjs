@@ -2,6 +2,7 @@
 import { test } from "node:test"
 import assert from "node:assert/strict"
 import * as events from "node:events"
+import { runtime } from "../support/runtime.mjs"
 import { MutexError, freshId, idle, opened, rejection, takeOver, waiting, watch } from "./world.mjs"
 
 const WAYS = {
@@ -95,7 +96,7 @@ export function signals (world) {
         await idle(one)
     })
 
-    test("a listener of the signal that keeps the event from others", { skip: events.addAbortListener === undefined }, async (t) => {
+    test("a listener of the signal that keeps the event from others", { skip: events.addAbortListener === undefined || runtime === "deno" }, async (t) => {
         const mutex = await opened(t, world.url(freshId()))
         const lock = await mutex.lock()
         const controller = new AbortController(), { signal } = controller

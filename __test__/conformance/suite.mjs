@@ -1,5 +1,6 @@
 // ONE suite for every model: what a user may rely on, whatever the URL says.
-import { after, describe } from "node:test"
+import { after, describe, test } from "node:test"
+import { runtime } from "../support/runtime.mjs"
 import { contract } from "./contract.mjs"
 import { early } from "./early.mjs"
 import { handles } from "./handles.mjs"
@@ -24,9 +25,16 @@ const SUBJECTS = { contract, early, handles, cancel, signals, closing, shared, t
  * @param {import("./world.mjs").World} world
  */
 export function conformance (world) {
+    const clean = () => world.clean?.(patience())
     for (const [ subject, declare ] of Object.entries(SUBJECTS))
-        describe(`${world.name}: ${subject}`, () => {
+        // Inside describe(), Deno never runs what t.after() is given.
+        if (runtime === "deno") {
             declare(world)
-            after(() => world.clean?.(patience()))
-        })
+            test(`${world.name}: ${subject} leaves nothing behind`, clean)
+        }
+        else
+            describe(`${world.name}: ${subject}`, () => {
+                declare(world)
+                after(clean)
+            })
 }

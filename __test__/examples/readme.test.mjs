@@ -2,12 +2,13 @@
 import assert from "node:assert/strict"
 import { after, test } from "node:test"
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
+import { isBuiltin } from "node:module"
 import { tmpdir } from "node:os"
 import { join, posix } from "node:path"
 import { fileURLToPath } from "node:url"
 import typescript from "typescript"
 import Mutex from "../../index.mjs"
-import { npm } from "../../scripts/pack.mjs"
+import { npmPack } from "../../scripts/pack.mjs"
 import { startChild } from "../support/children.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { servers } from "../support/servers.mjs"
@@ -19,7 +20,7 @@ const root = fileURLToPath(new URL("../../", import.meta.url))
 const page = (path) => readFileSync(join(root, path), "utf8")
 const PAGES = [ "README.md", ...readdirSync(join(root, "docs")).filter((file) => file.endsWith(".md")).map((file) => `docs/${file}`) ]
 /** What npm packs: what a user has. */
-const PACKED = JSON.parse(npm([ "pack", "--dry-run", "--json" ], root))[0].files.map(({ path }) => path)
+const PACKED = npmPack([ "--dry-run" ], root).files.map(({ path }) => path)
 /** Pages that only the repository has, and may link to all of it. */
 const UNPACKED = [ ...PAGES.filter((path) => !PACKED.includes(path)), "CONTRIBUTING.md", "SECURITY.md" ]
 
@@ -65,7 +66,7 @@ function javascript ({ language, code }) {
 for (const path of PAGES) {
     const all = blocks(path, [ "js", "ts" ])
     for (const block of all.filter(({ file }) => file === undefined))
-        test(`${path}, line ${block.line}: the block runs`, async (t) => {
+        test(`${path}, line ${block.line}: the block runs`, { skip: block.code.includes("node:sea") && !isBuiltin("node:sea") }, async (t) => {
             const folder = join(place, `${path.replaceAll(/\W/g, "-")}-${block.line}`)
             mkdirSync(folder)
             for (const { file, code } of all.filter((each) => each.file !== undefined))

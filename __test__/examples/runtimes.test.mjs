@@ -2,11 +2,12 @@
 // time limit: 600 s
 import assert from "node:assert/strict"
 import { execFile } from "node:child_process"
-import { accessSync, constants, readFileSync } from "node:fs"
+import { readFileSync } from "node:fs"
 import { test } from "node:test"
-import { delimiter, join } from "node:path"
+import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 import { promisify } from "node:util"
+import { installed } from "../support/runtime.mjs"
 import { servers } from "../support/servers.mjs"
 import { matches } from "./prints.mjs"
 
@@ -18,16 +19,6 @@ const PLAIN = [ "spm", "mpm", "with-lock", "handles", "await-using", "try", "tim
 /** With a server. */
 const REMOTE = [ "query", "max-hold" ]
 
-const found = (name) => process.env.PATH.split(delimiter).map((path) => join(path, name)).find((path) => {
-    try {
-        accessSync(path, constants.X_OK)
-        return true
-    }
-    catch {
-        return false
-    }
-})
-
 /** Runs an example, which must print what it says. */
 async function run (program, options, example, args = []) {
     const file = join(folder, `${example}.mjs`)
@@ -36,7 +27,7 @@ async function run (program, options, example, args = []) {
 }
 
 for (const [ runtime, options ] of Object.entries(RUNTIMES)) {
-    const program = found(runtime)
+    const program = installed(runtime)
     const skip = program === undefined && `${runtime} is not installed`
     for (const example of PLAIN)
         test(`${runtime}: ${example}.mjs prints what it says`, { skip }, () => run(program, options, example))

@@ -1,13 +1,18 @@
 // The recipes of docs/bundlers.md, run with the packages that a user has: the tarballs, installed in an empty folder.
+// Vite, Bun and Next.js are large, so their recipes run only if they are on the PATH, as in the job "bundlers" of the workflow.
 // time limit: 600 s
 import { after, before, test } from "node:test"
 import assert from "node:assert/strict"
 import { execFileSync } from "node:child_process"
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs"
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
-import { delimiter, join } from "node:path"
+import { delimiter, dirname, join } from "node:path"
+import platform from "../../lib/platform.js"
 import { root } from "../../scripts/cargo.mjs"
 import { npm, pack } from "../../scripts/pack.mjs"
+import { startChild, waitFor } from "../support/children.mjs"
+import { takePort } from "../support/ports.mjs"
+import { installed } from "../support/runtime.mjs"
 
 const page = readFileSync(join(root, "docs/bundlers.md"), "utf8")
 const files = [ ...page.matchAll(/^```js file=(\S+)\n([^]*?)^```$/gm) ]
@@ -22,9 +27,38 @@ before(() => {
     mkdirSync(user)
     writeFileSync(join(user, "package.json"), "{}")
     npm([ "install", "--offline", "--no-audit", "--no-fund", ...pack(folder) ], user)
-    for (const [ , file, code ] of files)
+    for (const [ , file, code ] of files) {
+        mkdirSync(dirname(join(user, file)), { recursive: true })
         writeFileSync(join(user, file), code)
+    }
 })
+
+/** Why a test of `tool` cannot run here, or false. */
+function lacks (tool) {
+    if (process.platform === "win32")
+        return "needs sh"
+    // Next.js works only in a project, beside React.
+    if (tool === "next" && !(installed(tool) && existsSync(join(installed(tool), "../../react-dom"))))
+        return "next is not installed"
+    return [ "vite", "bun" ].includes(tool) && !installed(tool) && `${tool} is not installed`
+}
+
+/** A copy of the project, laid out as by `manager`. With pnpm, only the main package sees the platform package. */
+function project (manager) {
+    const path = mkdtempSync(join(folder, `${manager}-`))
+    cpSync(user, path, { recursive: true })
+    if (manager === "pnpm") {
+        const modules = join(path, "node_modules"), binary = `ipc-mutex-${platform.platformId()}`
+        const stored = (name) => `.pnpm/${name}@2/node_modules/${name}`
+        for (const name of [ "ipc-mutex", binary ]) {
+            mkdirSync(join(modules, stored(name), ".."), { recursive: true })
+            renameSync(join(modules, name), join(modules, stored(name)))
+        }
+        symlinkSync(stored("ipc-mutex"), join(modules, "ipc-mutex"))
+        symlinkSync(`../../../${stored(binary)}`, join(modules, stored("ipc-mutex"), "..", binary))
+    }
+    return path
+}
 
 /** Runs `commands` in `cwd` with the bundlers at hand. Gives both outputs, of which bundlers use either for warnings. */
 function run (commands, cwd) {
@@ -34,21 +68,44 @@ function run (commands, cwd) {
 }
 
 test("the page has a recipe for each bundler", () => {
-    for (const bundler of [ "esbuild", "webpack", "rollup" ])
+    for (const bundler of [ "esbuild", "webpack", "rollup", "vite", "bun" ])
         assert.ok(recipes.some(([ , commands ]) => commands.startsWith(`${bundler} `)), bundler)
 })
 
 for (const [ , commands ] of recipes)
-    test(commands.split("\n")[0], { skip: process.platform === "win32" && "needs sh" }, () => {
-        const printed = run(commands, user)
+    test(commands.split("\n")[0], { skip: lacks(commands.split(" ")[0]) }, () => {
+        const printed = run(`rm -rf dist\n${commands}`, user)
         assert.match(printed, /^exclusive\n$/m)
         assert.doesNotMatch(printed, /warning/i)
     })
 
-test("a bundle without a binary says that it was bundled", { skip: process.platform === "win32" && "needs sh" }, () => {
-    run("esbuild main.cjs --bundle --platform=node --outfile=dist/alone.cjs", user)
-    const elsewhere = join(user, "..", "elsewhere")
-    mkdirSync(elsewhere)
-    cpSync(join(user, "dist/alone.cjs"), join(elsewhere, "alone.cjs"))
-    assert.match(run("node alone.cjs || true", elsewhere), /it was bundled; mark ipc-mutex as external/)
-})
+/** How to bundle the JavaScript of the package too, and how to run the result. */
+const WHOLE = {
+    esbuild: [ "main.cjs --bundle --platform=node --outfile=dist/whole.js", "node" ],
+    // Slow, so it runs only together with the optional tools.
+    ...(installed("vite") && { webpack: [ "--mode none --target node --entry ./main.cjs --output-filename whole.js", "node" ] }),
+    bun: [ "build main.cjs --minify --target=bun --outfile=dist/whole.js", "bun --no-install" ]
+}
+
+for (const [ tool, [ options, runtime ] ] of Object.entries(WHOLE))
+    test(`${tool}: a whole bundle finds the binary of pnpm after a move, and without one says that it was bundled`, { skip: lacks(tool) }, () => {
+        const built = project("pnpm"), moved = `${built}-moved`
+        assert.doesNotMatch(run(`rm webpack.config.cjs; ${tool} ${options}`, built), /warning/i)
+        renameSync(built, moved)
+        assert.match(run(`${runtime} dist/whole.js`, moved), /^exclusive$/m)
+        assert.match(run(`rm -r node_modules; ${runtime} dist/whole.js || true`, moved), /it was bundled; mark ipc-mutex as external/)
+    })
+
+for (const manager of [ "npm", "pnpm" ])
+    test(`the standalone folder of Next.js works alone, with ${manager}`, { skip: lacks("next") }, async (t) => {
+        const built = project(manager), alone = `${built}-alone`
+        cpSync(join(installed("next"), "../.."), join(built, "node_modules"), { recursive: true, verbatimSymlinks: true })
+        assert.doesNotMatch(run("NEXT_TELEMETRY_DISABLED=1 node_modules/.bin/next build", built), /warning/i)
+        renameSync(join(built, ".next/standalone"), alone)
+        rmSync(built, { recursive: true })
+        const env = { HOSTNAME: "127.0.0.1", PORT: String(await takePort()), IPC_MUTEX_NATIVE: undefined }
+        const server = await startChild(t, join(alone, "server.js"), [], { env })
+        await waitFor(() => server.stdout.includes("Ready"), { timeout: 120_000, what: "Next.js to listen" })
+        const response = await fetch(`http://${env.HOSTNAME}:${env.PORT}/`)
+        assert.equal(await response.text(), "exclusive", server.stderr)
+    })

@@ -4,12 +4,12 @@ import { after, before, describe, it } from "node:test"
 import assert from "node:assert/strict"
 import { execFileSync } from "node:child_process"
 import { createRequire } from "node:module"
-import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs"
+import { mkdirSync, mkdtempSync, readFileSync, readdirSync, realpathSync, renameSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { root } from "../../scripts/cargo.mjs"
 import { isAccepted, refused } from "../../scripts/notices.mjs"
-import { npm, pack } from "../../scripts/pack.mjs"
+import { npm, npmPack, pack } from "../../scripts/pack.mjs"
 import { platforms } from "../../scripts/platforms.mjs"
 
 const require = createRequire(import.meta.url)
@@ -103,6 +103,18 @@ describe("both packages in an empty folder", () => {
         execFileSync(process.execPath, [ join(root, "node_modules/typescript/bin/tsc"), ...options, "old.ts" ], { cwd: user, stdio: "inherit" })
     })
 
+    it("pass on why a runtime refuses the binary, as Deno does without --allow-ffi", () => {
+        const refuse = "process.dlopen = () => { throw new Error(\"Requires ffi access\") }"
+        assert.match(JSON.parse(run(user, "error.cjs", refuse + PRINT_ERROR)).message, /cannot be used: Requires ffi access$/)
+    })
+
+    it("say so if the platform package was copied without its binary", (t) => {
+        const file = join(user, "node_modules", platformPackage, `ipc-mutex.${platformId()}.node`)
+        renameSync(file, `${file}.away`)
+        t.after(() => renameSync(`${file}.away`, file))
+        assert.match(JSON.parse(run(user, "error.cjs", PRINT_ERROR)).message, /lacks its \.node file/)
+    })
+
     it("refuse to work in different versions", () => {
         const file = join(user, "node_modules", platformPackage, "package.json")
         const before = readFileSync(file, "utf8")
@@ -154,10 +166,12 @@ describe("the main package alone", () => {
 
     it("knows the platforms that have a package", () => {
         assert.deepEqual(PLATFORMS, platforms.map(({ id }) => id))
+        const named = readFileSync(join(root, "lib/native.js"), "utf8").match(/(?<=require\.resolve\(`\$\{name\}-)[^`]+/g)
+        assert.deepEqual(named, PLATFORMS.flatMap((id) => [ id, `${id}/package.json` ]))
     })
 
     it("contains what users load and nothing else", () => {
-        const [ { files, unpackedSize } ] = JSON.parse(npm([ "pack", "--dry-run", "--json" ], root))
+        const { files, unpackedSize } = npmPack([ "--dry-run" ], root)
         const top = new Set(files.map(({ path }) => path.split("/")[0]))
         const allowed = [ "package.json", "README.md", "LICENSE", "CHANGELOG.md", "index.js", "index.mjs", "index.d.ts", "index.d.mts",
             "lib", "bin", "docs", "examples" ]
@@ -203,10 +217,10 @@ describe("the npm tarball of the platform", () => {
     it("contains the binary, its manifest, a README and all licences, and runs no script at installation", () => {
         const manifest = JSON.parse(readFileSync(join(root, "npm", platformId(), "package.json"), "utf8"))
         assert.equal(manifest.scripts, undefined)
-        const [ { files } ] = JSON.parse(npm([ "pack", "--dry-run", "--json" ], join(root, "npm", platformId())))
+        const files = readdirSync(join(folder, "user/node_modules", platformPackage))
         const names = [ "LICENSE", "README.md", "THIRD-PARTY-NOTICES.txt", `ipc-mutex.${platformId()}.node`, "package.json" ]
-        assert.deepEqual(files.map(({ path }) => path).sort(), names)
-        const notices = readFileSync(join(root, "npm", platformId(), "THIRD-PARTY-NOTICES.txt"), "utf8")
+        assert.deepEqual(files.sort(), names)
+        const notices = readFileSync(join(folder, "user/node_modules", platformPackage, "THIRD-PARTY-NOTICES.txt"), "utf8")
         for (const name of [ "tokio ", "rustls ", "ring ", "redis ", "Permission is hereby granted", "Apache License" ])
             assert.ok(notices.includes(name), `${name} is not in the notices`)
     })

@@ -3,6 +3,7 @@ import { fork } from "node:child_process"
 import { AssertionError } from "node:assert"
 import { alive, freeze, signal, state } from "./processes.mjs"
 import { guardProcess, unguard } from "./reaper.mjs"
+import { runtime } from "./runtime.mjs"
 import { waitFor } from "./waiting.mjs"
 
 export { waitFor }
@@ -44,6 +45,15 @@ export async function startChild (t, script, args = [], options = {}) {
     return child
 }
 
+/** What `fork` needs to run `script`: the file, its arguments and the options of the runtime. */
+function entryOf (script, args) {
+    if (!String(script).startsWith("data:"))
+        return [ script, args, [] ]
+    if (runtime === "deno")
+        return [ new URL("./inline.mjs", import.meta.url), [ String(script), ...args ], [] ]
+    return [ "", args, [ "--input-type=module", "--eval", `await import(${JSON.stringify(String(script))})` ] ]
+}
+
 class Child {
     /** What it has written to its standard output and error output. */
     stdout = ""
@@ -59,9 +69,8 @@ class Child {
 
     constructor (script, args, { env, execPath = process.execPath, execArgv = [], cwd, serialization = "advanced" }) {
         this.script = String(script)
-        const inline = this.script.startsWith("data:")
-        const entry = inline ? [ "--input-type=module", "--eval", `await import(${JSON.stringify(this.script)})` ] : []
-        this.#process = fork(inline ? "" : script, args, {
+        const [ file, given, entry ] = entryOf(script, args)
+        this.#process = fork(file, given, {
             execPath, execArgv: [ ...execArgv, ...entry ], cwd, serialization, stdio: [ "ignore", "pipe", "pipe", "ipc" ],
             // the runner's own variable would turn the program into a test file
             env: { ...process.env, NODE_TEST_CONTEXT: undefined, NODE_V8_COVERAGE: undefined, ...env }

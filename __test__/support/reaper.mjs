@@ -39,7 +39,7 @@ function order (message) {
         child.unref()
         reaper = child.pid
         pipe = child.stdin
-        pipe.unref()
+        pipe.unref?.() // Deno has none
         pipe.on("error", () => {}) // it was ended by somebody: there is nobody left to tell
     }
     pipe.write(JSON.stringify(message) + "\n")
