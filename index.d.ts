@@ -21,7 +21,7 @@ declare global {
  * |---|---|
  * | `spm:<id>` | the threads of this process |
  * | `mpm:<id>` | a `cluster` primary and its workers |
- * | `lpm:<id>[?dir=<folder>]` | unrelated processes of one user on one machine (Linux only so far) |
+ * | `lpm:<id>[?dir=<folder>]` | unrelated processes of one user on one machine (experimental on macOS and Windows) |
  * | `rpm+redis://[x:<password>@]<host>[:<port>]/<id>` | all clients of this Redis or Valkey |
  * | `rpm+pgsql://[<user>:<password>@]<host>[:<port>][/<database>]/<id>` | all clients of this PostgreSQL database |
  * | `rpm+consul://[x:<token>@]<host>[:<port>]/<id>` | all clients of this Consul |
@@ -87,6 +87,7 @@ declare class Mutex extends EventEmitter implements AsyncDisposable {
      * The call waits as long as it takes, even across a restart of the server. If `timeout` or `signal` ends the wait, it rejects with
      * `ERR_TIMEOUT` or the signal's reason, and never gets the lock. It rejects with `ERR_AUTH`, `ERR_TLS` or `ERR_SERVER` if the server
      * reports an error that waiting does not fix, and with `ERR_DEADLOCK` if `detectDeadlocks` is on and the caller would wait for itself.
+     * It rejects with `ERR_LOCK_LOST` if the lock was lost before the call could return it.
      *
      * After a rejection, do not call {@link Mutex.release}: it would release the hold of another caller of this object.
      */
@@ -99,11 +100,13 @@ declare class Mutex extends EventEmitter implements AsyncDisposable {
     tryAcquire (options?: Mutex.TryOptions): Promise<boolean>
 
     /**
-     * Releases the oldest hold that this object got by `acquire()` or `tryAcquire()`. If there is none yet, but you made such a call in
-     * the same synchronous step, releases the hold that this call is about to get.
+     * Releases the oldest hold that this object got by `acquire()` or `tryAcquire()`. Call it once for each such hold, even if the hold was lost.
+     * A handle from {@link Mutex.lock} has its own `release()`.
      *
-     * Rejects with `ERR_NOT_ACQUIRED` if there is nothing to release, and with `ERR_LOCK_LOST` if the hold was lost: work done since the
-     * loss was not protected. Call it once for each hold, also for a lost one.
+     * Rejects with `ERR_NOT_ACQUIRED` if there is no such hold. Rejects with `ERR_LOCK_LOST` if the hold was lost: work done since the loss
+     * was not protected.
+     *
+     * Without a hold, a `release()` in the same synchronous step as an `acquire()` releases the lock as soon as that call gets it.
      */
     release (): Promise<void>
 
@@ -123,9 +126,9 @@ declare class Mutex extends EventEmitter implements AsyncDisposable {
     /**
      * Acquires the lock, calls `fn`, and releases the lock, whether `fn` returns or throws. Resolves to the result of `fn`.
      *
-     * If the lock cannot be acquired, rejects like {@link Mutex.lock} and does not call `fn`. If `fn` fails, rejects with its error; if the
-     * release then fails too, that error has the error of the release as `releaseError`. If only the release fails, rejects with the
-     * error of the release: `ERR_LOCK_LOST` means that the lock was lost while `fn` ran.
+     * - If the lock cannot be acquired, rejects like {@link Mutex.lock} and does not call `fn`.
+     * - If `fn` fails, rejects with its error. If the release fails too, its error is the property `releaseError` of that error.
+     * - If only the release fails, rejects with its error. `ERR_LOCK_LOST` means that the lock was lost while `fn` ran.
      */
     withLock<T> (fn: (lock: Mutex.Lock) => T | PromiseLike<T>): Promise<T>
     withLock<T> (options: Mutex.LockOptions | undefined, fn: (lock: Mutex.Lock) => T | PromiseLike<T>): Promise<T>
@@ -155,9 +158,10 @@ declare namespace Mutex {
         /** Text that {@link Mutex.query} shows for holds and waits of this object. Default: none. */
         label?: string
         /**
-         * Reject a call with `ERR_DEADLOCK` if it would wait for its own caller. A heuristic for development: it would rather miss a
-         * deadlock than reject a correct call, and it assumes that the code that acquires a lock also releases it. It slows down every
-         * promise of the program while such a mutex is open. Default `false`.
+         * Reject a call with `ERR_DEADLOCK` if it would wait for its own caller. Default `false`.
+         *
+         * This is a heuristic for development. It misses some deadlocks, so that it does not reject correct calls. It assumes that the code that
+         * acquires a lock also releases it. While such a mutex is open, every promise of the program is slower.
          *
          * Where the runtime does not support it (Bun, Deno, `--frozen-intrinsics`), the constructor throws
          * `ERR_FEATURE_UNAVAILABLE_ON_PLATFORM`.
@@ -167,8 +171,10 @@ declare namespace Mutex {
          * Returns user and password (on Consul: the token) for each new connection to the server, in place of those in the URL. Use
          * it for credentials that expire, such as tokens from IAM or Vault. For locks on servers only.
          *
-         * It runs on the thread that opened the mutex, at `open()` and at each reconnect. If it throws or takes longer than
+         * It runs on the thread that opened the mutex, at `open()` and at each reconnect (Consul: whenever the token is rejected).
+         * If it throws or takes longer than
          * `connect_timeout`, that attempt to connect fails. Mutexes share connections only if they have the same function.
+         * A blocked event loop delays the next login. If the lease ends in the meantime, the lock is lost.
          */
         credentials?: () => Credentials | Promise<Credentials>
     }
@@ -250,9 +256,11 @@ declare namespace Mutex {
          * If the lock is stolen or lost, or the manager is closed, the promise rejects at once with a `DOMException` named `AbortError`, whose `cause` is
          * the {@link MutexError}. The callback keeps running, and `lock.signal` aborts.
          *
-         * Also rejects with the reason of `signal`, even if that aborts between the grant and the callback; with a `DOMException` named
-         * `NotSupportedError` for a name that begins with a hyphen, or options that cannot be combined; with a `TypeError` for arguments of the wrong
-         * type; and otherwise like {@link Mutex.lock}.
+         * Also rejects with:
+         * - the reason of `signal`, even if it aborts between the grant and the callback
+         * - a `DOMException` named `NotSupportedError`, if the name begins with a hyphen or the options cannot be combined
+         * - a `TypeError`, if an argument has the wrong type
+         * - the errors of {@link Mutex.lock}
          */
         request<T> (name: string, callback: (lock: Lock) => T | PromiseLike<T>): Promise<T>
         request<T> (name: string, options: RequestOptions & { ifAvailable: true }, callback: (lock: Lock | null) => T | PromiseLike<T>): Promise<T>
@@ -268,8 +276,8 @@ declare namespace Mutex {
         isHeld (name: string): boolean
 
         /**
-         * `query()` of the Web Locks API: the holders and waiters of all names, in all processes. On PostgreSQL, only of names that this process uses, or
-         * used shortly before. This can take seconds on a server with many locks. For a single lock, use {@link Mutex.query}.
+         * `query()` of the Web Locks API: the holders and waiters of all names, in all processes. On PostgreSQL, it covers only names that this process
+         * uses or has just used. This can take seconds on a server with many locks. For a single lock, use {@link Mutex.query}.
          */
         query (): Promise<LockManagerSnapshot>
 
@@ -298,8 +306,8 @@ declare namespace Mutex {
 
     export interface LockOptions extends AcquireOptions {
         /**
-         * Take the lock from all its holders, at once and ahead of all waiters. The holders lose it, with `ERR_LOCK_LOST`, but may still be in the middle of
-         * their work: use it only if a holder hangs. Cannot be combined with `shared`. Default `false`.
+         * Take the lock from all its holders, at once and ahead of all waiters. Use it only if a holder hangs: the holders lose the lock with
+         * `ERR_LOCK_LOST`, but may be in the middle of their work. Cannot be combined with `shared`. Default `false`.
          */
         steal?: boolean
     }
@@ -353,7 +361,7 @@ declare namespace Mutex {
         readonly mode: "exclusive" | "shared"
         /**
          * The fencing token. Of two exclusive grants of a lock, the later one has the larger token, across processes, crashes and
-         * restarts. Pass it to your store, which rejects tokens smaller than the largest it has seen.
+         * restarts, as long as the server keeps its data. Pass it to your store, which rejects tokens smaller than the largest it has seen.
          */
         readonly token: bigint
         /** Aborts when the hold ends before `release()`: with `ERR_LOCK_LOST` if it was lost, with `ERR_CLOSED` if the mutex was closed. */

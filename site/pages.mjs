@@ -50,6 +50,8 @@ execFileSync(join(site, "node_modules/.bin/typedoc"), [ "--options", join(site, 
 const api = (file) => readFileSync(join(pages, "api", file), "utf8")
 const types = "ipc-mutex/namespaces/export=.md"
 const named = (text) => text.replaceAll("export=", "Mutex").replaceAll("#export)", "#mutex)")
-writeFileSync(join(pages, "api/types.md"), named(api(types).replaceAll("../../index.md", "index.md")).replace(/^# .*$/m, "# Types"))
-writeFileSync(join(pages, "api/index.md"), named(api("index.md").replaceAll(types, "types.md")).replace(/^# .*$/m, "# API"))
+// Methods are headings of level 5.
+const titled = (text, title) => `---\noutline: [ 3, 5 ]\n---\n\n${named(text).replace(/^# .*$/m, `# ${title}`)}`
+writeFileSync(join(pages, "api/types.md"), titled(api(types).replaceAll("../../index.md", "index.md"), "Types"))
+writeFileSync(join(pages, "api/index.md"), titled(api("index.md").replaceAll(types, "types.md"), "API"))
 rmSync(join(pages, "api/ipc-mutex"), { recursive: true })

@@ -2,10 +2,13 @@ import { defineConfig } from "vitepress"
 import { checkFragments, slugify } from "../links.mjs"
 
 const page = (text, link) => ({ text, link })
+const PADLOCK = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 16 16" fill="#5672cd">
+    <path d="M2 7h2V5a4 4 0 0 1 8 0v2h2v8H2zm4 0h4V5a2 2 0 0 0-4 0z"/></svg>`
 
 export default defineConfig({
     title: "ipc-mutex",
     description: "Locks for Node.js: one process, a cluster, one machine, or a fleet",
+    head: [ [ "link", { rel: "icon", href: `data:image/svg+xml,${encodeURIComponent(PADLOCK)}` } ] ],
     srcDir: "pages",
     outDir: "dist",
     cleanUrls: true,
@@ -24,12 +27,14 @@ export default defineConfig({
         nav: [
             page("Guide", "/docs/guide"),
             page("Recipes", "/docs/recipes"),
+            page("Questions", "/docs/"),
             page("API", "/api/"),
             page("Changes", "/CHANGELOG")
         ],
         sidebar: [
             { text: "Learn", items: [
                 page("Start", "/"),
+                page("Common questions", "/docs/"),
                 page("Guide", "/docs/guide"),
                 page("LockManager", "/docs/lock-manager"),
                 page("Recipes", "/docs/recipes"),
