@@ -9,6 +9,7 @@ pub mod mode;
 mod owners;
 mod queue;
 mod request;
+pub mod rules;
 mod slab;
 pub(crate) mod spread;
 pub mod table;

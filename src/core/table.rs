@@ -1,24 +1,19 @@
-//! Who has which lock and who is next: strictly first come, first served.
-//!
-//! The rules, from which everything else follows:
-//! - An exclusive hold is alone; shared holds are together.
-//! - A request is granted at once if nobody waits and the holders permit it; else it waits behind all others. So a
-//!   waiting exclusive request holds back later shared ones, and nobody starves.
-//! - Whenever somebody leaves, the first in the queue is granted if the holders permit it, then the next, and so on: one
-//!   exclusive request, or the whole run of shared ones at the head.
+//! The lock table on the heap: who has which lock, and who is next by the [`rules`].
 //!
 //! Granting, releasing and cancelling take the same time however many hold and wait.
 
 pub use super::answer::{Cancelled, Grant, Left, NotHeld, Outcome, Seen, Snapshot};
 use super::attempt::Attempt;
 use super::ids::{Index, LockKey, OwnerId, Ticket, Token};
-use super::locks::Locks;
+use super::locks::{Lock, Locks};
 use super::mode::Mode;
 use super::owners::Owners;
 use super::queue::{Links, Queue};
 use super::request::{ByLock, ByOwner};
 pub use super::request::{Request, State};
+use super::rules::{self, Storage};
 use super::slab::Slab;
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -65,7 +60,7 @@ impl<T> Table<T> {
     // Inlined so that a request is built in its place rather than copied from call to call: a sixth of a hand-over.
     #[inline(always)]
     pub fn request_at(&mut self, key: LockKey, owner: OwnerId, mode: Mode, attempt: Attempt, tag: T) -> Outcome {
-        let free = self.admits(key.0, mode);
+        let Ok(free) = rules::admits(&self.stored(key.0), mode);
         if (!free && attempt == Attempt::Try) || self.requests.is_full() {
             return Outcome::Busy;
         }
@@ -279,22 +274,10 @@ impl<T> Table<T> {
             .map(|generation| Ticket::new(index, generation))
     }
 
-    /// Whether a new request of this mode may hold the lock at once.
-    fn admits(&self, lock: Index, mode: Mode) -> bool {
-        self.locks
-            .get(lock)
-            .is_some_and(|lock| lock.waiters.is_empty() && self.permits(lock.holders, mode))
-    }
-
-    /// Whether these holders tolerate one more of this mode.
-    fn permits(&self, holders: Queue, mode: Mode) -> bool {
-        let held = holders
-            .first()
-            .and_then(|first| self.requests.get(first))
-            .map(|first| first.mode);
-        match held {
-            None => true,
-            Some(held) => held == Mode::Shared && mode == Mode::Shared,
+    fn stored(&self, lock: Index) -> Stored<'_, T> {
+        Stored {
+            requests: &self.requests,
+            lock: self.locks.get(lock),
         }
     }
 
@@ -332,15 +315,8 @@ impl<T> Table<T> {
 
     /// Grants from the head of the queue as far as the holders permit.
     fn promote(&mut self, lock: Index, granted: &mut Vec<Grant>) {
-        loop {
-            let Some(queues) = self.locks.get(lock) else { return };
-            let (holders, waiters) = (queues.holders, queues.waiters);
-            let Some(index) = waiters.first() else { return };
+        while let Ok(Some(index)) = rules::next_holder(&self.stored(lock)) {
             let Some(ticket) = self.ticket(index) else { return };
-            let Some(next) = self.requests.get(index) else { return };
-            if !self.permits(holders, next.mode) {
-                return;
-            }
             let token = self.next_token();
             if let Some(queues) = self.locks.get_mut(lock) {
                 queues.waiters.remove(&mut ByLock(&mut self.requests), index);
@@ -378,6 +354,32 @@ impl<T> Table<T> {
             at = request.in_lock.next();
         }
         seen
+    }
+}
+
+/// A lock as the [`rules`] see it.
+struct Stored<'a, T> {
+    requests: &'a Slab<Request<T>>,
+    lock: Option<&'a Lock>,
+}
+
+impl<T> Stored<'_, T> {
+    fn first(&self, of: impl FnOnce(&Lock) -> Queue) -> Option<(Index, Mode)> {
+        let index = of(self.lock?).first()?;
+        Some((index, self.requests.get(index)?.mode))
+    }
+}
+
+impl<T> Storage for Stored<'_, T> {
+    type Request = Index;
+    type Fault = Infallible;
+
+    fn held(&self) -> Result<Option<Mode>, Infallible> {
+        Ok(self.first(|lock| lock.holders).map(|(_, mode)| mode))
+    }
+
+    fn first_waiter(&self) -> Result<Option<(Index, Mode)>, Infallible> {
+        Ok(self.first(|lock| lock.waiters))
     }
 }
 

@@ -1,8 +1,9 @@
 //! The words of the table, and the log that undoes an unfinished change.
 
+use super::AtomicU32;
 use super::layout::{MUTEX, UNDO, UNDO_CAPACITY, UNDO_COUNT};
 use super::words::INFLATED;
-use std::sync::atomic::{AtomicU32, Ordering, compiler_fence};
+use std::sync::atomic::{Ordering, compiler_fence};
 
 /// Why the table cannot do what it was asked. Nothing was changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

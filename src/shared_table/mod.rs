@@ -1,6 +1,6 @@
 //! A lock table in a file that unrelated processes of one machine map into their memory.
 //!
-//! The rules are those of [`core::table`](crate::core::table), and the tests compare the two. What is different:
+//! [`core::rules`](crate::core::rules) says who may hold a lock, as for the [table on the heap](crate::core::table), and the tests compare the two. What is different:
 //!
 //! - **Words**: JavaScript takes and releases a lock that nobody else wants by changing one word of the mapped memory ([`words`]). All else comes here.
 //! - **Mutex**: a word of the table names the process that is changing it ([`mutex`]). If that process dies, the next one takes its place.
@@ -39,6 +39,9 @@ pub use places::Opened;
 pub use session::{Listener, Session};
 pub use system::effective_user;
 pub use words::Handle;
+
+/// A word of the table. `tests/loom/` has its own.
+type AtomicU32 = std::sync::atomic::AtomicU32;
 
 #[cfg(test)]
 mod tests;

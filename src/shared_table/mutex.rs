@@ -1,15 +1,15 @@
 //! The table's mutex: a word of the table with the epoch of the process that is inside. If that process has died, the next one takes its place.
 
-use super::system;
 use super::table::Alive;
+use super::{AtomicU32, system};
 use std::hint::spin_loop;
-use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
+use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 /// Says that others sleep until the word changes. No epoch has this bit.
 pub const SLEEPERS: u32 = 1 << 31;
 /// How often the word is looked at before the system is asked. Changes of the table take less time.
-const SPINS: u32 = 100;
+const SPINS: u32 = if cfg!(loom) { 1 } else { 100 };
 /// How long to sleep before the owner's life is looked at again.
 const PAUSE: Duration = Duration::from_millis(2);
 

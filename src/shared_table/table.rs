@@ -8,6 +8,7 @@ use crate::clock;
 use crate::core::attempt::Attempt;
 use crate::core::ids::{Index, Ticket, Token};
 use crate::core::mode::Mode;
+use crate::core::rules::{self, Storage};
 use crate::core::table::Outcome;
 
 /// How many waiters are granted in one change, so that the log has room.
@@ -75,11 +76,11 @@ impl Table {
         let mut before;
         let is_free = loop {
             self.inflate(place)?;
-            if self.admits(place, ask.mode)? {
+            let lock = memory.record(PLACE, place)?;
+            if rules::admits(&Stored { table: self, lock }, ask.mode)? {
                 before = Vec::new();
                 break true;
             }
-            let lock = memory.record(PLACE, place)?;
             before = self.before(place, memory.load(waiters(lock).ends + 1)?, own)?;
             let Some(dead) = before.iter().find(|process| !alive(process.epoch)) else {
                 break false;
@@ -199,14 +200,10 @@ impl Table {
         let memory = &self.memory;
         let lock = memory.record(PLACE, place)?;
         for _ in 0..GRANTS_PER_CHANGE {
-            let next = memory.load(waiters(lock).ends)?;
-            if next == 0 {
+            let Some(next) = rules::next_holder(&Stored { table: self, lock })? else {
                 break;
-            }
+            };
             let at = memory.record(REQUEST, next)?;
-            if !self.permits(lock, self.mode(at)?)? {
-                break;
-            }
             memory.remove(waiters(lock), next)?;
             memory.push_back(holders(lock), next)?;
             self.hold(at, GRANTED)?;
@@ -215,20 +212,6 @@ impl Table {
             news.push(slot);
         }
         Ok(())
-    }
-
-    /// Whether a new request may hold at once.
-    fn admits(&self, place: u32, mode: Mode) -> Result<bool> {
-        let lock = self.memory.record(PLACE, place)?;
-        Ok(self.memory.load(waiters(lock).ends)? == 0 && self.permits(lock, mode)?)
-    }
-
-    /// Whether the holders tolerate one more.
-    fn permits(&self, lock: usize, mode: Mode) -> Result<bool> {
-        match self.memory.load(holders(lock).ends)? {
-            0 => Ok(true),
-            first => Ok(mode == Mode::Shared && self.mode(self.memory.record(REQUEST, first)?)? == Mode::Shared),
-        }
     }
 
     /// Makes a request a holder, with the next token.
@@ -246,6 +229,36 @@ impl Table {
         }
         let index = Index::of(request as usize - 1).ok_or(Fault::Damaged)?;
         Ok(Ticket::new(index, generation))
+    }
+}
+
+/// A lock as the [`rules`] see it.
+struct Stored<'a> {
+    table: &'a Table,
+    /// Where its record is.
+    lock: usize,
+}
+
+impl Stored<'_> {
+    fn first(&self, of: List) -> Result<Option<(u32, Mode)>> {
+        let memory = &self.table.memory;
+        Ok(match memory.load(of.ends)? {
+            0 => None,
+            first => Some((first, self.table.mode(memory.record(REQUEST, first)?)?)),
+        })
+    }
+}
+
+impl Storage for Stored<'_> {
+    type Request = u32;
+    type Fault = Fault;
+
+    fn held(&self) -> Result<Option<Mode>> {
+        Ok(self.first(holders(self.lock))?.map(|(_, mode)| mode))
+    }
+
+    fn first_waiter(&self) -> Result<Option<(u32, Mode)>> {
+        self.first(waiters(self.lock))
     }
 }
 

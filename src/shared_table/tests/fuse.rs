@@ -34,5 +34,8 @@ pub fn cut<T>(steps: u32, act: impl FnOnce() -> T) -> Option<T> {
     FUSE.set(Some((steps, false)));
     let result = catch_unwind(AssertUnwindSafe(act));
     FUSE.set(None);
-    result.ok()
+    match result {
+        Err(panic) if !panic.is::<Cut>() => resume_unwind(panic),
+        result => result.ok(),
+    }
 }

@@ -1,4 +1,4 @@
-//! The files of the local lock table, compiled for loom, and the tests that run them in every interleaving.
+//! The files of both lock tables, compiled for loom, and the tests that run them in every interleaving.
 #![cfg(test)]
 // Not everything of these modules is used here.
 #![allow(dead_code, unused_imports)]
@@ -13,6 +13,14 @@ mod local;
 #[path = "../../words/mod.rs"]
 mod words;
 
+/// All that the shared table asks of the clock.
+mod clock {
+    pub fn coarse_wall_ms() -> u64 {
+        1
+    }
+}
+
 mod environment;
 mod names;
+mod shared_table;
 mod word;
