@@ -120,6 +120,22 @@ test("a try whose hold is stolen before it hears of it leaves no key behind", as
     await Promise.all([ mutex.close(), thief.close() ])
 })
 
+test("a writer waits for a reader who has not heard that the session of its leader key has ended", async (t) => {
+    const server = await consul(t, { params: { ...params, lockdelay: 0 } })
+    let away = undefined
+    const [ first, deaf, writer ] = [ await apart(t, server), await apart(t, server, () => away), await apart(t, server) ]
+    const [ oldest, kept ] = [ await first.lock(SHARED), await deaf.lock(SHARED) ]
+    away = gate()
+    await server.admin.destroy((await find(server, "/leader")).session)
+    await waitFor(() => oldest.signal.aborted, { timeout: 60_000, what: "the first reader to hear of it" })
+    const writing = writer.withLock(() => kept.signal.aborted)
+    await Promise.race([ writing, pending(first, 1) ])
+    away.open()
+    assert.equal(await writing, true)
+    await Promise.all([ first, deaf, writer ].map((mutex) => mutex.close()))
+    await noLeftovers(server)
+})
+
 test("closing leaves no session although each request to end one is cut once", async (t) => {
     const server = await consul(t, { params })
     const cut = new Set()

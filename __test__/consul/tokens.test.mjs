@@ -1,7 +1,7 @@
 // ACL tokens that are replaced while a program runs.
 import assert from "node:assert/strict"
 import { test } from "node:test"
-import { Mutex } from "../../index.mjs"
+import { LockManager, Mutex } from "../../index.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { consul, noLeftovers } from "../support/servers.mjs"
 
@@ -30,5 +30,27 @@ test("calls that meet a revoked token go on with the next one, and ask for it on
         await call()
         assert.equal(asked, 1)
     }
+    await noLeftovers(server)
+})
+
+test("a refusal of one lock does not take the token from the others, whatever the function does then", async (t) => {
+    const server = await consul(t, { password: true, params: { ttl: 600, connect_timeout: 120 } })
+    await server.admin.call("PUT", "/v1/acl/policy", { Name: "but", Rules: "key_prefix \"IPC-Mutex-RPM/denied/\" { policy = \"deny\" }" })
+    const { SecretID } = await server.admin.call("PUT", "/v1/acl/token", { Policies: [ { Name: "locks" }, { Name: "but" } ] })
+    let asked = 0
+    const credentials = () => {
+        if (++asked > 1)
+            throw new Error("the vault is away")
+        return { password: SecretID }
+    }
+    const locks = new LockManager(server.url("", {}, { password: undefined }), { credentials })
+    t.after(() => locks.close())
+    const lock = await locks.lock("allowed")
+    await assert.rejects(locks.tryLock("denied"), { code: "ERR_AUTH" })
+    await lock.release()
+    await locks.withLock("allowed", () => {})
+    // What was refused cannot be cleared away before it is allowed.
+    await server.admin.call("DELETE", `/v1/acl/policy/${(await server.admin.call("GET", "/v1/acl/policy/name/but")).ID}`)
+    await locks.close()
     await noLeftovers(server)
 })

@@ -95,6 +95,10 @@ impl Consul {
                 Step::Await(key) => {
                     let place = place.unwrap_or(0);
                     _ahead = self.look_after(&view.ahead_of(place), place, &sessions.key);
+                    if place == 0 && view.locked().is_none() {
+                        // Readers who have lost their leader key. Whoever is not reached finds out with the next renewal.
+                        let _ = self.link.txn(Lane::Call, &liveness::alarm(view.holders(), &[])).await;
+                    }
                     let seen = self.look_out(&sessions, key, view.index, looks).await?;
                     looks += 1;
                     let Some(seen) = seen.filter(|_| *key == keys::leader(&ask.id)) else {
@@ -128,7 +132,10 @@ impl Consul {
                         continue;
                     }
                     // Where one waited, more may wait by now.
-                    is_alone = step == Step::Take && place.is_none() && ask.attempt != Attempt::Steal;
+                    is_alone = step == Step::Take
+                        && place.is_none()
+                        && view.readers.is_empty()
+                        && ask.attempt != Attempt::Steal;
                     after
                         .queue
                         .extend(place.into_iter().flat_map(|place| view.behind(place)));

@@ -268,8 +268,8 @@ fn those_there<'a>(
 
 async fn watch(me: Weak<Consul>, link: Rc<Link>, what: Watched) {
     let (mut index, mut is_cut) = (1, false);
-    loop {
-        let look = link.block(&what.path, index, link.read_wait).await;
+    for looks in 0_u32.. {
+        let look = link.block(&what.path, index, link.length_of(looks)).await;
         let Some(consul) = me.upgrade() else { return };
         let dependencies = consul.dependencies();
         if !dependencies.contains(&what) {

@@ -3,7 +3,8 @@
 //! # The invariant, and which file keeps it
 //!
 //! **Whoever believes in a hold has its leader key locked by a session that cannot end before the belief does.** The leader key is
-//! `IPC-Mutex-RPM/<id>/leader`, as for 1.1.2, and nothing else tells who holds the lock.
+//! `IPC-Mutex-RPM/<id>/leader`, as for 1.1.2. A reader's may be locked by another process's session, which can end early: so a writer also waits
+//! until the readers' own keys are gone.
 //!
 //! 1. *Which session.* An exclusive hold's leader key is locked by a session of its process. That of shared holds is locked by one session which
 //!    all readers renew, and which has the longest time to live of all theirs: a reader that has a longer one brings its own, and one whose
@@ -163,5 +164,6 @@ impl Backend for Consul {
         })
         .await;
         self.upset.notify_waiters();
+        self.link.retire();
     }
 }

@@ -101,7 +101,7 @@ pub struct Hold {
 
 impl Consul {
     pub fn new(server: &Server, context: Context) -> Result<Rc<Self>> {
-        let link = Rc::new(Link::new(server)?);
+        let link = Link::to(server)?;
         let options = server.options.clone();
         Ok(Rc::new_cyclic(|me| Self {
             me: me.clone(),

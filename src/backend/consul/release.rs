@@ -122,7 +122,8 @@ impl Consul {
                 (ops, true)
             }
             Role::Stray { index } => ([reader(index), vec![all]].concat(), true),
-            Role::Waiter { place } => (Vec::from(view.queue[place].delete()), false),
+            // The last holder may have left the unlocked leader key to this waiter.
+            Role::Waiter { place } => ([view.queue[place].delete().into(), vec![all]].concat(), false),
             // Whoever left as one of many, or whose session it is, closes behind the readers. So does it where somebody has edited the leader key: it
             // stays locked, and nobody else would unlock it as long as this process lives.
             Role::Nobody => {

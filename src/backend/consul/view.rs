@@ -180,14 +180,14 @@ impl View {
             Some(place) if place > 0 => return Step::Await(self.queue[place - 1].key.clone()),
             _ => {}
         }
-        let step = match self.locked() {
-            None => Step::Take,
-            Some((leader, _)) => match (&leader.occupant, ask.mode) {
-                (Occupant::Readers { .. }, Mode::Shared) => Step::Join,
-                (Occupant::Readers { .. }, Mode::Exclusive) if self.readers.is_empty() => Step::Take,
-                (Occupant::Readers { .. }, Mode::Exclusive) => Step::Await(keys::readers(&ask.id)),
-                _ => Step::Await(keys::leader(&ask.id)),
-            },
+        let step = match (self.locked().map(|(leader, _)| &leader.occupant), ask.mode) {
+            // Also if their leader key is gone or unlocked: they believe in their holds until they have heard of that.
+            (None | Some(Occupant::Readers { .. }), Mode::Exclusive) if !self.readers.is_empty() => {
+                Step::Await(keys::readers(&ask.id))
+            }
+            (Some(Occupant::Readers { .. }), Mode::Shared) => Step::Join,
+            (None | Some(Occupant::Readers { .. }), _) => Step::Take,
+            _ => Step::Await(keys::leader(&ask.id)),
         };
         match (place, &step) {
             (None, Step::Await(_)) => Step::Enqueue,
@@ -199,8 +199,7 @@ impl View {
     pub fn holders(&self) -> Vec<&Record> {
         match self.locked().map(|(leader, _)| &leader.occupant) {
             Some(Occupant::One(record)) => vec![record],
-            Some(Occupant::Readers { .. }) => self.readers.iter().map(|reader| &reader.record).collect(),
-            _ => Vec::new(),
+            _ => self.readers.iter().map(|reader| &reader.record).collect(),
         }
     }
 
@@ -244,9 +243,8 @@ impl View {
     pub fn snapshot(&self) -> Snapshot {
         let reader = |reader: &Entry| reader.record.shown(Some(reader.index));
         let held = match self.locked().map(|(leader, _)| (&leader.occupant, leader.index)) {
-            None => Vec::new(),
             Some((Occupant::One(record), index)) => vec![record.shown(Some(index))],
-            Some((Occupant::Readers { .. }, _)) => self.readers.iter().map(reader).collect(),
+            None | Some((Occupant::Readers { .. }, _)) => self.readers.iter().map(reader).collect(),
             Some(_) => vec![Info::default()],
         };
         Snapshot {

@@ -66,6 +66,9 @@ pub trait Server: Debug + Default + Clone + Hash + 'static {
     /// Whether nobody holds or waits for a lock.
     fn is_free(&self) -> bool;
 
+    /// Whether no key is there.
+    fn is_empty(&self) -> bool;
+
     /// Whether the hold with this token still stands.
     fn has(&self, token: u64) -> bool;
 
@@ -111,7 +114,10 @@ pub fn explore<S: Server>(scripts: &[(Script<'_>, u64)], faults: Faults) -> usiz
         }
         while seen.insert(world.state()) {
             let choices = world.choices();
-            let Some(choice) = choices.last().copied() else { break };
+            let Some(choice) = choices.last().copied() else {
+                world.close();
+                break;
+            };
             path.push(choices);
             world.take(choice);
         }

@@ -2,7 +2,7 @@
 
 use super::client::{Client, Phase, Script, live};
 use super::{Call, Faults, PAUSE, Server};
-use crate::backend::{Attempt, Context as Given, Event, Identity};
+use crate::backend::{Attempt, Backend, Context as Given, Event, Identity};
 use crate::clock;
 use crate::core::mode::Mode;
 use crate::core::time::Moment;
@@ -231,6 +231,27 @@ impl<'a, S: Server> World<'a, S> {
         }
         self.rest();
         self.check();
+    }
+
+    /// The processes close, one after the other. Only a dead one leaves a key behind.
+    pub fn close(&mut self) {
+        if self.processes.iter().any(|process| process.is_dead) {
+            return;
+        }
+        for process in 0..self.processes.len() {
+            let Process { backend, tasks, .. } = &self.processes[process];
+            let backend = backend.clone();
+            let closing = tasks.spawn_local(async move { backend.close().await });
+            self.rest();
+            while !closing.is_finished() {
+                let mut open = self.processes[process].open.iter();
+                let next = open.position(|call| self.server.can_answer(&call.path));
+                self.expect(next.is_some());
+                let request = next.unwrap();
+                self.take(Choice::Answer { process, request });
+            }
+        }
+        self.expect(self.server.is_empty());
     }
 
     /// Nobody is in beside a writer, and tokens grow.

@@ -4,6 +4,7 @@
 mod batch;
 mod client;
 mod fault;
+mod retired;
 mod token;
 mod turns;
 pub mod txn;
@@ -14,7 +15,7 @@ use crate::backend::bounded::LONGEST;
 use crate::clock;
 use crate::core::time::Moment;
 use crate::error::{Kind, Result};
-use crate::options::{Credentials, Tls};
+use crate::options::Tls;
 use crate::secret::Secret;
 use crate::url::Server;
 use batch::Batch;
@@ -74,12 +75,12 @@ pub struct Link {
     /// The blocking queries of those who wait, by their paths.
     queries: RefCell<HashMap<String, Rc<Query>>>,
     /// How long a blocking query takes at most.
-    pub read_wait: Duration,
+    read_wait: Duration,
     releases: Batch,
     looks: Batch,
     base: String,
     pub peer: Peer,
-    credentials: Credentials,
+    server: Server,
     next_token: SingleFlight<Result<Option<Secret>>>,
     /// How long to wait for anything that should be answered at once.
     pub patience: Duration,
@@ -124,7 +125,7 @@ impl Link {
                 token: Rc::default(),
                 is_consul: Cell::new(false),
             },
-            credentials: server.credentials.clone(),
+            server: server.clone(),
             next_token: SingleFlight::default(),
             patience,
             renewal_patience,

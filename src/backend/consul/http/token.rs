@@ -1,4 +1,5 @@
-//! The ACL token that goes along with each request. It is asked for at the first one, and again when the server refuses it.
+//! The ACL token that goes along with each request. It is asked for at the first one, and again when the server refuses it. It stays until there
+//! is another one: one refusal says nothing about the other requests, and renewals must not wait for the program.
 
 use super::fault::Fault;
 use super::{Link, Reply};
@@ -15,12 +16,18 @@ impl Link {
         limit: Duration,
         send: impl AsyncFn(Option<Secret>) -> Result<Reply, Fault>,
     ) -> Result<Reply, Fault> {
-        let token = self.token(limit).await?;
+        let known = || self.peer.token.borrow().clone();
+        let token = match known() {
+            Some(token) => token,
+            None => self.next_token(limit).await?,
+        };
         match send(token.clone()).await {
-            Err(fault) if fault.error.kind == Kind::Auth && self.credentials.provider.is_some() => {
-                // Another request may have replaced it already.
-                self.peer.token.borrow_mut().take_if(|known| *known == token);
-                let next = self.token(limit).await?;
+            Err(fault) if fault.error.kind == Kind::Auth && self.server.credentials.provider.is_some() => {
+                let next = match known() {
+                    // Another request has replaced it already.
+                    Some(next) if next != token => next,
+                    _ => self.next_token(limit).await?,
+                };
                 if next == token { Err(fault) } else { send(next).await }
             }
             answer => answer,
@@ -28,11 +35,8 @@ impl Link {
     }
 
     /// The program's function may take longer than `limit`. Its answer then serves the next request.
-    async fn token(&self, limit: Duration) -> Result<Option<Secret>, Fault> {
-        if let Some(token) = self.peer.token.borrow().clone() {
-            return Ok(token);
-        }
-        let (credentials, patience, known) = (self.credentials.clone(), self.patience, self.peer.token.clone());
+    async fn next_token(&self, limit: Duration) -> Result<Option<Secret>, Fault> {
+        let (credentials, patience, known) = (self.server.credentials.clone(), self.patience, self.peer.token.clone());
         let next = self.next_token.join(async move {
             let current = credentials.current(patience).await?;
             let token = current.password.filter(|token| !token.reveal().is_empty());

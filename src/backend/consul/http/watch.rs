@@ -14,7 +14,7 @@ use tokio::sync::watch;
 
 /// When more than half of the connections for this are in use, waiters take turns with short looks instead of long ones.
 const SHORT: Duration = Duration::from_millis(500);
-/// How long a waiter's first look takes at most; each further one twice as long.
+/// How long the first look takes at most; each further one twice as long.
 const FIRST: Duration = Duration::from_secs(2);
 /// Pause of a waiter whose knowledge is older than a query that is under way.
 const BEHIND: Duration = Duration::from_millis(20);
@@ -49,6 +49,11 @@ impl Link {
         }
     }
 
+    /// How long a query takes at most, after so many for the same purpose.
+    pub fn length_of(&self, looks: u32) -> Duration {
+        FIRST.saturating_mul(1 << looks.min(16)).min(self.read_wait)
+    }
+
     fn start(self: &Rc<Self>, path: String, index: u64, looks: u32) -> Rc<Query> {
         let answer = watch::Sender::new(None);
         let query = Rc::new(Query { index, answer });
@@ -60,7 +65,7 @@ impl Link {
             // Those who wanted it may have left while it waited for its turn.
             if asked.answer.receiver_count() > 0 {
                 let wait = match link.waits.are_plenty() {
-                    true => FIRST.saturating_mul(1 << looks.min(16)),
+                    true => link.length_of(looks),
                     false => SHORT,
                 };
                 let reply = link.block(&path, index, wait.min(link.read_wait)).await;

@@ -138,6 +138,10 @@ impl Server for Memory {
         locked.map(|(key, _)| key).all(|key| !key.contains("/x/"))
     }
 
+    fn is_empty(&self) -> bool {
+        self.keys.is_empty()
+    }
+
     fn has(&self, token: u64) -> bool {
         self.keys
             .values()

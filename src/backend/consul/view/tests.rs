@@ -101,6 +101,19 @@ fn a_writer_waits_for_the_readers_and_takes_over_what_the_last_of_them_left_lock
 }
 
 #[test]
+fn a_writer_waits_for_readers_whose_leader_key_is_unlocked_or_gone() {
+    let reader = pair(keys::reader("x", "r"), &value("r", Mode::Shared), Some("own"), 6);
+    for leader in [Some(leader(b"", None)), None] {
+        let view = View::new("x", &Vec::from_iter(leader.into_iter().chain([reader.clone()])));
+        let me = ask("me", Mode::Exclusive);
+        assert_eq!(view.step(&me, None), Step::Enqueue);
+        assert_eq!(view.step(&me, Some(0)), Step::Await(keys::readers("x")));
+        assert_eq!(view.ahead_of(0)[0].owner, "r");
+        assert_eq!(view.step(&ask("s", Mode::Shared), None), Step::Take);
+    }
+}
+
+#[test]
 fn each_waiter_depends_on_those_before_it_and_on_the_holder() {
     let holder = leader(&value("h", Mode::Exclusive), Some("leads"));
     let waiter = |owner: &str, index| place(owner, Mode::Exclusive, index);

@@ -172,6 +172,10 @@ impl Server for Memory {
         !self.pairs.keys().any(is_ours)
     }
 
+    fn is_empty(&self) -> bool {
+        self.pairs.is_empty()
+    }
+
     fn has(&self, token: u64) -> bool {
         let main = self.pairs.get(Keys::new("x").main.as_bytes());
         let main = main.filter(|main| main.value != SHARED).map(|main| main.modified);
