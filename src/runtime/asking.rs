@@ -40,17 +40,12 @@ pub async fn ask(entry: Rc<Entry>, request: Rc<Request>) {
                 let error = entry.lost(&request, "its lease had ended before the grant arrived");
                 return fail(entry, request, error).await;
             }
-            Err(Refusal::Busy) => match entry.leftovers.of(&request.ask.id) {
-                None => return busy(entry, request).await,
-                // It may be our own withdrawn request that is in the way.
-                Some(error) => {
-                    if cleared_in_time(&entry, &request, deadline).await {
-                        continue;
-                    }
-                    return fail(entry, request, error).await;
-                }
-            },
+            Err(Refusal::Busy) => return busy(entry, request).await,
             Err(Refusal::Away(error)) if request.ask.attempt != Attempt::Try => {
+                // It was let in for a while: the next refusal is another one.
+                if clock::now().since(asked) > entry.server.options.connect_timeout {
+                    request.ask.refused_since.set(None);
+                }
                 request.trouble.replace(Some(error));
             }
             // A connection that was cut unnoticed says nothing about the server: a new one does.
@@ -97,16 +92,29 @@ fn outlives(entry: &Entry, request: &Request, error: &Error, asked: Moment) -> b
     outlives
 }
 
+/// Only a try has a `deadline`.
 async fn acquire(entry: &Entry, request: &Request, deadline: Option<Instant>) -> Result<Taken, Refusal> {
     request.lost.take();
-    let acquired = contained(entry.backend.acquire(request.ask.clone()));
-    match deadline {
-        None => acquired.await,
-        Some(deadline) => match timeout_at(deadline, acquired).await {
-            Ok(answer) => answer,
-            Err(_) => Err(no_answer(&entry.server).into()),
-        },
-    }
+    let acquire = || contained(entry.backend.acquire(request.ask.clone()));
+    let Some(deadline) = deadline else {
+        return acquire().await;
+    };
+    let leftover = || entry.leftovers.of(&request.ask.id);
+    let tried = async {
+        // What a withdrawn request has left is not somebody else's hold. It has to go first, because a backend forgets an ask that it has refused.
+        if leftover().is_some() {
+            entry.check().await?;
+        }
+        loop {
+            let moved = entry.moved.notified();
+            match leftover() {
+                Some(_) => moved.await,
+                None => return acquire().await,
+            }
+        }
+    };
+    let late = |_| Err(leftover().unwrap_or_else(|| no_answer(&entry.server)).into());
+    timeout_at(deadline, tried).await.unwrap_or_else(late)
 }
 
 async fn fail(entry: Rc<Entry>, request: Rc<Request>, error: Error) {
@@ -123,23 +131,4 @@ async fn busy(entry: Rc<Entry>, request: Rc<Request>) {
         return leaving::undo(entry, request).await;
     }
     leaving::finish(&entry, &request);
-}
-
-/// Waits until nothing of a withdrawn request of this lock is left at the server.
-async fn cleared_in_time(entry: &Entry, request: &Request, deadline: Option<Instant>) -> bool {
-    let cleared = async {
-        loop {
-            let moved = entry.moved.notified();
-            if entry.leftovers.of(&request.ask.id).is_none() {
-                return;
-            }
-            moved.await;
-        }
-    };
-    let deadline = deadline.unwrap_or_else(Instant::now);
-    tokio::select! {
-        biased;
-        () = request.stopped() => true,
-        cleared = timeout_at(deadline, cleared) => cleared.is_ok(),
-    }
 }

@@ -1,7 +1,7 @@
 //! A try that finds others of its own process: "taken" and "unknown" are different answers.
 
 use super::world::{error, granted, rest, run, until};
-use crate::backend::{Refusal, Released};
+use crate::backend::Released;
 use crate::clock;
 use crate::core::mode::Mode;
 use crate::error::Kind;
@@ -91,9 +91,14 @@ fn what_a_withdrawn_request_has_left_at_the_server_is_not_somebody_else() {
         world.server.release.says(Err(error(Kind::Server)));
         until("the end", || world.requests() == 0).await;
         let call = world.try_lock();
-        world.server.acquire.says(Err(Refusal::Busy));
+        world.server.check.says(Ok(()));
         rest().await;
         assert!(world.told(call).is_empty());
+        assert_eq!(
+            world.server.acquire.count(),
+            1,
+            "an ask that was refused could not be repeated"
+        );
         world.server.release.says(Ok(Released::NotHeld));
         world.server.acquire.says(granted(clock::now()));
         assert_eq!(world.answer(call).await, "granted");
@@ -109,7 +114,7 @@ fn what_cannot_be_cleared_away_is_told_as_the_failure_that_it_is() {
         world.server.release.says(Err(error(Kind::Auth)));
         until("the end", || world.requests() == 0).await;
         let call = world.try_lock();
-        world.server.acquire.says(Err(Refusal::Busy));
+        world.server.check.says(Ok(()));
         assert_eq!(world.answer(call).await, "failed ERR_AUTH");
     });
 }
