@@ -195,6 +195,14 @@ test("TLS verifies the server: its CA, its dates and its name; a server without 
     assert.equal((await refusal(plain.url("foo", { tls: "insecure" }), { port: plain.port })).code, "ERR_TLS")
 })
 
+test("a certificate of X.509 version 1 is accepted only where any is", async (t) => {
+    const server = await postgres(t, { password: true, tls: "version-1" })
+    for (const tls of [ "insecure", "prefer" ])
+        await (await opened(t, server.url("foo", { ca: undefined, tls }))).close()
+    for (const tls of [ "true", "verify-ca" ])
+        assert.match((await refusal(server.url("foo", { tls }), { port: server.port })).message, /version 1/)
+})
+
 test("a server that wants a client certificate gets it, and refuses who has none", async (t) => {
     const server = await postgres(t, { password: true, tls: true, clientCert: true })
     await (await opened(t, server.url("foo"))).close()

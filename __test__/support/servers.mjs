@@ -10,7 +10,7 @@
 //         await noLeftovers(server)
 //     })
 //
-// Options of all: `password` (a text, or true for a random one), `user`, `tls` (true, or "expired" or "wrong-name" for a
+// Options of all: `password` (a text, or true for a random one), `user`, `tls` (true, or "expired", "wrong-name" or "version-1" for a
 // server that shows such a certificate), `clientCert: true` (with tls: the server wants one), `config` (see below), `disk` (a disk of
 // its own of so many megabytes, for root, to be used up by `fillDisk()`).
 //

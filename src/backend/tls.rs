@@ -18,6 +18,10 @@ use std::fmt::Display;
 use std::path::Path;
 use std::sync::Arc;
 
+/// Reasons for which rustls has no variant, by the names that it prints.
+const VERSION_1: &str = "UnsupportedCertVersion";
+const IS_CA: &str = "CaUsedAsEndEntity";
+
 /// The configuration of a TLS client after `options`, without ALPN.
 ///
 /// `Kind::Tls` names the file that cannot be read or used, and why.
@@ -115,6 +119,12 @@ fn reject(reason: &CertificateError) -> String {
         }
         C::Revoked => "the server's certificate was revoked".to_owned(),
         C::BadSignature => "the server's certificate has a wrong signature".to_owned(),
+        other if other.to_string().contains(VERSION_1) => {
+            "the server's certificate is X.509 version 1: issue one with a subjectAltName".to_owned()
+        }
+        other if other.to_string().contains(IS_CA) => {
+            "the server's certificate is a CA's: issue one with basicConstraints=CA:FALSE".to_owned()
+        }
         other => format!("the server's certificate cannot be trusted ({other})"),
     }
 }
@@ -222,6 +232,19 @@ impl Verifier {
             provider: ring::default_provider(),
         }
     }
+
+    /// rustls cannot read the key of a version 1 certificate. Where any certificate will do, an attacker may as well sign with one of its own.
+    fn excuse(&self, error: rustls::Error) -> Result<HandshakeSignatureValid, rustls::Error> {
+        let accepts_any = match &self.rule {
+            Rule::Anything => true,
+            Rule::AnyName(_) => false,
+            Rule::Files(options) => options.tls == Tls::Insecure,
+        };
+        match accepts_any && error.to_string().contains(VERSION_1) {
+            true => Ok(HandshakeSignatureValid::assertion()),
+            false => Err(error),
+        }
+    }
 }
 
 impl ServerCertVerifier for Verifier {
@@ -258,7 +281,8 @@ impl ServerCertVerifier for Verifier {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls12_signature(message, cert, dss, &self.provider.signature_verification_algorithms)
+        let algorithms = &self.provider.signature_verification_algorithms;
+        verify_tls12_signature(message, cert, dss, algorithms).or_else(|error| self.excuse(error))
     }
 
     fn verify_tls13_signature(
@@ -267,7 +291,8 @@ impl ServerCertVerifier for Verifier {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls13_signature(message, cert, dss, &self.provider.signature_verification_algorithms)
+        let algorithms = &self.provider.signature_verification_algorithms;
+        verify_tls13_signature(message, cert, dss, algorithms).or_else(|error| self.excuse(error))
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -76,3 +76,6 @@ certificate ca client clientAuth DNS:client "$ends"
 certificate ca expired serverAuth,clientAuth DNS:localhost,IP:127.0.0.1,IP:::1 20210101000000Z
 certificate ca wrong-name serverAuth,clientAuth DNS:elsewhere.invalid "$ends"
 certificate unknown-ca unknown-client clientAuth DNS:unknown-client "$ends"
+# X.509 version 1, as OpenSSL 3.0 makes it when no extensions are named.
+key version-1-key.pem
+openssl req -new -key version-1-key.pem -subj /CN=localhost | openssl x509 -req -signkey version-1-key.pem -days 36500 -out version-1.pem

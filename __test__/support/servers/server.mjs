@@ -25,7 +25,7 @@ export const tlsFiles = Object.freeze({
 /** The server's own certificate and key for the option `tls`: true, "expired" or "wrong-name". */
 export function serverCertificate (tls) {
     const name = tls === true ? "server" : tls
-    if (![ "server", "expired", "wrong-name" ].includes(name))
+    if (![ "server", "expired", "wrong-name", "version-1" ].includes(name))
         throw new Error(`unknown value of option tls: ${tls}`)
     return { crt: join(certs, `${name}.pem`), key: join(certs, `${name}-key.pem`) }
 }
