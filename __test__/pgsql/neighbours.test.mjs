@@ -14,6 +14,12 @@ watchLeaks()
 
 const waiting = async (server) => (await server.admin.locks()).filter((lock) => !lock.granted).length
 
+/** Whether so many wait, and the one holder is the only other one with a lock: a restart has one too. */
+async function restarted (server, count) {
+    const locks = await server.admin.locks()
+    return locks.length === count + 1 && locks.filter((lock) => !lock.granted).length === count
+}
+
 /** Far more than anything takes that does not wait for a lock's end, in milliseconds. */
 const SOON = 15_000
 
@@ -45,7 +51,7 @@ for (const [ lock, warm ] of [ [ "a lock", false ], [ "a lock that often changes
         }
         for (let round = 0; round < 3; round++) {
             assert.ok(await took(server.admin.query("CREATE INDEX CONCURRENTLY ON cities (name)")) < SOON)
-            await waitFor(async () => await waiting(server) === turns.length, { what: "all to wait again" })
+            await waitFor(() => restarted(server, turns.length), { what: "all to wait again" })
             assert.deepEqual(order, [])
         }
         await mutexes[0].release()
@@ -54,6 +60,25 @@ for (const [ lock, warm ] of [ [ "a lock", false ], [ "a lock that often changes
         await Promise.all(mutexes.map((mutex) => mutex.close()))
         await noLeftovers(server)
     })
+
+test("readers that wait behind a writer do not join the holders when the waits restart", async (t) => {
+    const server = await postgres(t, { database: "postgres" })
+    await server.admin.query("CREATE TABLE cities (name text)")
+    const id = freshId()
+    const first = await (await opened(t, server.url(id))).lock({ shared: true })
+    const [ order, turns ] = [ [], [] ]
+    for (const [ place, shared ] of [ false, true, false, true ].entries()) {
+        const mutex = await opened(t, server.url(id, { connect_timeout: 31 + place }))
+        turns.push(mutex.withLock({ shared }, () => order.push(place)))
+        await waitFor(async () => await waiting(server) === place + 1, { what: "the next to wait" })
+    }
+    await server.admin.query("CREATE INDEX CONCURRENTLY ON cities (name)")
+    await waitFor(async () => order.length > 0 || await restarted(server, turns.length), { what: "all to wait again" })
+    assert.deepEqual(order, [])
+    await first.release()
+    await Promise.all(turns)
+    assert.deepEqual(order, [ 0, 1, 2, 3 ])
+})
 
 test("a wait keeps no snapshot for longer than half a minute", async (t) => {
     const server = await postgres(t, { password: true })

@@ -108,3 +108,30 @@ test("a try whose reply was lost does not mistake its own session for another ho
     await waitFor(async () => (await pids(server, true)).length === 0, { what: "the lock to be free" })
     await mutex.close()
 })
+
+test("a process that only calls query() follows a restart of the server", async (t) => {
+    const server = await postgres(t, { database: "postgres" })
+    const mutex = await opened(t, server.url("foo"))
+    const answers = () => waitFor(() => mutex.query().then(() => true, () => false), { what: "an answer" })
+    // After the first restart it has no main connection, whose end would tell of the second.
+    for (let round = 0; round < 2; round++) {
+        await server.restart()
+        await answers()
+    }
+})
+
+test("a silent connection that holds nothing is replaced long before the ttl", async (t) => {
+    const server = await postgres(t, { database: "postgres" })
+    const relay = await startRelay(t, server)
+    const mutex = await opened(t, server.url("foo", { ttl: 600, connect_timeout: 5 }, relay.port))
+    await mutex.withLock(() => {})
+    relay.mute()
+    await mutex.acquire({ timeout: 120_000 })
+    await mutex.close()
+})
+
+test("a wrong password is not hidden by another host that is down", async (t) => {
+    const server = await postgres(t, { password: true })
+    const url = server.url("foo", {}, { password: "wrong" }).replace(`:${server.port}`, `:${server.port},127.0.0.1:1`)
+    await assert.rejects(opened(undefined, url), { code: "ERR_AUTH" })
+})

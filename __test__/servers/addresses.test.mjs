@@ -115,6 +115,19 @@ for (const name of Object.keys(servers))
         assert.ok(said === "held" || name === "pgsql" && said === "lost", said)
     })
 
+test("pgsql: open() passes an address that accepts connections and closes them", async (t) => {
+    const server = await servers.pgsql(t)
+    const port = await listening(t, 0, "127.0.0.1", (socket) => socket.destroy())
+    await forwarding(t, server, port, "127.0.0.2")
+    const url = server.url("foo", { connect_timeout: 60 }, port).replace("127.0.0.1", "two.example")
+    const printed = await withHosts(t, HOSTS, `
+        const mutex = new (require(${packageFile}))(${JSON.stringify(url)})
+        mutex.open().then(() => mutex.close()).then(() => console.log("opened"))`)
+    if (printed === undefined)
+        return t.skip("needs a mount namespace")
+    assert.equal(printed, "opened")
+})
+
 test("pgsql: a process does not keep returning to an address that leads to a replica", async (t) => {
     const [ primary, replica ] = await Promise.all([ servers.pgsql(t), servers.pgsql(t, { standby: true }) ])
     // The primary lets the process in at the first address, and then moves to the second.

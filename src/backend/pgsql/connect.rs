@@ -44,6 +44,39 @@ pub struct Introduction {
     is_replica: bool,
 }
 
+/// The first session that `open` gets from one of the hosts, each within the time that it is given.
+pub async fn to_any_host<T>(login: &Login, open: impl AsyncFn(&Address, Duration) -> Result<T>) -> Result<T> {
+    let whole = login.options.connect_timeout;
+    let deadline = Instant::now() + whole;
+    let (mut last, mut refusal) = (Error::new(Kind::InvalidUrl, "the URL names no server"), None);
+    let mut hosts: Vec<_> = login.addresses.iter().enumerate().collect();
+    hosts.sort_by_key(|(index, _)| *index != login.last_host.get());
+    let count = u32::try_from(hosts.len()).unwrap_or(u32::MAX);
+    for (left, (index, address)) in (1..=count).rev().zip(hosts) {
+        let begun = Instant::now();
+        // Several hosts share the time, so that dead ones leave some for the next.
+        let share = ((deadline - begun) / left).max(whole / count);
+        match open(address, if left == 1 { whole } else { share }).await {
+            Ok(session) => {
+                // The first place has the smallest share, which a slow host would miss.
+                let is_quick = begun.elapsed() * 2 < whole / count;
+                login.last_host.set(if is_quick { index } else { 0 });
+                return Ok(session);
+            }
+            // It says more than that another host is down. But it must not end a wait for a host that has let us in before.
+            Err(error) if matches!(error.kind, Kind::Auth | Kind::Tls) && !login.was_in.get() => refusal = Some(error),
+            // The error does not depend on which host was tried first.
+            Err(error) if index + 1 == login.addresses.len() => last = error,
+            Err(_) => {}
+        }
+        login
+            .last_address
+            .update(|last| last.map(|(reached, _)| (reached, true)));
+    }
+    login.last_host.set(0);
+    Err(refusal.unwrap_or(last))
+}
+
 /// Connects to `address` within `limit`, and makes sure that locks can be kept there.
 ///
 /// # Errors
@@ -183,8 +216,22 @@ async fn dial(login: &Login, address: &Address, deadline: Instant) -> Result<Lin
     {
         found.rotate_left(at + usize::from(has_failed));
     }
-    let attempt = |skipped| log_in(login, address, &found[skipped..], config.clone(), deadline);
-    staggered(found.len(), deadline - Instant::now(), attempt).await
+    let from = async |first: usize| {
+        let attempt = |skipped| log_in(login, address, &found[first + skipped..], config.clone(), deadline);
+        staggered(found.len() - first, deadline - Instant::now(), attempt).await
+    };
+    let mut outcome = from(0).await;
+    // Later connections begin behind an address that has failed, but an `open()` that fails has none.
+    for first in (1..found.len()).filter(|_| !login.was_in.get() && Instant::now() < deadline) {
+        let Err(error) = &outcome else { break };
+        if error.kind == Kind::Connect {
+            match from(first).await {
+                Err(error) if error.kind == Kind::Connect => {}
+                better => outcome = better,
+            }
+        }
+    }
+    outcome
 }
 
 /// The outcome of the first of `count` attempts, unless a later one gets an answer sooner. Each begins after its share of `limit`, and the

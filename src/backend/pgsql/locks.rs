@@ -1,5 +1,7 @@
 //! What this process has at one server: the requests, and how each gets its lock, keeps it and gives it back.
 
+mod idle;
+
 use super::control::{Control, Standing};
 use super::key::Keys;
 use super::login::{Fault, Login, SessionId, uncancelled};
@@ -13,18 +15,10 @@ use crate::backend::{Ask, Context, Owner, Refusal, Released, Taken};
 use crate::core::mode::Mode;
 use crate::error::{Error, Result};
 use crate::url::Server;
-use std::cell::{Cell, RefCell};
+use idle::Idle;
+use std::cell::RefCell;
 use std::collections::HashMap;
 use std::rc::{Rc, Weak};
-use std::time::Duration;
-use tokio::time::{Instant, sleep};
-
-/// How long connections stay open when nobody holds or waits, at most.
-const IDLE: Duration = Duration::from_secs(10);
-/// The same in a template, which nobody can copy meanwhile: CREATE DATABASE waits for up to 5 s.
-const IDLE_IN_TEMPLATE: Duration = Duration::from_secs(1);
-/// How often somebody looks whether there are connections to close.
-const TIDY: Duration = Duration::from_millis(500);
 
 /// What this process has at one server.
 pub struct Locks {
@@ -35,10 +29,7 @@ pub struct Locks {
     pub requests: RefCell<HashMap<Owner, Rc<Request>>>,
     pub claims: Rc<Claims>,
     keys: Keys,
-    /// How long connections stay open when nobody holds or waits.
-    idle: Duration,
-    used: Cell<Instant>,
-    is_tidying: Cell<bool>,
+    idle: Idle,
 }
 
 impl Locks {
@@ -47,10 +38,7 @@ impl Locks {
         let login = Rc::new(Login::new(server, context, name));
         let control = Rc::new(Control::new(&login));
         let claims: Rc<Claims> = Rc::default();
-        let idle = match server.database.as_deref() {
-            None | Some("template1") => IDLE_IN_TEMPLATE,
-            Some(_) => IDLE.min(login.terms.ttl),
-        };
+        let idle = Idle::new(server);
         Rc::new_cyclic(|this: &Weak<Locks>| {
             let this = this.clone();
             // A new login has nobody yet who listens.
@@ -68,8 +56,6 @@ impl Locks {
                 claims,
                 keys: Keys::default(),
                 idle,
-                used: Cell::new(Instant::now()),
-                is_tidying: Cell::new(false),
             }
         })
     }
@@ -81,31 +67,6 @@ impl Locks {
     pub fn forget(self: &Rc<Self>, owner: &Owner) {
         self.requests.borrow_mut().remove(owner);
         self.tidy_soon();
-    }
-
-    /// Closes connections when nobody has needed them for a while.
-    pub fn tidy_soon(self: &Rc<Self>) {
-        self.used.set(Instant::now());
-        if self.is_tidying.replace(true) {
-            return;
-        }
-        let this = Rc::downgrade(self);
-        tokio::task::spawn_local(async move {
-            loop {
-                sleep(TIDY).await;
-                let Some(this) = this.upgrade() else { return };
-                let (some_idle, in_use) = (this.waiting.tidy(), !this.requests.borrow().is_empty());
-                let is_over = this.used.get().elapsed() >= this.idle;
-                if !in_use && is_over {
-                    this.main.close();
-                    let _ = this.control.close();
-                    this.login.home.set(None);
-                }
-                if !some_idle && (in_use || is_over) {
-                    return this.is_tidying.set(false);
-                }
-            }
-        });
     }
 
     /// Resolves when the server has granted or refused the lock. A grant that is there already is dated anew. The work goes on if nobody waits

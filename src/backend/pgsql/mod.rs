@@ -45,6 +45,7 @@ use crate::error::{Error, Kind, Result};
 use crate::url::Server;
 use async_trait::async_trait;
 use std::collections::{BTreeSet, HashMap};
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -85,7 +86,9 @@ impl Pgsql {
         let locks = &self.0;
         locks.tidy_soon();
         let ours = locks.requests.borrow().values().cloned().collect();
-        query::query(&locks.control, wanted, ours, &locks.login.context.identity).await
+        let answer = query::query(&locks.control, wanted, ours, &locks.login.context.identity).await;
+        // The server may have been replaced, and only a request would find that out.
+        answer.inspect_err(|_| locks.leave_if_unused())
     }
 }
 
@@ -193,7 +196,15 @@ impl Backend for Pgsql {
         let beat = |session: Rc<Session>| {
             let (claims, waiting) = (locks.claims.clone(), locks.waiting.clone());
             async move {
-                session.beat().await;
+                let limit = session.login.options.connect_timeout;
+                let mut beat = pin!(session.beat());
+                if timeout(limit, &mut beat).await.is_err() {
+                    // Only holds are worth waiting for the end of the lease.
+                    if claims.all(|claim| answering(claim) && claim.is_at(&session)).is_empty() {
+                        session.cut(login::silent(&session.peer, limit));
+                    }
+                    beat.await;
+                }
                 // Each hold lives as long as its own session, whatever is heard of the others.
                 for claim in claims.all(|claim| session.is_open() && claim.is_at(&session)) {
                     claim

@@ -89,35 +89,15 @@ pub struct Session {
 }
 
 impl Session {
-    /// Opens a session at the first address that lets us in, ready for what it is for.
+    /// Opens a session at the first host that lets us in, ready for what it is for.
     pub async fn open(login: &Rc<Login>, purpose: Purpose) -> Result<Rc<Self>> {
         if purpose == Purpose::Main {
             login.is_pooled.set(false);
         }
-        let mut last = Error::new(Kind::InvalidUrl, "the URL names no server");
-        let mut hosts: Vec<_> = login.addresses.iter().enumerate().collect();
-        hosts.sort_by_key(|(index, _)| *index != login.last_host.get());
-        for (tried, &(index, address)) in hosts.iter().enumerate() {
-            // Several hosts share the time, so that a dead first one leaves some for the next.
-            let left = u32::try_from(hosts.len() - tried).unwrap_or(u32::MAX);
-            let begun = clock::now();
-            match Self::open_at(login, purpose, address, login.options.connect_timeout / left).await {
-                Ok(session) => {
-                    // The first place has the smallest share, which a slow host would miss.
-                    let is_quick = clock::now().since(begun) * 2 < login.options.connect_timeout / hosts.len() as u32;
-                    login.last_host.set(if is_quick { index } else { 0 });
-                    return Ok(session);
-                }
-                // The error does not depend on which host was tried first.
-                Err(error) if index + 1 == hosts.len() => last = error,
-                Err(_) => {}
-            }
-            login
-                .last_address
-                .update(|last| last.map(|(reached, _)| (reached, true)));
-        }
-        login.last_host.set(0);
-        Err(last)
+        connect::to_any_host(login, async |address, limit| {
+            Self::open_at(login, purpose, address, limit).await
+        })
+        .await
     }
 
     async fn open_at(login: &Rc<Login>, purpose: Purpose, address: &Address, limit: Duration) -> Result<Rc<Self>> {

@@ -84,11 +84,15 @@ fn suffix(mode: Mode) -> &'static str {
 const WAIT: &str = "DO $$/* ipc-mutex waits for a lock ";
 const STEALS: &str = "to steal it ";
 
+/// The key of the lock that [`begin_anew`] holds while it runs.
+const RESTART: (i32, i32) = (1_768_973_101, 1_970_632_053);
+
 /// Waits for a lock in the server's queue. Must be executed by itself, outside of a transaction.
 ///
 /// A statement that waits keeps a snapshot: CREATE INDEX CONCURRENTLY waits for it, and VACUUM removes nothing that is younger. So the
 /// wait can be interrupted, by [`begin_anew`] or `lock_timeout`, and begins anew behind a commit, which drops the snapshot. The lock may
 /// have been granted in the moment of the interruption, hence the look, which comes first if an interruption went by the net (`again`).
+/// An interrupted reader stays out of the queue until [`begin_anew`] interrupts it once more, or has ended.
 pub fn wait(mode: Mode, key: Key, steals: bool, again: bool) -> String {
     let suffix = suffix(mode);
     let what = if steals { STEALS } else { "" };
@@ -102,9 +106,16 @@ pub fn wait(mode: Mode, key: Key, steals: bool, again: bool) -> String {
          AND granted AND classid::bigint = {class} AND objid::bigint = {object} AND objsubid = {sub}) THEN RETURN; END IF; "
     );
     let first = if again { &*look } else { "" };
+    let interrupted = "EXCEPTION WHEN lock_not_available OR deadlock_detected OR query_canceled THEN";
+    let aside = match mode {
+        Mode::Exclusive => String::new(),
+        Mode::Shared => {
+            format!("BEGIN PERFORM pg_catalog.pg_advisory_xact_lock_shared{RESTART:?}; {interrupted} END; COMMIT; ")
+        }
+    };
     format!(
         "{WAIT}{what}*/BEGIN {first}LOOP BEGIN PERFORM pg_catalog.pg_advisory_lock{suffix}({number}); RETURN; \
-         EXCEPTION WHEN lock_not_available OR deadlock_detected OR query_canceled THEN {look}END; COMMIT; END LOOP; END$$"
+         {interrupted} {look}END; COMMIT; {aside}END LOOP; END$$"
     )
 }
 
@@ -124,7 +135,7 @@ fn waits(version: i32) -> String {
     let since = waiting_since(version);
     let steals = format!("pg_catalog.starts_with(a.query, '{WAIT}{STEALS}')");
     format!(
-        "SELECT l.pid, l.classid, l.objid, l.objsubid, l.virtualtransaction, {since} AS since, {steals} AS steals, pg_catalog.row_number() \
+        "SELECT l.pid, l.classid, l.objid, l.objsubid, l.mode, l.virtualtransaction, {since} AS since, {steals} AS steals, pg_catalog.row_number() \
          OVER (PARTITION BY l.classid, l.objid, l.objsubid ORDER BY {steals} DESC, {since} NULLS LAST, l.pid) AS place \
          FROM pg_catalog.pg_locks l JOIN pg_catalog.pg_stat_get_activity(NULL) a ON a.pid = l.pid \
          WHERE l.locktype = 'advisory' AND NOT l.granted AND {DATABASE} AND pg_catalog.starts_with(a.query, '{WAIT}')"
@@ -148,14 +159,18 @@ pub fn look_around(version: i32, seconds: u64) -> String {
 /// Has all waits of sessions like ours begin anew, in the order of their queues, so that they keep it: the next in a queue is disturbed when the one
 /// before it waits again, or after two seconds. A lock that is released meanwhile may go to the wrong one, so this is done once: by one of the
 /// processes that have found it necessary, if it still is. Waits that this role sees but may not cancel are left to their own role.
+///
+/// In turn 0 all readers step aside, and each comes back in its own turn. Otherwise the server would let them join the readers that hold the lock,
+/// in the moment in which the writer before them is out of the queue.
 pub fn begin_anew(version: i32, seconds: u64) -> String {
     let (waits, look) = (waits(version), look_around(version, seconds));
+    let restart = RESTART.0;
     format!(
         "DO $anew$DECLARE turn record; waiter int; skipped int[] := ARRAY[]::int[]; BEGIN \
-         IF NOT pg_catalog.pg_try_advisory_xact_lock(1768973101, 1970632053) THEN RETURN; END IF; \
+         IF NOT pg_catalog.pg_try_advisory_xact_lock{RESTART:?} THEN RETURN; END IF; \
          IF EXISTS (SELECT FROM ({look}) l(is_needed) WHERE is_needed) THEN \
-         FOR turn IN SELECT pg_catalog.array_agg(w.pid) AS pids, pg_catalog.array_agg(w.virtualtransaction) AS waits \
-         FROM ({waits}) w GROUP BY w.place ORDER BY w.place LOOP \
+         FOR turn IN SELECT t.number, pg_catalog.array_agg(w.pid) AS pids, pg_catalog.array_agg(w.virtualtransaction) AS waits \
+         FROM ({waits}) w, LATERAL (SELECT w.place UNION SELECT 0 WHERE w.mode = 'ShareLock') t(number) GROUP BY t.number ORDER BY t.number LOOP \
          FOREACH waiter IN ARRAY turn.pids LOOP BEGIN PERFORM pg_catalog.pg_cancel_backend(waiter); \
          EXCEPTION WHEN insufficient_privilege THEN skipped := pg_catalog.array_append(skipped, waiter); END; END LOOP; \
          FOR look IN 1..400 LOOP \
@@ -163,7 +178,8 @@ pub fn begin_anew(version: i32, seconds: u64) -> String {
          EXIT WHEN NOT EXISTS (SELECT FROM ROWS FROM (pg_catalog.unnest(turn.pids), pg_catalog.unnest(turn.waits)) s(pid, wait) \
          JOIN pg_catalog.pg_stat_activity a ON a.pid = s.pid WHERE s.pid <> ALL (skipped) \
          AND NOT EXISTS (SELECT FROM pg_catalog.pg_locks l WHERE l.pid = s.pid AND l.locktype = 'advisory' \
-         AND (l.classid::bigint, l.objsubid) <> ({MARKERS}, 2) AND (l.granted OR l.virtualtransaction <> s.wait))); \
+         AND (l.classid::bigint, l.objsubid) <> ({MARKERS}, 2) AND (turn.number = 0 OR (l.classid::bigint, l.objsubid) <> ({restart}, 2)) \
+         AND (l.granted OR l.virtualtransaction <> s.wait))); \
          END LOOP; END LOOP; END IF; END$anew$"
     )
 }

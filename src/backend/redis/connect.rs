@@ -60,12 +60,24 @@ pub(super) async fn open(
         });
         found.into_iter().map(Some).collect()
     };
+    let server = &peer.server;
+    let credentials = timeout_at(deadline, server.credentials.current(server.options.connect_timeout))
+        .await
+        .map_err(|_| peer.error(Kind::Connect, "no credentials in time (option credentials)"))??;
     let mut failure = Fault::from(peer.error(Kind::Connect, "its name has no address"));
     for (at, address) in (0_u32..).zip(&addresses) {
         let rest = u32::try_from(addresses.len()).unwrap_or(u32::MAX) - at;
         let share = deadline.saturating_duration_since(Instant::now()) / rest;
         let step = Cell::default();
-        let attempt = attempt(peer, *address, name, pushes.clone(), before.as_ref(), &step);
+        let attempt = attempt(
+            peer,
+            &credentials,
+            *address,
+            name,
+            pushes.clone(),
+            before.as_ref(),
+            &step,
+        );
         let failed = match timeout(share, attempt).await {
             Ok(Ok(opened)) => return Ok(opened),
             Ok(Err(fault)) => fault,
@@ -81,15 +93,13 @@ pub(super) async fn open(
 
 async fn attempt(
     peer: &Peer,
+    credentials: &Credentials,
     address: Option<SocketAddr>,
     name: &str,
     pushes: Option<mpsc::UnboundedSender<PushInfo>>,
     before: Option<&Name>,
     step: &Cell<&'static str>,
 ) -> Result<Opened, Fault> {
-    step.set("no credentials in time (option credentials)");
-    let server = &peer.server;
-    let credentials = server.credentials.current(server.options.connect_timeout).await?;
     step.set("no TCP connection in time");
     let stream = Bounded::new(dial(peer, address, step).await?);
     let came = stream.came.clone();
@@ -102,9 +112,10 @@ async fn attempt(
     if let Some(pushes) = pushes {
         config = config.set_push_sender(pushes);
     }
-    let (mut connection, driver) = MultiplexedConnection::new_with_config(&login(server, &credentials), stream, config)
-        .await
-        .map_err(|error| peer.refused(&error))?;
+    let (mut connection, driver) =
+        MultiplexedConnection::new_with_config(&login(&peer.server, credentials), stream, config)
+            .await
+            .map_err(|error| peer.refused(&error))?;
     let mut driver = driver.boxed_local();
     let hello = tokio::select! {
         hello = introduce(&mut connection, name, before, listens) => hello.map_err(|error| peer.refused(&error))?,
