@@ -68,6 +68,16 @@ test("one that becomes another program again and again, while this program has o
     assert.ok(existsSync(join(folder, "done")))
 })
 
+test("one that has cleared its environment, while this program has other children, whose daemons do not count", { skip }, async (t) => {
+    const { folder, url } = place(t)
+    const until = (file) => `until [ -e ${folder}/${file} -o ! -e ${folder} ]; do sleep 0.05; done`
+    // The neighbour's daemon is born after the command, and lives until the test's folder is gone.
+    const by = [ "sh", "-c", `{ ${until("begun")}; setsid sh -c 'echo >${folder}/born; ${until("never")}' & } >/dev/null 2>&1 & exec "$@"`, "sh" ]
+    const command = `echo >${folder}/begun; ${until("born")}; env -i setsid sh -c 'sleep 0.5; echo >${folder}/done' >/dev/null 2>&1 & sleep 0.1`
+    const { code } = await run(t, "ipc-mutex", [ "exec", url, ...shell(command) ], { by })
+    assert.deepEqual([ code, existsSync(join(folder, "done")) ], [ 0, true ])
+})
+
 test("one in a session of its own, while this program can open no file", { skip }, async (t) => {
     const { folder, url } = place(t)
     const command = `setsid sh -c 'sleep 0.5; echo >${folder}/done' >/dev/null 2>&1 & prlimit --pid $PPID --nofile=5`

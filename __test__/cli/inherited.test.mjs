@@ -31,7 +31,7 @@ const SCRIPTS = {
     "no standard input": "RUN sh -c 'echo ok; read x || echo none' <&-",
     "a closed pipe": "RUN yes | head -1; echo ${PIPESTATUS[0]}",
     "an ignored SIGHUP, by nohup": "nohup RUN sh -c 'kill -HUP $$; echo survived'; true",
-    "ignored signals, by a script": "trap '' INT TERM; RUN sh -c 'kill -INT $$; kill -TERM $$; echo survived'; true",
+    "ignored signals, by a script": "trap '' INT TERM PIPE XFSZ; RUN sh -c 'for each in INT TERM PIPE XFSZ; do kill -$each $$; done; echo survived'; true",
     "an ignored SIGHUP, by nohup of its parent": "nohup flock outer env -u _ RUN sh -c 'kill -HUP $$; echo survived'; true",
     "ignored signals, by a shell with the name of a script": "ln -s $BASH job; trap '' TERM; ./job -c '\"$@\"; true' job RUN sh -c 'kill $$; echo survived'",
     "signals that are not ignored": "RUN sh -c 'kill -HUP $$; echo survived'; echo $?",

@@ -27,7 +27,7 @@ function parse (args, options) {
         // What follows the first sentence is advice for another situation, and goes over several lines.
         const [ sentence ] = error.message.split(/\.(?:\s|$)|\n/)
         // A URL with a password may stand where an option was expected.
-        throw usage(`${sentence[0].toLowerCase()}${sentence.slice(1).replace(/:\/\/[^']*/, "://***")} (see --help)`)
+        throw usage(`${sentence[0].toLowerCase()}${sentence.slice(1).replace(/:\/\/[^]*?(?='?$)/, "://***")} (see --help)`)
     }
 }
 

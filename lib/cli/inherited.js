@@ -10,7 +10,7 @@ const path = require("node:path")
  */
 
 /** Without SIGQUIT: bash ignores that always, and its children do not. */
-const IGNORABLE = [ "SIGHUP", "SIGINT", "SIGTERM", "SIGUSR1", "SIGUSR2", "SIGALRM" ]
+const IGNORABLE = [ "SIGHUP", "SIGINT", "SIGTERM", "SIGUSR1", "SIGUSR2", "SIGALRM", "SIGPIPE", "SIGXFSZ" ]
 
 /** Not `process.ppid`: `/proc` may have the numbers of an outer PID namespace. */
 const parent = Number(status("self", "PPid"))

@@ -48,6 +48,6 @@ function inTheWay ({ held }) {
 }
 
 /** A command in messages and labels: in the place of its path may stand a URL, a variable or a whole command line, with a password. */
-const nameOf = (file) => file.replace(/(:\/\/|=|\s(?=-))[^]*/, "$1***")
+const nameOf = (file) => file.replace(/(:\/\/|=|\s(?=-)|:(?=[^/\\]*@))[^]*/, "$1***")
 
 module.exports = { nameOf, span, ago, whoIs, inTheWay }

@@ -1,10 +1,11 @@
 //! All processes that come from a command: its group, and those that have left it for a group or session of their own, as `timeout` or
 //! a shell with job control does. The latter are known by their parent. Orphans become children of this process, which may have others:
-//! those of a container whose first process it is, or of the program that became this one. Then orphans are known by a mark in
-//! their environment.
+//! those of a container whose first process it is, or of the program that became this one. Then orphans are known by their
+//! environment, see [`Orphans`].
 
 use super::process::Process;
 use libc::{c_int, pid_t};
+use std::collections::HashSet;
 use std::io;
 use std::sync::atomic::{AtomicI32, Ordering::Relaxed};
 
@@ -23,7 +24,10 @@ const FROM_BACKGROUND: [c_int; 2] = [libc::SIGTTIN, libc::SIGTTOU];
 pub enum Orphans {
     /// All children of this process.
     Children,
-    /// Those of them that have this mark in `IPC_MUTEX_EXEC`.
+    /// All but those that come from other children of this process, such as a `tee` for its output. Those lack this mark, and are in a group that was
+    /// there before the command, or have the environment of this process.
+    NewChildren { mark: String, groups: HashSet<pid_t> },
+    /// As first process of a container, where orphans come from anywhere: those that have this mark in `IPC_MUTEX_EXEC`.
     MarkedChildren(String),
     /// The same once that process is dead: whoever looks after them then looks after this process, too.
     MarkedSiblings(String),
@@ -168,10 +172,14 @@ impl Family {
     /// Whether an orphan comes from the command.
     #[cfg(target_os = "linux")]
     fn is_ours(&self, process: &Process) -> io::Result<bool> {
-        match &self.orphans {
-            Orphans::Children => Ok(true),
-            Orphans::MarkedChildren(mark) | Orphans::MarkedSiblings(mark) => process.is_marked(mark),
-        }
+        Ok(match &self.orphans {
+            Orphans::Children => true,
+            Orphans::NewChildren { mark, groups } => {
+                let variables = process.variables()?;
+                is_marked(&variables, mark) || !(groups.contains(&process.group) || are_like_ours(&variables))
+            }
+            Orphans::MarkedChildren(mark) | Orphans::MarkedSiblings(mark) => is_marked(&process.variables()?, mark),
+        })
     }
 
     #[cfg(not(target_os = "linux"))]
@@ -193,6 +201,27 @@ impl Family {
     pub fn terminal_stop(&self, heard: Option<c_int>) -> Option<c_int> {
         heard
     }
+}
+
+/// Whether the mark is among these variables, each of which ends with NUL.
+#[cfg(target_os = "linux")]
+fn is_marked(variables: &[u8], mark: &str) -> bool {
+    let marks = |variable| <[u8]>::strip_prefix(variable, MARK.as_bytes())?.strip_prefix(b"=");
+    let marks = variables.split(|byte| *byte == 0).filter_map(marks);
+    marks
+        .flat_map(|marks| marks.split(|byte| *byte == b' '))
+        .any(|each| each == mark.as_bytes())
+}
+
+/// Whether most variables of this process are among them, but for those that shells change. `env -i`, `su -` and a process title leave few.
+#[cfg(target_os = "linux")]
+fn are_like_ours(variables: &[u8]) -> bool {
+    let theirs: HashSet<&[u8]> = variables.split(|byte| *byte == 0).collect();
+    let ours =
+        std::env::vars_os().filter(|(name, _)| !["_", "SHLVL", "PWD", "OLDPWD"].iter().any(|changed| name == changed));
+    let (same, others): (Vec<_>, Vec<_>) = ours
+        .partition(|(name, value)| theirs.contains(&*[name.as_encoded_bytes(), value.as_encoded_bytes()].join(&b'=')));
+    same.len() > 3 * others.len()
 }
 
 /// Whether there was somebody to send it to.

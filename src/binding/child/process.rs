@@ -1,7 +1,5 @@
 //! A process as `/proc` shows it. That may have the numbers of an outer PID namespace, as after `unshare --pid` without `--mount-proc`.
 
-#[cfg(target_os = "linux")]
-use super::family::MARK;
 use libc::{c_int, pid_t};
 #[cfg(target_os = "linux")]
 use std::{fs, io, io::Read, path::Path, path::PathBuf, thread, time::Duration};
@@ -128,22 +126,16 @@ impl Process {
         })
     }
 
-    /// Whether the mark is in its environment. What has ended has none.
+    /// Its environment: variables that each end with NUL. What has ended or is hidden has none.
     ///
     /// # Errors
     /// The system lacks descriptors or memory.
-    pub fn is_marked(&self, mark: &str) -> io::Result<bool> {
-        let is_mark = |variable: &[u8]| {
-            variable
-                .strip_prefix(MARK.as_bytes())
-                .and_then(|rest| rest.strip_prefix(b"="))
-                .is_some_and(|marks| marks.split(|byte| *byte == b' ').any(|each| each == mark.as_bytes()))
-        };
+    pub fn variables(&self) -> io::Result<Vec<u8>> {
         let mut patience = EXECUTING;
         while let Some(now) = Self::read(self.number)?.filter(|now| now.state != 'Z' && !patience.is_zero()) {
             match shown(environment(self.number))? {
                 None => break,
-                Some(variables) if !variables.is_empty() => return Ok(variables.split(|byte| *byte == 0).any(is_mark)),
+                Some(variables) if !variables.is_empty() => return Ok(variables),
                 Some(_) => {}
             }
             // It has none, or is becoming another program, of which that seems true for a moment, too.
@@ -151,7 +143,7 @@ impl Process {
             patience = patience.saturating_sub(EXECUTING / looks);
             thread::sleep(EXECUTING / 1000);
         }
-        Ok(false)
+        Ok(Vec::new())
     }
 }
 

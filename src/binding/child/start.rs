@@ -26,7 +26,7 @@ pub fn start(
     // SAFETY: only gives a number.
     let own = unsafe { libc::getpid() };
     let mark = format!("{own}-{token}");
-    let alone = is_alone();
+    let orphans = orphans(&mark)?;
     let neighbours = hand_over && has_neighbours();
     let guard = Guard::start(&mark, grace, &descriptors)?;
     let told = guard.descriptor();
@@ -75,11 +75,7 @@ pub fn start(
     let child = Child {
         family: Family {
             group: process.id().cast_signed().into(),
-            orphans: if alone {
-                Orphans::Children
-            } else {
-                Orphans::MarkedChildren(mark)
-            },
+            orphans,
             guard: guard.pid,
         },
         guard,
@@ -120,8 +116,13 @@ pub fn pipe() -> io::Result<(OwnedFd, File)> {
     Ok((reader.into(), OwnedFd::from(writer).into()))
 }
 
-/// Whether all children of this process will come from the command, orphans too. The program that became this one may have had others.
-fn is_alone() -> bool {
+/// Which children of this process will come from the command. The program that became this one may have had others.
+#[cfg(target_os = "linux")]
+fn orphans(mark: &str) -> io::Result<Orphans> {
+    let mark = mark.to_owned();
+    if std::process::id() == 1 {
+        return Ok(Orphans::MarkedChildren(mark));
+    }
     // SAFETY: plain data, for which all zeros are valid; and a pointer to it.
     let result = unsafe {
         let mut about = mem::zeroed::<libc::siginfo_t>();
@@ -132,7 +133,18 @@ fn is_alone() -> bool {
             libc::WEXITED | libc::WNOHANG | libc::WNOWAIT,
         )
     };
-    cfg!(target_os = "linux") && result == -1 && std::process::id() != 1
+    if result == -1 {
+        return Ok(Orphans::Children);
+    }
+    let (_, all) = super::process::Process::all()?;
+    // Each may yet begin a group of its own.
+    let groups = all.iter().flat_map(|process| [process.group, process.pid]).collect();
+    Ok(Orphans::NewChildren { mark, groups })
+}
+
+#[cfg(not(target_os = "linux"))]
+fn orphans(_mark: &str) -> io::Result<Orphans> {
+    Ok(Orphans::Children)
 }
 
 /// Whether our group has others than those that wait for us, as what `npm-run-all --parallel` starts beside us: they need the terminal as well.
