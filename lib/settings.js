@@ -35,9 +35,10 @@ function url (value) {
     if (typeof text !== "string")
         return text
     // The parser drops these too, wherever they stand.
-    const found = REMOTE.exec(text.replace(/^[\0-\x20]+|[\0-\x20]+$|[\t\n\r]+/g, ""))
+    const trimmed = text.replace(/^[\0-\x20]+|[\0-\x20]+$|[\t\n\r]+/g, "")
+    const found = REMOTE.exec(trimmed)
     if (found === null)
-        return text
+        return trimmed.startsWith("lpm:") ? trimmed : text
     const [ , before, after ] = found
     const { pathname, search, hash } = new WhatwgUrl(`rpm://h${after}`)
     return before + (after.startsWith("/") ? pathname : "") + search + hash

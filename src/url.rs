@@ -252,12 +252,15 @@ fn remote(scheme: Scheme, length: usize, rest: &str) -> Result<Parsed> {
     let parameter = query.split(['=', '&']).next().unwrap_or_default();
     if [path, parameter, fragment]
         .iter()
-        .any(|behind| is_cut_password(scheme, authority, behind))
+        .any(|behind| authority::is_cut_password(scheme, authority, behind))
     {
         return Err(invalid(
             "invalid user or password in URL: write \"@\", \":\", \"/\", \"?\" and \"#\" percent-encoded",
         )
-        .because("if there is none, write \"@\" before the host"));
+        .because(match authority.contains('@') {
+            true => "if the \"@\" is part of a name, write the server's port",
+            false => "if there is none, write \"@\" before the host",
+        }));
     }
     let Path {
         database,
@@ -300,18 +303,6 @@ fn remote(scheme: Scheme, length: usize, rest: &str) -> Result<Parsed> {
         unknown_parameters: query.unknown,
         ignored_path: ignored,
     })
-}
-
-/// Whether the rest of a password with a slash stands in `behind`: it would be shown as the lock's name. `x:12/hunter2@host/foo` has the form of
-/// host, port and path; of `x:/hunter2@host/foo`, `new URL()` makes `x/hunter2@host/foo`. The server's usual port is taken for one.
-fn is_cut_password(scheme: Scheme, authority: &str, behind: &str) -> bool {
-    let host = authority.rsplit(']').next().unwrap_or_default();
-    let after = behind.rsplit_once('@').map(|(_, after)| after);
-    // What stands in the place of the user for Redis and Consul.
-    let is_placeholder = authority.split(':').next() == Some("x");
-    !authority.contains('@')
-        && !authority.ends_with(&format!(":{}", scheme.default_port()))
-        && after.is_some_and(|after| is_placeholder || host.ends_with(':') || after.contains('/'))
 }
 
 /// What the path of a URL says.

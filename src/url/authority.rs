@@ -20,6 +20,23 @@ pub(super) fn read(scheme: Scheme, text: &str) -> Result<(Credentials, Vec<Addre
     Ok((credentials, addresses(scheme, hosts)?))
 }
 
+/// Whether the rest of a password with a slash stands in `behind`: it would be shown as the lock's name. `x:12/hunter2@host/foo` has the form of
+/// host, port and path, and so has `x:p@ss/hunter2@host/foo`; of `x:/hunter2@host/foo`, `new URL()` makes `x/hunter2@host/foo`. The server's usual
+/// port is taken for one, and so is any behind a password.
+pub(super) fn is_cut_password(scheme: Scheme, authority: &str, behind: &str) -> bool {
+    let Some((_, after)) = behind.rsplit_once('@') else {
+        return false;
+    };
+    let host = authority.rsplit([']', '@']).next().unwrap_or_default();
+    if let Some((userinfo, _)) = authority.rsplit_once('@') {
+        return userinfo.contains(':') && !host.contains(':') && after.contains('/');
+    }
+    // What stands in the place of the user for Redis and Consul.
+    let is_placeholder = authority.split(':').next() == Some("x");
+    !authority.ends_with(&format!(":{}", scheme.default_port()))
+        && (is_placeholder || host.ends_with(':') || after.contains('/'))
+}
+
 /// Redis and Consul know no user here: 1.x ignored what stands before the colon, and people write `x:`.
 fn credentials(scheme: Scheme, userinfo: &str) -> Result<Credentials> {
     let (user, password) = userinfo.split_once(':').unwrap_or((userinfo, ""));

@@ -41,7 +41,17 @@ pub fn mask(text: &str) -> String {
         None if text.contains("://") => masked_port(before),
         None => before.to_owned(),
     };
-    format!("{scheme}{before}{}", masked_query(query))
+    format!("{scheme}{}{}", plain_part(&before), masked_query(query))
+}
+
+/// `text` up to the first sign of another syntax, in which a password may follow: parameters, JSON, a percent-encoded URL.
+fn plain_part(text: &str) -> String {
+    let lower = text.to_ascii_lowercase();
+    let signs = ["=", "{\"", "{'", "{ ", "{\n", "%3a", "%3d"].into_iter();
+    match signs.filter_map(|sign| Some(lower.find(sign)? + sign.len())).min() {
+        Some(end) => format!("{}***", &text[..end]),
+        None => text.to_owned(),
+    }
 }
 
 /// `text`, at most a hundred-odd characters of it, control characters escaped.
@@ -99,7 +109,7 @@ fn is_port(text: &str) -> bool {
 /// With its question mark. What has no name is the rest of a password with a `?` or `&`.
 fn masked_query(query: &str) -> String {
     let pair = |pair: &str| match pair.split_once('=') {
-        Some((name, _)) if HARMLESS.contains(&name) => pair.to_owned(),
+        Some((name, value)) if HARMLESS.contains(&name) => format!("{name}={}", plain_part(value)),
         Some((name, _)) => format!("{name}=***"),
         None => "***".to_owned(),
     };

@@ -82,13 +82,16 @@ fn shown(name: &str) -> String {
     shorten(text)
 }
 
-/// Whether parameters about TLS stand in a path or a value, where they would be ignored: `foo&tls=true`.
+/// Whether parameters about TLS or passwords stand in a path or a value, where they would be ignored: `foo&tls=true`.
 pub(super) fn is_hidden_in(text: &str) -> bool {
     text.to_ascii_lowercase()
         .split(['&', ';', '?'])
         .skip(1)
         .filter_map(|part| part.split_once('='))
-        .any(|(name, _)| name.contains("tls") || name.contains("ssl") || matches!(name, "ca" | "crt"))
+        .any(|(name, _)| {
+            ["tls", "ssl", "password"].iter().any(|word| name.contains(word))
+                || matches!(name, "ca" | "crt" | "pass" | "pwd" | "token" | "secret" | "auth")
+        })
 }
 
 fn is_known(scheme: Scheme, name: &str) -> bool {

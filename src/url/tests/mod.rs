@@ -124,6 +124,11 @@ fn a_secret_is_masked_however_malformed_the_url_is() {
         ("host=db password=hun@ter2", "***"),
         ("foo://db,password=hunter2", "foo://***"),
         ("db:6379,password=hunter2,ssl=True", "***"),
+        ("foo://h/0,password=hunter2", "foo://h/0,password=***"),
+        ("foo://h/0?ttl=1;password=hunter2", "foo://h/0?ttl=1;password=***"),
+        ("foo://h/0?user=a?password=hunter2", "foo://h/0?user=a?password=***"),
+        (r#"{"host":"h","password":"hunter2"}"#, r#"{"***"#),
+        ("foo%3A%2F%2Fx%3Ahunter2%40h", "foo%3A***"),
     ];
     for (text, shown) in cases {
         assert_eq!(
@@ -213,6 +218,10 @@ fn half_a_password_is_no_lock_and_no_parameter() {
         "rpm+pgsql://u:12/hunter2@h/db/id",
         "rpm+redis://x:12/a#hunter2@h/id",
         "rpm+redis://x:12/a?hunter2@h/id",
+        "rpm+redis://x:p@ss/hunter2@h/id",
+        "rpm+redis://:p@hunter2/a@h:6379/id",
+        "rpm+pgsql://u:p@ss/hunter2@h/id",
+        "rpm+etcd://u:p@ss/a#hunter2@h/id",
     ] {
         let error = refusal(text);
         assert!(!format!("{error:?}").contains("hunter2"), "{error:?}");
@@ -222,6 +231,20 @@ fn half_a_password_is_no_lock_and_no_parameter() {
     assert_eq!(remote_of("rpm+redis://x:1@h:6379/a@b/c").id, "a@b");
     assert_eq!(remote_of("rpm+redis://h:6379/a@b/c").id, "a@b");
     assert_eq!(remote_of("rpm+redis://@h/a@b/c").id, "a@b");
+    assert_eq!(remote_of("rpm+redis://x:1@h/a@b").id, "a@b");
+}
+
+#[test]
+fn a_password_in_the_path_is_no_lock_and_is_not_quoted() {
+    for path in [
+        "a/;password=hunter2",
+        "a;Password=hunter2",
+        "a&pwd=hunter2",
+        "a/b;user=c;token=hunter2",
+    ] {
+        let error = refusal(&format!("rpm+redis://h/{path}"));
+        assert!(!format!("{error:?}").contains("hunter2"), "{error:?}");
+    }
 }
 
 #[test]
