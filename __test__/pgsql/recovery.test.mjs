@@ -111,13 +111,15 @@ test("a try whose reply was lost does not mistake its own session for another ho
 
 test("a process that only calls query() follows a restart of the server", async (t) => {
     const server = await postgres(t, { database: "postgres" })
-    const mutex = await opened(t, server.url("foo"))
-    const answers = () => waitFor(() => mutex.query().then(() => true, () => false), { what: "an answer" })
-    // After the first restart it has no main connection, whose end would tell of the second.
-    for (let round = 0; round < 2; round++) {
-        await server.restart()
-        await answers()
-    }
+    const mutex = await opened(t, server.url("foo", { ttl: 2 }))
+    // The end of its main connection would tell of the restart.
+    await waitFor(async () => (await server.admin.sessions()).length === 0, { what: "the idle connection to close" })
+    await mutex.query()
+    let isUp = false
+    const asking = waitFor(() => mutex.query().then(() => isUp, () => false), { what: "an answer" })
+    await server.restart()
+    isUp = true
+    await asking
 })
 
 test("a silent connection that holds nothing is replaced long before the ttl", async (t) => {

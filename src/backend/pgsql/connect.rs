@@ -48,7 +48,7 @@ pub struct Introduction {
 pub async fn to_any_host<T>(login: &Login, open: impl AsyncFn(&Address, Duration) -> Result<T>) -> Result<T> {
     let whole = login.options.connect_timeout;
     let deadline = Instant::now() + whole;
-    let (mut last, mut refusal) = (Error::new(Kind::InvalidUrl, "the URL names no server"), None);
+    let (mut last, mut telling) = (Error::new(Kind::InvalidUrl, "the URL names no server"), None);
     let mut hosts: Vec<_> = login.addresses.iter().enumerate().collect();
     hosts.sort_by_key(|(index, _)| *index != login.last_host.get());
     let count = u32::try_from(hosts.len()).unwrap_or(u32::MAX);
@@ -63,8 +63,7 @@ pub async fn to_any_host<T>(login: &Login, open: impl AsyncFn(&Address, Duration
                 login.last_host.set(if is_quick { index } else { 0 });
                 return Ok(session);
             }
-            // It says more than that another host is down. But it must not end a wait for a host that has let us in before.
-            Err(error) if matches!(error.kind, Kind::Auth | Kind::Tls) && !login.was_in.get() => refusal = Some(error),
+            Err(error) if tells_most(&error, login.was_in.get()) => telling = Some(error),
             // The error does not depend on which host was tried first.
             Err(error) if index + 1 == login.addresses.len() => last = error,
             Err(_) => {}
@@ -74,7 +73,16 @@ pub async fn to_any_host<T>(login: &Login, open: impl AsyncFn(&Address, Duration
             .update(|last| last.map(|(reached, _)| (reached, true)));
     }
     login.last_host.set(0);
-    Err(refusal.unwrap_or(last))
+    Err(telling.unwrap_or(last))
+}
+
+/// Whether one host's failure stands for all. At first a refusal does: it says more than that another host is down. Once a host has let us in, an
+/// outage does: waits go on, whatever answers at the others.
+fn tells_most(error: &Error, was_in: bool) -> bool {
+    match was_in {
+        false => matches!(error.kind, Kind::Auth | Kind::Tls),
+        true => error.kind == Kind::Connect,
+    }
 }
 
 /// Connects to `address` within `limit`, and makes sure that locks can be kept there.

@@ -199,7 +199,7 @@ impl Control {
     }
 
     /// A [token](Session::token), on a session that holds nothing: while a commit waits for a standby, the server does not notice that a client has died.
-    /// Only where the server is out of connections, the control session stands in, or else the one that has the lock: who was granted the lock must
+    /// Only where no further connection can be had, the control session stands in, or else the one that has the lock: who was granted the lock must
     /// not need another one to use it.
     pub async fn token(self: &Rc<Self>, holder: Option<Rc<Session>>) -> Result<u64> {
         let mut failures = 0;

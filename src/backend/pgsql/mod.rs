@@ -87,6 +87,8 @@ impl Pgsql {
         locks.tidy_soon();
         let ours = locks.requests.borrow().values().cloned().collect();
         let answer = query::query(&locks.control, wanted, ours, &locks.login.context.identity).await;
+        // Again: connecting may have taken longer than the connections stay.
+        locks.tidy_soon();
         // The server may have been replaced, and only a request would find that out.
         answer.inspect_err(|_| locks.leave_if_unused())
     }
@@ -112,9 +114,9 @@ impl Backend for Pgsql {
             }
         };
         self.0.tidy_soon();
-        timeout(limit, look)
-            .await
-            .unwrap_or_else(|_| Err(self.0.login.silence()))
+        let answer = timeout(limit, look).await;
+        self.0.tidy_soon();
+        answer.unwrap_or_else(|_| Err(self.0.login.silence()))
     }
 
     async fn acquire(&self, ask: Rc<Ask>) -> Result<Taken, Refusal> {

@@ -161,24 +161,29 @@ pub fn look_around(version: i32, seconds: u64) -> String {
 /// processes that have found it necessary, if it still is. Waits that this role sees but may not cancel are left to their own role.
 ///
 /// In turn 0 all readers step aside, and each comes back in its own turn. Otherwise the server would let them join the readers that hold the lock,
-/// in the moment in which the writer before them is out of the queue.
+/// in the moment in which the writer before them is out of the queue. Only a session that is still in its wait is cancelled: a pooler may have
+/// given it to another client since.
 pub fn begin_anew(version: i32, seconds: u64) -> String {
     let (waits, look) = (waits(version), look_around(version, seconds));
-    let restart = RESTART.0;
+    let is_restart = format!("(l.classid::bigint, l.objid::bigint) = {RESTART:?}");
+    let its_turn = "ROWS FROM (pg_catalog.unnest(turn.pids), pg_catalog.unnest(turn.waits)) s(pid, wait)";
     format!(
-        "DO $anew$DECLARE turn record; waiter int; skipped int[] := ARRAY[]::int[]; BEGIN \
+        "DO $anew$DECLARE turn record; waiter int; cancelled int[]; BEGIN \
          IF NOT pg_catalog.pg_try_advisory_xact_lock{RESTART:?} THEN RETURN; END IF; \
          IF EXISTS (SELECT FROM ({look}) l(is_needed) WHERE is_needed) THEN \
          FOR turn IN SELECT t.number, pg_catalog.array_agg(w.pid) AS pids, pg_catalog.array_agg(w.virtualtransaction) AS waits \
          FROM ({waits}) w, LATERAL (SELECT w.place UNION SELECT 0 WHERE w.mode = 'ShareLock') t(number) GROUP BY t.number ORDER BY t.number LOOP \
-         FOREACH waiter IN ARRAY turn.pids LOOP BEGIN PERFORM pg_catalog.pg_cancel_backend(waiter); \
-         EXCEPTION WHEN insufficient_privilege THEN skipped := pg_catalog.array_append(skipped, waiter); END; END LOOP; \
+         cancelled := ARRAY[]::int[]; \
+         FOR waiter IN SELECT l.pid FROM {its_turn} JOIN pg_catalog.pg_locks l ON l.pid = s.pid \
+         WHERE l.locktype = 'advisory' AND NOT l.granted AND (l.virtualtransaction = s.wait OR {is_restart}) LOOP \
+         BEGIN PERFORM pg_catalog.pg_cancel_backend(waiter); cancelled := pg_catalog.array_append(cancelled, waiter); \
+         EXCEPTION WHEN insufficient_privilege THEN END; END LOOP; \
          FOR look IN 1..400 LOOP \
          PERFORM pg_catalog.pg_sleep(0.005), pg_catalog.pg_stat_clear_snapshot(); \
-         EXIT WHEN NOT EXISTS (SELECT FROM ROWS FROM (pg_catalog.unnest(turn.pids), pg_catalog.unnest(turn.waits)) s(pid, wait) \
-         JOIN pg_catalog.pg_stat_activity a ON a.pid = s.pid WHERE s.pid <> ALL (skipped) \
+         EXIT WHEN NOT EXISTS (SELECT FROM {its_turn} JOIN pg_catalog.pg_stat_activity a ON a.pid = s.pid \
+         WHERE s.pid = ANY (cancelled) AND pg_catalog.starts_with(a.query, '{WAIT}') \
          AND NOT EXISTS (SELECT FROM pg_catalog.pg_locks l WHERE l.pid = s.pid AND l.locktype = 'advisory' \
-         AND (l.classid::bigint, l.objsubid) <> ({MARKERS}, 2) AND (turn.number = 0 OR (l.classid::bigint, l.objsubid) <> ({restart}, 2)) \
+         AND (l.classid::bigint, l.objsubid) <> ({MARKERS}, 2) AND (turn.number = 0 OR NOT {is_restart}) \
          AND (l.granted OR l.virtualtransaction <> s.wait))); \
          END LOOP; END LOOP; END IF; END$anew$"
     )

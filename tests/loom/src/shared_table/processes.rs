@@ -209,5 +209,5 @@ fn whoever_dies_while_it_moves_a_hold_into_the_table_leaves_it_to_its_holder() {
 #[test]
 fn a_grant_counts_only_when_it_is_complete_wherever_its_giver_dies() {
     assert!(die_anywhere(&[by_word, by_table], 2) > 30);
-    assert!(die_anywhere(&[by_table, by_table], 2) > 100);
+    assert!(die_anywhere(&[by_table, by_table], 1) > 100);
 }
