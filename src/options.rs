@@ -25,6 +25,8 @@ pub enum Tls {
 pub struct RemoteOptions {
     /// Default: off, or [`Tls::Verify`] if one of `ca`, `crt` and `key` is given.
     pub tls: Tls,
+    /// Whether the URL says anything about TLS.
+    pub is_tls_chosen: bool,
     /// PEM file with the certificates that the server's certificate is verified against.
     pub ca: Option<PathBuf>,
     /// PEM file with the client's certificate chain. Given together with `key` or not at all.
@@ -64,6 +66,7 @@ impl Default for RemoteOptions {
     fn default() -> Self {
         Self {
             tls: Tls::Off,
+            is_tls_chosen: false,
             ca: None,
             crt: None,
             key: None,

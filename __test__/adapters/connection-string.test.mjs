@@ -45,13 +45,13 @@ describe("a connection string", () => {
         "postgres:///d?host=/var/run/postgresql&user=u&port=5433": "u@%2Fvar%2Frun%2Fpostgresql:5433/d",
         "postgres://u@%2Fvar%2Frun/d": "u@%2Fvar%2Frun/d",
         "postgres://u@h/d?dbname=e&password=p": "u:p@h/e",
-        "postgres://u@h/d?sslmode=disable": "u@h/d tls=undefined",
+        "postgres://u@h/d?sslmode=disable": "u@h/d tls=false",
         "postgres://u@h/d?sslmode=require": "u@h/d tls=true",
         "postgres://u@h/d?sslmode=prefer": "u@h/d tls=true",
         "postgres://u@h/d?sslmode=no-verify": "u@h/d tls=insecure",
         "postgres://u@h/d?ssl=true": "u@h/d tls=true",
         "postgres://u@h/d?ssl=no-verify": "u@h/d tls=insecure",
-        "postgres://u@h/d?ssl=0": "u@h/d tls=undefined",
+        "postgres://u@h/d?ssl=0": "u@h/d tls=false",
         "postgres://u@h/d?ssl=false": "u@h/d",
         "postgres://u@h/d?ssl=0&sslrootcert=/ca.pem": "u@h/d tls=true ca=/ca.pem",
         "postgres://u@h/d?sslrootcert=/ca.pem&ssl=no-verify": "u@h/d tls=true ca=/ca.pem",
@@ -147,8 +147,8 @@ describe("the PG* environment variables", () => {
     test("do not replace what is given", (t) => {
         environment(t, all)
         assert.equal(meaning("postgres://u:p@h:1/d?sslmode=disable&connect_timeout=3&application_name=a"),
-            "u:p@h:1/d tls=undefined connect_timeout=3 application_name=a")
-        assert.equal(meaning("dbname=d sslmode=disable"), "envuser:env%20pw@env.example:6000/d tls=undefined connect_timeout=9 application_name=env app")
+            "u:p@h:1/d tls=false connect_timeout=3 application_name=a")
+        assert.equal(meaning("dbname=d sslmode=disable"), "envuser:env%20pw@env.example:6000/d tls=false connect_timeout=9 application_name=env app")
     })
 
     test("do not weaken the TLS that the string asks for, nor the reverse", (t) => {

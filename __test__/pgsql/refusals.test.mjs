@@ -195,6 +195,19 @@ test("TLS verifies the server: its CA, its dates and its name; a server without 
     assert.equal((await refusal(plain.url("foo", { tls: "insecure" }), { port: plain.port })).code, "ERR_TLS")
 })
 
+test("PGSSLMODE protects a URL that says nothing about TLS", async (t) => {
+    const server = await postgres(t, { password: true })
+    const [ unsaid, plain ] = [ server.url("foo"), server.url("foo", { tls: "false" }) ]
+    t.after(() => { delete process.env.PGSSLMODE })
+    for (const mode of [ "require", "verify-full", "no-verify", "typo" ]) {
+        process.env.PGSSLMODE = mode
+        assert.equal((await refusal(unsaid, { port: server.port })).code, "ERR_TLS", mode)
+        await (await opened(t, plain)).close()
+    }
+    process.env.PGSSLMODE = "disable"
+    await (await opened(t, unsaid)).close()
+})
+
 test("a certificate of X.509 version 1 is accepted only where any is", async (t) => {
     const server = await postgres(t, { password: true, tls: "version-1" })
     for (const tls of [ "insecure", "prefer" ])

@@ -64,6 +64,7 @@ pub(super) fn read(scheme: Scheme, query: &str) -> Result<Query> {
         ));
     }
     let files = options.ca.is_some() || options.crt.is_some();
+    options.is_tls_chosen = files || tls.is_some();
     options.tls = tls.unwrap_or(if files { Tls::Verify } else { Tls::Off });
     Ok(Query { options, pair, unknown })
 }

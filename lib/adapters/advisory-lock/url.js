@@ -131,9 +131,9 @@ function parameters (known, modes) {
     // Who asks for nothing gets what there is; who names certificates wants them used. A root certificate makes libpq's "require" verify.
     const mode = sslmode === "require" && sslrootcert !== undefined ? "verify-ca" : sslmode ?? (hasFiles(known) ? "verify-full" : undefined)
     const tls = mode === undefined ? "prefer" : modes[mode]
-    const query = {}
+    // Also "false": otherwise PGSSLMODE would count.
+    const query = { tls: tls ?? "false" }
     if (tls !== undefined) {
-        query.tls = tls
         if (sslrootcert !== undefined && sslrootcert !== "system")
             query.ca = sslrootcert
         if ((sslcert === undefined) !== (sslkey === undefined))

@@ -78,12 +78,13 @@ impl Login {
         let mut credentials = server.credentials.clone();
         credentials.user = credentials.user.or_else(|| variable("PGUSER"));
         credentials.password = credentials.password.or_else(|| variable("PGPASSWORD").map(Secret::new));
+        let options = with_protection(server.options.clone());
         let mut config = Config::new();
         let given = server.options.application_name.clone();
         config
             .dbname(server.database.as_deref().unwrap_or("template1"))
             .application_name(given.unwrap_or(name))
-            .ssl_mode(match server.options.tls {
+            .ssl_mode(match options.tls {
                 Tls::Off => SslMode::Disable,
                 Tls::Prefer => SslMode::Prefer,
                 Tls::Verify | Tls::Chain | Tls::Insecure => SslMode::Require,
@@ -93,7 +94,7 @@ impl Login {
         let renew_every = LONGEST_BEAT.min(ttl / 3);
         Self {
             addresses: server.addresses.clone(),
-            options: server.options.clone(),
+            options,
             terms: Terms { ttl, renew_every },
             context,
             config,
@@ -151,6 +152,21 @@ impl Login {
     pub fn masked(&self, text: &str) -> String {
         self.credentials.mask(text)
     }
+}
+
+/// Follows `PGSSLMODE` if the URL says nothing about TLS, as node-postgres does. A value that it does not know asks for all there is.
+fn with_protection(mut options: RemoteOptions) -> RemoteOptions {
+    if let Some(mode) = variable("PGSSLMODE").filter(|mode| !options.is_tls_chosen && mode != "disable") {
+        options.tls = if mode == "no-verify" {
+            Tls::Insecure
+        } else {
+            Tls::Verify
+        };
+        options.ca = variable("PGSSLROOTCERT").filter(|ca| ca != "system").map(Into::into);
+        options.crt = variable("PGSSLCERT").map(Into::into);
+        options.key = variable("PGSSLKEY").map(Into::into);
+    }
+    options
 }
 
 fn variable(name: &str) -> Option<String> {
