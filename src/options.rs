@@ -38,8 +38,8 @@ pub struct RemoteOptions {
     pub ttl: Duration,
     /// How long connecting, and any single exchange that cannot be waited for longer, may take. Default 5 s.
     pub connect_timeout: Duration,
-    /// Consul: how long a key stays closed after its session was invalidated. Default 0.5 s.
-    pub lock_delay: Duration,
+    /// Consul: how long a key stays closed after its session was invalidated. Default: `ttl`, at most 60 s.
+    pub lock_delay: Option<Duration>,
     /// Consul: how long one blocking query waits at most. Default 10 s.
     pub read_wait: Duration,
     /// Ends a hold, as lost, after this time. Default: never.
@@ -72,7 +72,7 @@ impl Default for RemoteOptions {
             key: None,
             ttl: Duration::from_secs(10),
             connect_timeout: Duration::from_secs(5),
-            lock_delay: Duration::from_millis(500),
+            lock_delay: None,
             read_wait: Duration::from_secs(10),
             max_hold: None,
             redis_user: None,

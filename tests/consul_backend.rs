@@ -192,7 +192,7 @@ fn server(port: u16) -> Server {
             key: None,
             ttl: TTL,
             connect_timeout: LIMIT,
-            lock_delay: Duration::from_millis(500),
+            lock_delay: Some(Duration::from_millis(500)),
             // Longer than anything is waited for: what is noticed is noticed because it happened.
             read_wait: 2 * LIMIT,
             max_hold: None,

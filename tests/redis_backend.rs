@@ -104,7 +104,6 @@ fn server(port: u16, ttl: Duration) -> Server {
             key: None,
             ttl,
             connect_timeout: LIMIT,
-            lock_delay: Duration::ZERO,
             read_wait: Duration::ZERO,
             max_hold: None,
             ..RemoteOptions::default()

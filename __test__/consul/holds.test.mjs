@@ -79,7 +79,7 @@ test("holds on Consul", { concurrency: true }, async (t) => {
         t.test("a holder whose session is destroyed is told at once, and its process goes on with a new one", async (t) => {
             // Mutexes with the same options share their sessions, and the tests beside this one must keep theirs. The next
             // renewal would come after 20 s.
-            const mutex = await opened(t, server.url("destroyed", { ttl: 40 }))
+            const mutex = await opened(t, server.url("destroyed", { ttl: 40, lockdelay: 0.5 }))
             const lock = await mutex.lock()
             const { session } = (await server.admin.keys()).find(({ key }) => key === "IPC-Mutex-RPM/destroyed/leader")
             await server.admin.destroy(session)

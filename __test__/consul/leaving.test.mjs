@@ -88,7 +88,7 @@ test("all readers are told at once when the session behind them ends, whoever ma
     // The next renewal would come after 50 s. Each has a longer lease than those before, so the lock comes to its session, and then to another one.
     const children = []
     for (const ttl of [ 100, 110, 120 ])
-        children.push(await holder(t, server.url("behind", { ttl }), { shared: true }))
+        children.push(await holder(t, server.url("behind", { ttl, lockdelay: 0.5 }), { shared: true }))
     const keys = async (part) => (await server.admin.keys()).filter(({ key }) => key.includes(part))
     const session = async () => (await keys("/behind/leader"))[0].session
     const before = await session()

@@ -55,7 +55,7 @@ for (const shared of [ false, true ])
     })
 
 test("the end of a session is told for all its holds at once", async (t) => {
-    const server = await consul(t, { params: { ttl: 60, connect_timeout: 30 } })
+    const server = await consul(t, { params: { ttl: 60, connect_timeout: 30, lockdelay: 0.5 } })
     const proxy = await startProxy(server, t)
     const mutexes = await openAll(server, 100, proxy.port)
     for (const shared of [ false, true ]) {

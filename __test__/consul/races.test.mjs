@@ -136,6 +136,21 @@ test("a writer waits for a reader who has not heard that the session of its lead
     await noLeftovers(server)
 })
 
+test("a holder that is cut off has given up before anybody gets the lock, although its sessions end early", async (t) => {
+    const server = await consul(t, { params: { ...params, ttl: 10 } })
+    let away = undefined
+    const holder = await apart(t, server, undefined, () => away)
+    const kept = await holder.lock()
+    away = gate()
+    // As when its agent's node leaves the catalog.
+    for (const { ID } of await server.admin.sessions())
+        await server.admin.destroy(ID)
+    const next = await apart(t, server)
+    assert.equal(await next.withLock(() => kept.signal.aborted), true)
+    away.open()
+    await Promise.all([ holder.close(), next.close() ])
+})
+
 test("closing leaves no session although each request to end one is cut once", async (t) => {
     const server = await consul(t, { params })
     const cut = new Set()

@@ -4,6 +4,7 @@ import { test } from "node:test"
 import { LockManager, Mutex } from "../../index.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { consul, noLeftovers } from "../support/servers.mjs"
+import { startFront } from "./front.mjs"
 
 watchLeaks()
 
@@ -53,4 +54,22 @@ test("a refusal of one lock does not take the token from the others, whatever th
     await server.admin.call("DELETE", `/v1/acl/policy/${(await server.admin.call("GET", "/v1/acl/policy/name/but")).ID}`)
     await locks.close()
     await noLeftovers(server)
+})
+
+test("a lock whose right is taken away costs those that share its transaction one more request, not one each", async (t) => {
+    const server = await consul(t, { password: true, params: { ttl: 600, connect_timeout: 120 } })
+    const { ID } = await server.admin.call("PUT", "/v1/acl/policy", { Name: "but", Rules: "" })
+    const { SecretID } = await server.admin.call("PUT", "/v1/acl/token", { Policies: [ { Name: "locks" }, { Name: "but" } ] })
+    const rules = (Rules) => server.admin.call("PUT", `/v1/acl/policy/${ID}`, { Name: "but", Rules })
+    let requests = 0
+    const port = await startFront(t, server, () => {}, (body) => { requests += body.includes("/allowed") && body.includes("\"unlock\"") })
+    const locks = new LockManager(server.url("", {}, { port, password: SecretID }))
+    t.after(() => locks.close())
+    const held = await Promise.all([ "denied", ...Array.from({ length: 15 }, (_, at) => `allowed${at}`) ].map((name) => locks.lock(name)))
+    await rules("key_prefix \"IPC-Mutex-RPM/denied/\" { policy = \"deny\" }")
+    const [ denied, ...allowed ] = held.map((lock) => lock.release())
+    await Promise.all(allowed)
+    assert.ok(requests < allowed.length, `${requests} requests`)
+    await rules("")
+    await denied
 })

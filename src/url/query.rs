@@ -47,7 +47,7 @@ pub(super) fn read(scheme: Scheme, query: &str) -> Result<Query> {
             "key" => options.key = Some(path(name, value)?),
             "ttl" => options.ttl = span(name, &value, ttl_span(scheme))?,
             "connect_timeout" => options.connect_timeout = span(name, &value, Span::CONNECT_TIMEOUT)?,
-            "lockdelay" => options.lock_delay = span(name, &value, Span::LOCK_DELAY)?,
+            "lockdelay" => options.lock_delay = Some(span(name, &value, Span::LOCK_DELAY)?),
             "readwait" => options.read_wait = span(name, &value, Span::READ_WAIT)?,
             "max_hold" => options.max_hold = Some(span(name, &value, Span::MAX_HOLD)?),
             "user" => options.redis_user = Some(user(value)?),

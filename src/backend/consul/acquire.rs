@@ -5,7 +5,7 @@ use super::http::txn::{self, Objection, Op, Outcome, Pair};
 use super::keys;
 use super::legacy::STAND_BACK;
 use super::liveness;
-use super::process::{Consul, DELAYED, Hold, Trace};
+use super::process::{Consul, Hold, Trace};
 use super::session::{self, Sessions};
 use super::view::{Entry, Role, Step, View};
 use crate::backend::{Ask, Attempt, Refusal, Taken};
@@ -19,6 +19,8 @@ use std::time::Duration;
 /// How long the first in line waits when the leader key vanished while somebody had it locked. Only a person deletes it, and whoever held the
 /// lock has to hear of that first.
 const VANISHED: Duration = Duration::from_secs(2);
+/// How often the first in line looks whether a lock delay is over, of which Consul tells nobody.
+const DELAYED: Duration = Duration::from_millis(200);
 
 impl Consul {
     /// Takes the lock, waits for it or steals it. Dropped at any point, it leaves nothing that [`Consul::leave`] does not find.

@@ -12,7 +12,7 @@
 //!    transactions exclude each other. From there on the other's renewals and everything it would write fail, and its
 //!    sessions can be ended.
 //!
-//! The lock delay still applies after that, as after any end of a session.
+//! Its locks are free a moment later, see [`session::free`].
 //!
 //! The other answers with its next renewal, or at once if the ping says so. By that a thief tells those it has taken a lock from, and a reader
 //! the others that their leader key has come to another session. For this a process watches its own key while it holds anything. It watches the
@@ -119,10 +119,12 @@ impl Consul {
                 }
             }
             if is_dead && self.link.are_absent([process.clone()]).await? {
-                // Its leader keys must not stay locked.
-                let leads = suspect.leads.borrow().clone();
-                for session in leads.as_deref().into_iter().chain([own]) {
-                    session::destroy(&self.link, session).await?;
+                // First, so that no lock is handed to it any more.
+                session::destroy(&self.link, own).await?;
+                if let Some(leads) = suspect.leads.take() {
+                    let (link, delay) = (self.link.clone(), self.options.lock_delay);
+                    // If that fails, whoever still waits for it finds it dead once more.
+                    tokio::task::spawn_local(async move { session::free(&link, &leads, delay).await });
                 }
                 self.suspects.borrow_mut().remove(process);
                 self.upset.notify_waiters();

@@ -4,7 +4,7 @@ use super::http::txn::{Objection, Op, Outcome, Pair};
 use super::http::{Fault, Lane, Link};
 use super::keys;
 use super::legacy::Unlocked;
-use super::session::Sessions;
+use super::session::{self, Sessions};
 use super::view::View;
 use crate::backend::{Ask, Background, Context, Owner, SingleFlight};
 use crate::clock;
@@ -23,8 +23,8 @@ use tokio::sync::{Mutex, Notify};
 const AT_ONCE: u32 = 20;
 /// How often in all, before an error says so.
 const PERSISTENCE: u32 = 200;
-/// Pause before each other time. It is also how long a lock delay is waited for, of whose end Consul tells nobody.
-pub const DELAYED: Duration = Duration::from_millis(50);
+/// Pause before each other time.
+const PAUSE: Duration = Duration::from_millis(50);
 
 /// One Consul server, for all mutexes of this process.
 pub struct Consul {
@@ -142,13 +142,19 @@ impl Consul {
         if sessions.ended.replace(true) {
             return;
         }
+        let may_hold = !self.traces.borrow().is_empty();
         for hold in self.traces.borrow().values().filter_map(|trace| trace.hold.take()) {
             self.lose(&hold.ask, why);
         }
         self.upset.notify_waiters();
         // Where only one of them ended, the others must not go on locking keys.
-        let (link, sessions) = (self.link.clone(), sessions.clone());
-        self.background.run(async move { sessions.destroy(&link).await });
+        let (link, sessions, delay) = (self.link.clone(), sessions.clone(), self.options.lock_delay);
+        self.background.run(async move {
+            if may_hold && session::destroy(&link, &sessions.own).await.is_ok() {
+                let _ = session::free(&link, &sessions.leads, delay).await;
+            }
+            sessions.destroy(&link).await;
+        });
     }
 
     pub fn holds(&self) -> Vec<Hold> {
@@ -173,7 +179,7 @@ impl Consul {
             return Err(Error::new(Kind::Connect, message).because(why));
         }
         if *in_vain > AT_ONCE {
-            clock::sleep(DELAYED).await;
+            clock::sleep(PAUSE).await;
         }
         Ok(())
     }

@@ -8,6 +8,10 @@
 //!   its `acquire()` when the leader key vanishes under its blocking query.
 //! * `readers` locks the leader keys of shared holds. Every process that reads under it renews it too, so it outlives its own.
 //!
+//! **The lock delay.** Consul ends sessions before their time when their agent's node leaves the catalog, which happens within seconds to a server that
+//! has failed. Their process may be cut off with that agent, and believes in its holds for up to one time to live. So that is the default lock delay of the
+//! sessions that lock leader keys. Whoever knows that their process believes no more spares the others that delay, see [`free`].
+//!
 //! **The fence.** A request without an answer may still be on its way and take effect later, when nobody reckons with
 //! it. Every transaction that could make a place or a hold therefore checks the index of the process's key. Where an
 //! answer was missed, that key is written anew before anything else is decided: whatever is still on its way is
@@ -22,6 +26,7 @@ use crate::core::mode::Mode;
 use crate::core::time::Moment;
 use crate::error::{Error, Kind, Result};
 use crate::options::RemoteOptions;
+use futures_util::future::try_join_all;
 use reqwest::{Method, StatusCode};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -30,6 +35,12 @@ use std::cell::{Cell, RefCell};
 use std::collections::HashSet;
 use std::rc::Rc;
 use std::time::Duration;
+
+/// The longest lock delay that Consul accepts.
+const LONGEST_DELAY: Duration = Duration::from_secs(60);
+
+/// How long a holder has to hear of its loss and stop its work.
+const NOTICE: Duration = Duration::from_millis(500);
 
 /// The sessions of a process, alive until the server or [`Sessions::ended`] says otherwise.
 #[derive(Debug)]
@@ -186,7 +197,7 @@ async fn create(link: &Link, identity: &Identity, options: &RemoteOptions, behav
     // The delay is for leader keys. A place that went with its session must not keep its owner from taking another.
     let lock_delay = match behavior {
         "delete" => Duration::ZERO,
-        _ => options.lock_delay,
+        _ => options.lock_delay.unwrap_or(options.ttl.min(LONGEST_DELAY)),
     };
     let body = json!({
         "Name": format!("ipc-mutex {} {}", identity.host, identity.pid),
@@ -241,6 +252,22 @@ pub async fn destroy(link: &Link, session: &str) -> Result<(), Fault> {
         true => Ok(()),
         false => Err(link.peer.nonsense("not the reply to the end of a session")),
     }
+}
+
+/// Ends a session whose holds nobody believes in any more. Unless the user has chosen a `lock_delay`, it unlocks the session's leader keys first, so
+/// that none begins.
+pub async fn free(link: &Rc<Link>, session: &str, lock_delay: Option<Duration>) -> Result<(), Fault> {
+    if lock_delay.is_some() {
+        return destroy(link, session).await;
+    }
+    clock::sleep(NOTICE).await;
+    let pairs = link.read(Lane::Call, &keys::path(keys::ALL)).await?;
+    let locked = pairs.into_iter().filter(|pair| pair.session() == Some(session));
+    // It is refused if somebody else was quicker.
+    let unlock =
+        |pair: txn::Pair| link.txn_with_others(Lane::Call, vec![Op::Unlock(pair.key, session.to_owned(), Vec::new())]);
+    try_join_all(locked.map(unlock)).await?;
+    destroy(link, session).await
 }
 
 /// The names of all sessions at the server, or `None` if it does not say.

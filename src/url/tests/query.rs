@@ -20,7 +20,7 @@ fn every_option_is_read() {
     assert_eq!(options.redis_user.as_deref(), Some("app"));
     assert_eq!(options.redis_database, 3);
     let options = options_of("rpm+consul://h/x?lockdelay=0&readwait=0.5");
-    assert_eq!(options.lock_delay, Duration::ZERO);
+    assert_eq!(options.lock_delay, Some(Duration::ZERO));
     assert_eq!(options.read_wait, Duration::from_millis(500));
 }
 

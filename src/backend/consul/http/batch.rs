@@ -2,7 +2,7 @@
 //! otherwise wait for as many answers one after another, and the server for as many writes to its disk.
 
 use super::fault::Fault;
-use super::txn::{MOST, Objection, Op, Outcome};
+use super::txn::{MOST, Op, Outcome};
 use super::{Lane, Link};
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -70,9 +70,13 @@ impl Link {
         while !parts.is_empty() {
             let ops: Vec<Op> = parts.iter().flat_map(|part| part.ops.iter().cloned()).collect();
             match self.txn(lane, &ops).await {
-                Ok(Outcome::Refused(why)) => parts = refuse(parts, &why),
+                Ok(Outcome::Refused(why)) => {
+                    let at_fault: Vec<usize> = why.iter().map(|why| why.op_index).collect();
+                    parts = refuse(parts, &at_fault, &Ok(Outcome::Refused(why)));
+                }
+                Err(fault) if !fault.denied.is_empty() => parts = refuse(parts, &fault.denied.clone(), &Err(fault)),
                 Err(fault) if parts.len() > 1 && !fault.unanswered => {
-                    // It may be about one of the keys only, such as a right that is missing.
+                    // It may be about one of the keys only.
                     for part in parts.drain(..) {
                         let answer = self.txn(lane, &part.ops).await;
                         part.tell(answer);
@@ -91,18 +95,17 @@ impl Part {
     }
 }
 
-/// Tells those at fault, or all if that is not known, and returns the others.
-fn refuse(parts: Vec<Part>, why: &[Objection]) -> Vec<Part> {
+/// Gives the answer to those whose operations are at fault, or to all if that is not known, and returns the others.
+fn refuse(parts: Vec<Part>, at_fault: &[usize], answer: &Result<Outcome, Fault>) -> Vec<Part> {
     let count = parts.iter().map(|part| part.ops.len()).sum();
-    let is_known = why.iter().any(|why| why.op_index < count);
+    let is_known = at_fault.iter().any(|index| *index < count);
     let mut begin = 0;
     let (told, others): (Vec<Part>, Vec<Part>) = parts.into_iter().partition(|part| {
         let own = begin..begin + part.ops.len();
         begin = own.end;
-        !is_known || why.iter().any(|why| own.contains(&why.op_index))
+        !is_known || at_fault.iter().any(|index| own.contains(index))
     });
-    told.into_iter()
-        .for_each(|part| part.tell(Ok(Outcome::Refused(why.to_vec()))));
+    told.into_iter().for_each(|part| part.tell(answer.clone()));
     others
 }
 

@@ -14,6 +14,8 @@ use std::time::Duration;
 pub struct Fault {
     pub error: Error,
     pub unanswered: bool,
+    /// The operations of a transaction that the token may not do.
+    pub denied: Vec<usize>,
 }
 
 impl From<Fault> for Error {
@@ -28,6 +30,7 @@ impl Fault {
         Self {
             error: Error::new(kind, message),
             unanswered: false,
+            denied: Vec::new(),
         }
     }
 
@@ -36,6 +39,7 @@ impl Fault {
         Self {
             error,
             unanswered: true,
+            denied: Vec::new(),
         }
     }
 
@@ -51,7 +55,7 @@ impl Fault {
 pub struct Peer {
     /// `host:port`.
     pub name: String,
-    /// The token, or that there is none; unknown before the first request, and after one was refused.
+    /// The token, or that there is none; unknown before the first request.
     pub token: Rc<RefCell<Option<Option<Secret>>>>,
     /// It has answered as Consul does. From then on, whatever else answers in its place stands between us for a while.
     pub is_consul: Cell<bool>,
@@ -138,6 +142,7 @@ impl Peer {
             // Whoever waited for a connection in vain need not wait for another.
             unanswered: !error.is_connect() || error.is_timeout(),
             error: Error::new(kind, message).because(self.masked(&cause)),
+            denied: Vec::new(),
         }
     }
 

@@ -304,11 +304,16 @@ impl Link {
         match status {
             StatusCode::OK | StatusCode::NOT_FOUND | StatusCode::CONFLICT => {
                 self.answered.set(Some(clock::now()));
+                let is_denied = |why: &&txn::Objection| why.what.contains("Permission denied");
                 if status == StatusCode::CONFLICT
                     && let Some(Outcome::Refused(why)) = Outcome::parse(&body)
-                    && let Some(denied) = why.iter().find(|why| why.what.contains("Permission denied"))
+                    && let Some(denied) = why.iter().find(is_denied)
                 {
-                    return Err(self.peer.denied(&denied.what));
+                    let operations = why.iter().filter(is_denied).map(|why| why.op_index);
+                    return Err(Fault {
+                        denied: operations.collect(),
+                        ..self.peer.denied(&denied.what)
+                    });
                 }
                 Ok(Reply { status, index, body })
             }

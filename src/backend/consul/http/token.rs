@@ -26,7 +26,10 @@ impl Link {
                 let next = match known() {
                     // Another request has replaced it already.
                     Some(next) if next != token => next,
-                    _ => self.next_token(limit).await?,
+                    _ => self.next_token(limit).await.map_err(|failure| Fault {
+                        denied: fault.denied.clone(),
+                        ..failure
+                    })?,
                 };
                 if next == token { Err(fault) } else { send(next).await }
             }
@@ -51,6 +54,7 @@ impl Link {
             // It has taken the time that another connection would have had.
             unanswered: error.kind == Kind::Connect,
             error,
+            denied: Vec::new(),
         })
     }
 }

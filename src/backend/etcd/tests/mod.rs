@@ -113,7 +113,6 @@ fn options(ttl: u64) -> RemoteOptions {
         key: None,
         ttl: Duration::from_secs(ttl),
         connect_timeout: LIMIT,
-        lock_delay: Duration::from_millis(500),
         read_wait: Duration::from_secs(10),
         max_hold: None,
         ..RemoteOptions::default()
