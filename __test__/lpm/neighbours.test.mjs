@@ -3,7 +3,8 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import { spawnSync } from "node:child_process"
 import { once } from "node:events"
-import { chmodSync, chownSync, mkdirSync, readdirSync, statSync, truncateSync, writeFileSync } from "node:fs"
+import { chmodSync, chownSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, statSync, symlinkSync, truncateSync, writeFileSync } from "node:fs"
+import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { watchLeaks } from "../support/leaks.mjs"
 import { waitFor } from "../support/waiting.mjs"
@@ -190,4 +191,26 @@ test("whoever waits for a thief hears of its death, also where the robbed holder
     await waitFor(() => signal.aborted)
     await thief.child.kill("SIGKILL")
     await (await waiting).release()
+})
+
+test("a holder is told when a link within a link on the way to its folder leads elsewhere, also after it was rewritten", onLinux, async (t) => {
+    const top = mkdtempSync(join(tmpdir(), "ipc-mutex-links-"))
+    t.after(() => rmSync(top, { recursive: true }))
+    const point = (name, target) => {
+        symlinkSync(target, join(top, "next"))
+        renameSync(join(top, "next"), join(top, name))
+    }
+    for (const release of [ "one", "two" ])
+        mkdirSync(join(top, release, "locks"), { recursive: true, mode: 0o700 })
+    point("current", "one")
+    point("app", "current")
+    const mutex = new Mutex(`lpm:foo?dir=${top}/app/locks`)
+    await mutex.open()
+    t.after(() => mutex.close())
+    const lock = await mutex.lock()
+    point("current", "one")
+    await mutex.query()
+    assert.equal(lock.signal.aborted, false)
+    point("current", "two")
+    await waitFor(() => lock.signal.aborted, { timeout: 60_000, what: "the loss" })
 })

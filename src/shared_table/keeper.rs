@@ -9,7 +9,7 @@ use std::sync::mpsc::{Sender, channel};
 use std::thread::{self, Builder};
 use std::time::{Duration, Instant};
 
-/// How often those who wait look whether anybody before them has died unheard.
+/// How often the keeper looks whether the table is still in its place, and whether anybody has died unheard.
 const CHECK: Duration = Duration::from_secs(2);
 /// The same, while somebody before them cannot be watched.
 const CLOSE_CHECK: Duration = Duration::from_millis(100);
@@ -31,14 +31,14 @@ fn keep(member: &Member) {
     // By epoch; `None` for those that cannot be watched.
     let mut watches: HashMap<u32, Option<Watch>> = HashMap::new();
     // It may have gone before it was watched.
-    let mut due = Some(Instant::now());
+    let mut due = Instant::now();
     loop {
         let heard = watches
             .iter()
             .filter_map(|(epoch, watch)| Some((*epoch, watch.as_ref()?)));
         let (order, processes): (Vec<u32>, Vec<&Watch>) = heard.unzip();
-        let left = due.map(|due| due.saturating_duration_since(Instant::now()));
-        let ready = watcher.wait(&member.alarm, &processes, left);
+        let left = due.saturating_duration_since(Instant::now());
+        let ready = watcher.wait(&member.alarm, &processes, Some(left));
         member.alarm.reset();
         let ended: Vec<u32> = order
             .into_iter()
@@ -50,7 +50,7 @@ fn keep(member: &Member) {
             // A child that it left behind may have kept the lock of its life: then it is looked at again and again.
             watches.insert(*epoch, None);
         }
-        let is_due = due.is_some_and(|due| Instant::now() >= due);
+        let is_due = Instant::now() >= due;
         // The folder is looked at whatever has happened.
         if member.is_lost() || (is_due || !ended.is_empty()) && member.check().is_err() && member.is_lost() {
             // The next table has the same events, so another process may have reset what told a thread of this one.
@@ -69,17 +69,15 @@ fn keep(member: &Member) {
                 (process.space == member.process.space).then(|| watcher.watch(process.pid))?
             });
         }
-        let pause = match watched.is_empty() {
-            true if watcher.hears_of_path() => None,
+        let pause = if is_new {
             // A process that ended before it was watched, and whose pid may be another's by now, is found by a check.
-            false if is_new => Some(Duration::ZERO),
-            false if watches.values().any(Option::is_none) => Some(CLOSE_CHECK),
-            _ => Some(CHECK),
+            Duration::ZERO
+        } else if watches.values().any(Option::is_none) {
+            CLOSE_CHECK
+        } else {
+            CHECK
         };
-        let next = pause.map(|pause| Instant::now() + pause);
-        due = match due {
-            Some(due) if !is_due => next.map(|next| next.min(due)),
-            _ => next,
-        };
+        let next = Instant::now() + pause;
+        due = if is_due { next } else { next.min(due) };
     }
 }

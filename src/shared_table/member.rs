@@ -135,7 +135,8 @@ impl Member {
             return event.set();
         }
         let mut events = self.events.lock();
-        if !events.contains_key(&slot) {
+        // That of an earlier thread in this slot may have been deleted.
+        if events.get(&slot).is_none_or(Event::is_deleted) {
             let mut event = self.files.folder.event(slot);
             if event.is_err() || events.len() >= EVENTS {
                 events.clear();

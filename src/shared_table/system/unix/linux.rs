@@ -44,6 +44,9 @@ const NOT_COHERENT: [u32; 23] = [
 /// How many processes of a table use inotify, of which Linux has only 128 for all programs of a user together.
 const WATCHERS: usize = 32;
 
+/// How many links Linux follows in one path, and one more for the path itself.
+const MOST_LINKS: usize = 41;
+
 pub(super) fn is_coherent(folder: &File) -> io::Result<bool> {
     Ok(!NOT_COHERENT.contains(&(file_system(folder)?.f_type as u32)))
 }
@@ -114,7 +117,9 @@ pub struct Watch(File);
 
 /// Hears of the ends of processes, and of what happens to the table's file.
 pub struct Watcher {
-    path: Option<(Event, bool)>,
+    table: PathBuf,
+    /// Set when the file is deleted, moved or cut off, or its path leads elsewhere.
+    path: Option<Event>,
     /// Says so when something is mounted, which may be over the folder.
     mounts: Option<File>,
 }
@@ -122,15 +127,15 @@ pub struct Watcher {
 impl Watcher {
     /// For a table that so many processes use.
     pub fn new(table: &Path, processes: usize) -> Self {
+        let path = (processes < WATCHERS).then(inotify).and_then(Result::ok);
+        if let Some(path) = &path {
+            watch_path(path, table);
+        }
         Self {
-            path: (processes < WATCHERS).then(|| watch_path(table).ok()).flatten(),
+            table: table.to_owned(),
+            path,
             mounts: File::open("/proc/self/mountinfo").ok(),
         }
-    }
-
-    /// Whether a wait ends whenever the table is deleted or its path leads elsewhere.
-    pub fn hears_of_path(&self) -> bool {
-        matches!(self.path, Some((_, true)))
     }
 
     pub fn watch(&self, pid: u32) -> Option<Watch> {
@@ -143,7 +148,7 @@ impl Watcher {
 
     /// Waits until the event is set or something has happened, at most that long. Says which of the processes have ended.
     pub fn wait(&self, event: &Event, processes: &[&Watch], limit: Option<Duration>) -> Vec<bool> {
-        let path = self.path.as_ref().map(|(path, _)| path);
+        let path = self.path.as_ref();
         let others = [
             (self.mounts.as_ref().map_or(-1, AsRawFd::as_raw_fd), libc::POLLPRI),
             (path.map_or(-1, AsRawFd::as_raw_fd), libc::POLLIN),
@@ -151,31 +156,38 @@ impl Watcher {
         ];
         let ends = processes.iter().map(|process| (process.0.as_raw_fd(), libc::POLLIN));
         let mut ready = poll(ends.chain(others), limit);
-        if let Some(path) = path {
+        if let Some(path) = path.filter(|_| ready[processes.len()..][..2].contains(&true)) {
             path.reset();
+            // The way may be another one now, although it leads to the same file.
+            watch_path(path, &self.table);
         }
         ready.truncate(processes.len());
         ready
     }
 }
 
-/// An event that is set when a file is deleted, moved or cut off, or its path leads elsewhere. `false`: not in every case.
-fn watch_path(path: &Path) -> io::Result<(Event, bool)> {
+fn inotify() -> io::Result<Event> {
     // SAFETY: a new descriptor.
-    let watch = unsafe { File::from_raw_fd(checked(libc::inotify_init1(libc::IN_NONBLOCK | libc::IN_CLOEXEC))?) };
+    Ok(unsafe { File::from_raw_fd(checked(libc::inotify_init1(libc::IN_NONBLOCK | libc::IN_CLOEXEC))?) }.into())
+}
+
+/// Watches a file, and all folders and links on the way to it. What cannot be watched is found by the keeper's next look.
+fn watch_path(inotify: &Event, file: &Path) {
     let add = |path: &Path, what| {
-        let path = CString::new(path.as_os_str().as_bytes())?;
-        // SAFETY: text that ends with NUL.
-        checked(unsafe { libc::inotify_add_watch(watch.as_raw_fd(), path.as_ptr(), what | libc::IN_MASK_ADD) })
+        if let Ok(path) = CString::new(path.as_os_str().as_bytes()) {
+            // SAFETY: text that ends with NUL.
+            unsafe { libc::inotify_add_watch(inotify.as_raw_fd(), path.as_ptr(), what | libc::IN_MASK_ADD) };
+        }
     };
-    add(path, libc::IN_ATTRIB | libc::IN_MODIFY)?;
-    // All folders and links on the way. Of folders no more, as that would bring word of every file in them.
-    let way = libc::IN_DELETE_SELF | libc::IN_MOVE_SELF | libc::IN_DONT_FOLLOW;
-    let real = path.canonicalize()?;
-    let failed = path
-        .ancestors()
-        .chain(real.ancestors())
-        .filter(|path| add(path, way).is_err())
-        .count();
-    Ok((watch.into(), failed == 0))
+    add(file, libc::IN_ATTRIB | libc::IN_MODIFY);
+    let mut ways = vec![file.to_owned()];
+    for _ in 0..MOST_LINKS {
+        let Some(way) = ways.pop() else { return };
+        for step in way.ancestors() {
+            // Of folders no more, as that would bring word of every file in them.
+            add(step, libc::IN_DELETE_SELF | libc::IN_MOVE_SELF | libc::IN_DONT_FOLLOW);
+            let folder = || step.parent()?.canonicalize().ok();
+            ways.extend(step.read_link().ok().and_then(|target| Some(folder()?.join(target))));
+        }
+    }
 }

@@ -71,11 +71,6 @@ impl Watcher {
         watcher
     }
 
-    /// Folders above the table are not watched.
-    pub fn hears_of_path(&self) -> bool {
-        false
-    }
-
     pub fn watch(&self, pid: u32) -> Option<Watch> {
         self.add(pid as usize, libc::EVFILT_PROC, libc::EV_ONESHOT, libc::NOTE_EXIT)?;
         Some(Watch(pid))

@@ -157,8 +157,10 @@ extern "C" fn replace(signal: libc::c_int, info: *mut libc::siginfo_t, context: 
                     mem::transmute(before.sa_sigaction);
                 handler(signal, info, context);
             }
-            // It comes again, and ends the process.
-            _ => drop(libc::signal(signal, libc::SIG_DFL)),
+            _ => {
+                libc::signal(signal, libc::SIG_DFL);
+                libc::raise(signal);
+            }
         }
     }
 }

@@ -106,11 +106,6 @@ impl Watcher {
         Self
     }
 
-    /// An open table cannot be deleted or moved, but a junction on the way to it can be changed.
-    pub fn hears_of_path(&self) -> bool {
-        false
-    }
-
     pub fn watch(&self, pid: u32) -> Option<Watch> {
         // SAFETY: only takes numbers, and gives a new handle.
         unsafe { owned(OpenProcess(PROCESS_SYNCHRONIZE, 0, pid)).ok().map(Watch) }
