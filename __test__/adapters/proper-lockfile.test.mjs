@@ -85,6 +85,20 @@ describe("the API", () => {
         assert.throws(() => lockfile.lockSync(file, { retries: 1 }), code("ESYNC"))
     })
 
+    test("of two locks of one file, each function releases its own, and once", async (t) => {
+        const { parent, file } = place(t)
+        const folders = [ "a", "b", "c" ].map((name) => join(parent, name))
+        const [ a, b ] = [ await lockfile.lock(file, { lockfilePath: folders[0] }), lockfile.lockSync(file, { lockfilePath: folders[1] }) ]
+        await lockfile.lock(file, { lockfilePath: folders[2] })
+        await Promise.all([ a(), assert.rejects(a(), { code: "ERELEASED" }) ])
+        assert.deepEqual(folders.map(existsSync), [ false, true, true ])
+        await lockfile.unlock(file, { lockfilePath: folders[1] })
+        assert.throws(b, { code: "ERELEASED" })
+        assert.deepEqual(folders.map(existsSync), [ false, false, true ])
+        await lockfile.unlock(file)
+        assert.equal(existsSync(folders[2]), false)
+    })
+
     test("links are followed, unless realpath is false; lockfilePath names another folder", async (t) => {
         const { parent, file } = place(t)
         const link = join(parent, "link")

@@ -13,7 +13,7 @@ function* delays (given = 0) {
     if (minTimeout > maxTimeout)
         throw new Error("minTimeout is greater than maxTimeout")
     for (let tried = 0; forever || tried < retries; tried++) {
-        const pause = (randomize ? Math.random() + 1 : 1) * Math.max(minTimeout, 1) * factor ** tried
+        const pause = (randomize ? Math.random() + 1 : 1) * Math.max(minTimeout, 1) * factor ** (tried % Math.max(retries, 1))
         yield Math.min(Math.round(pause), maxTimeout)
     }
 }

@@ -4,7 +4,7 @@ const nodeFs = require("node:fs")
 const { FolderLock, keepFresh } = require("../../lock-file.js")
 const { failure, folderOf, give, refresh, runSync } = require("./steps.js")
 
-/** The locks of this thread, by the path of the file. */
+/** The locks of this thread, by the path of the folder: with `lockfilePath`, one file may have several. */
 const locks = new Map()
 
 /** The lock of the machine for a folder. There is none if the program brings its own file system along. */
@@ -29,7 +29,7 @@ class Held {
 
     /** The folder is made. */
     begin () {
-        locks.set(this.file, this)
+        locks.set(this.folder, this)
         watchExit()
         const { options, folder } = this
         const stop = options.fs === nodeFs ? keepFresh(folder, options, (message) => this.#compromised(new Error(message))) : undefined
@@ -45,8 +45,8 @@ class Held {
     /** The folder is about to be removed. If the process exits before that is done, the addon does it. Whoever waits is let in by `left`. */
     leave () {
         this.isOver = true
-        if (locks.get(this.file) === this)
-            locks.delete(this.file)
+        if (locks.get(this.folder) === this)
+            locks.delete(this.folder)
     }
 
     left () {
@@ -108,9 +108,10 @@ function watchExit () {
     })
 }
 
-/** The lock of a file. @throws `ENOTACQUIRED` */
-function find (file) {
-    const lock = locks.get(file)
+/** The lock of a file: that which the options name, or else its latest. @throws `ENOTACQUIRED` */
+function find (file, options) {
+    const named = locks.get(folderOf(file, options))
+    const lock = named?.file === file ? named : [ ...locks.values() ].findLast((each) => each.file === file)
     if (lock === undefined)
         throw failure("ENOTACQUIRED", "Lock is not acquired/owned by you")
     return lock

@@ -64,11 +64,7 @@ async function lock (file, given) {
         throw error
     }
     held.begin()
-    return async () => {
-        if (held.isOver)
-            throw failure("ERELEASED", "Lock is already released")
-        return unlock(held.file, { ...options, realpath: false })
-    }
+    return () => release(held, options)
 }
 
 /** The next try comes after a pause, or at once when the holder has released. */
@@ -102,11 +98,7 @@ function lockSync (file, given) {
         throw error
     }
     held.begin()
-    return () => {
-        if (held.isOver)
-            throw failure("ERELEASED", "Lock is already released")
-        return unlockSync(held.file, { ...options, realpath: false })
-    }
+    return () => releaseSync(held, options)
 }
 
 /** A file system with synchronous calls only. */
@@ -120,28 +112,29 @@ function withoutRetries (given) {
 
 async function unlock (file, given) {
     const options = otherOptions(given)
-    const held = find(await run(canonical(file, options), options.fs))
+    return release(find(await run(canonical(file, options), options.fs), options), options)
+}
+
+function unlockSync (file, given) {
+    withoutRetries(given)
+    const options = otherOptions(given)
+    releaseSync(find(runSync(canonical(file, options), options.fs), options), options)
+}
+
+function* leave (held) {
+    if (held.isOver)
+        throw failure("ERELEASED", "Lock is already released")
     held.leave()
     try {
-        await run(give(held), options.fs)
+        yield* give(held)
     }
     finally {
         held.left()
     }
 }
 
-function unlockSync (file, given) {
-    withoutRetries(given)
-    const options = otherOptions(given)
-    const held = find(runSync(canonical(file, options), options.fs))
-    held.leave()
-    try {
-        runSync(give(held), options.fs)
-    }
-    finally {
-        held.left()
-    }
-}
+const release = (held, { fs }) => run(leave(held), fs)
+const releaseSync = (held, { fs }) => runSync(leave(held), fs)
 
 function* isTaken (file, options) {
     const folder  = folderOf(yield* canonical(file, options), options)
