@@ -1,7 +1,7 @@
 // Commands that SIGSTOP has stopped.
 import { describe, test } from "node:test"
 import assert from "node:assert/strict"
-import { readFileSync } from "node:fs"
+import { readFileSync, writeFileSync } from "node:fs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { alive, signal, state } from "../support/processes.mjs"
 import { waitFor } from "../support/waiting.mjs"
@@ -26,6 +26,19 @@ describe("a command that stands still", { skip }, () => {
             assert.equal(alive(command), false)
             assert.equal(await mutex.tryAcquire(), true)
         })
+
+    test("only in part is continued too", async (t) => {
+        const { folder, url } = place(t)
+        const code = `trap : TSTP; sh -c 'echo pid $$; while :; do [ -e ${folder}/end ] && exit 3; done'; exit $?`
+        const job = start(t, "ipc-mutex", [ "exec", url, ...shell(code) ])
+        await job.says(/pid \d+\n/)
+        const child = Number(job.stdout.match(/pid (\d+)/)[1])
+        job.signal("SIGTSTP")
+        await waitFor(() => state(child) === "T", patient("the command's child to stop"))
+        writeFileSync(`${folder}/end`, "")
+        job.signal("SIGCONT")
+        assert.equal((await job.end()).code, 3)
+    })
 
     test("leaves the keyboard to this program, and gets it again", async (t) => {
         const { url } = place(t)

@@ -60,7 +60,7 @@ class Command {
     #poll () {
         if (this.#continuing !== undefined)
             return
-        const number = native.commandStuck()
+        const number = native.commandStuck(this.#stopping)
         if (number > 0)
             this.#halt(number)
     }
@@ -102,8 +102,10 @@ class Command {
     /** Forwards a signal. */
     signal (name) {
         if (name === "SIGCONT") {
-            if (this.#stopped)
+            // A stop that was forwarded may have reached the command's children only.
+            if (this.#stopped || this.#stopping)
                 this.#continueSoon()
+            this.#stopping = false
             return
         }
         if (name === "SIGTSTP") {

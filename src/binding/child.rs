@@ -123,8 +123,11 @@ entry! {
 }
 
 entry! {
-    /// `commandStuck()`: the signal by which the terminal has stopped what the command has started, but not the command; otherwise 0.
-    command_stuck(0) |js, _args| js.int(CHILD.get().and_then(Child::unreported_stop).unwrap_or(0))
+    /// `commandStuck(forwarded)`: the signal by which the terminal, or a SIGTSTP that was forwarded, has stopped what the command has started, but not
+    /// the command; otherwise 0.
+    command_stuck(1) |js, args| {
+        js.int(CHILD.get().and_then(|child| child.unreported_stop(js.bool(args[0]))).unwrap_or(0))
+    }
 }
 
 entry! {

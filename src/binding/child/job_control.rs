@@ -84,7 +84,11 @@ impl Child {
     }
 
     /// The signal by which the terminal has stopped processes of the command's group, but not the command itself.
-    pub(super) fn unreported_stop(&self) -> Option<c_int> {
+    /// Also SIGTSTP, if that was `forwarded`.
+    pub(super) fn unreported_stop(&self, forwarded: bool) -> Option<c_int> {
+        if forwarded && self.family.is_stuck() {
+            return Some(libc::SIGTSTP);
+        }
         let terminal = self.terminal.as_ref()?;
         let mut state = self.state.lock();
         if !send(-self.family.group(), 0) {
