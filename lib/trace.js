@@ -6,7 +6,7 @@ const { now } = require("./timing.js")
 
 /*
  * Two tracing channels in the sense of node:diagnostics_channel: "ipc-mutex:acquire" spans the wait, "ipc-mutex:hold" the
- * hold. Made of plain channels, because Node 18 has no tracingChannel(); the names are the ones that it would use.
+ * hold. Made of plain channels, because Node.js has no tracingChannel() before 18.19; the names are the ones that it would use.
  */
 
 const PARTS = [ "start", "end", "asyncStart", "asyncEnd", "error" ]
@@ -21,12 +21,39 @@ function active () {
     return heard(ACQUIRE) || heard(HOLD)
 }
 
-/** Publishes the start of a span, and calls `call` with what subscribers have bound to it (`bindStore`). Node 18 has no such thing. */
+/*
+ * Node.js 18 throws from `publish()` and `runStores()` when the last subscriber unsubscribes while it is called. Nobody is left to be told then.
+ * No other error is hidden here: Node.js reports what a subscriber throws as an uncaught exception.
+ */
+
+function tell (part, message) {
+    try {
+        part.publish(message)
+    }
+    catch (error) {
+        if (part.hasSubscribers)
+            throw error
+    }
+}
+
+/** Publishes the start of a span, and calls `call` with what subscribers have bound to it (`bindStore`, since Node.js 18.19). */
 function within (start, message, call) {
-    if (typeof start.runStores === "function")
-        return start.runStores(message, call)
-    start.publish(message)
-    return call()
+    if (typeof start.runStores !== "function") {
+        tell(start, message)
+        return call()
+    }
+    let isCalled = false
+    try {
+        return start.runStores(message, () => {
+            isCalled = true
+            return call()
+        })
+    }
+    catch (error) {
+        if (isCalled || start.hasSubscribers)
+            throw error
+        return call()
+    }
 }
 
 /** Sends a request, as the beginning of its span. @template T @param {() => T} send @returns {T} */
@@ -39,7 +66,7 @@ function asking (request, send) {
             return send()
         }
         finally {
-            ACQUIRE.end.publish(message)
+            tell(ACQUIRE.end, message)
         }
     })
 }
@@ -60,7 +87,7 @@ function granted (request, hold) {
 function begin (hold, message) {
     within(HOLD.start, message, () => {
         hold.context = new notify.Context()
-        HOLD.end.publish(message)
+        tell(HOLD.end, message)
     })
 }
 
@@ -88,10 +115,10 @@ function publish (channels, { message, error, duration, time }) {
     Reflect.set(message, duration, time)
     if (error !== undefined) {
         Reflect.set(message, "error", error)
-        channels.error.publish(message)
+        tell(channels.error, message)
     }
-    channels.asyncStart.publish(message)
-    channels.asyncEnd.publish(message)
+    tell(channels.asyncStart, message)
+    tell(channels.asyncEnd, message)
 }
 
 module.exports = { active, asking, ended, granted, refused }

@@ -23,7 +23,7 @@ export const FAULTS = [
     [ "what a listener throws stops the rest", "notify.js", "first, second)\n    }\n    catch (error) {\n        uncaught(error)\n    }",
         "first, second)\n    }\n    finally {}", [ SPM ] ],
     [ "everybody is told in the context of whoever came first", "notify.js", "if (of?.context === undefined)", "if (true)", [ SPM ] ],
-    [ "a bound store is not there at the end of the span", "trace.js", "if (typeof start.runStores === \"function\")", "if (false)", [ SPM ] ],
+    [ "a bound store is not there at the end of the span", "trace.js", "if (typeof start.runStores !== \"function\")", "if (true)", [ SPM ] ],
     [ "the span of a hold does not end with close()", "session.js", "trace.ended(hold, state === CLOSED ? undefined : reason)",
         "if (state !== CLOSED)\n            trace.ended(hold, reason)", [ SPM ] ],
     [ "a hold ends twice", "hold.js", "if (this.#state !== HELD)\n            return false\n        this.#state", "this.#state", [ ONCE ] ],

@@ -18,6 +18,24 @@ function subscribe (t, parts, listener) {
 const turn = () => new Promise(setImmediate)
 
 export function listeners (world) {
+    test("a subscriber that unsubscribes when it is told changes nothing for the lock", async (t) => {
+        const [ one, other ] = await two(t, world)
+        for (const span of [ "acquire", "hold" ])
+            for (const part of [ "start", "end", "asyncStart", "asyncEnd" ]) {
+                const channel = `tracing:ipc-mutex:${span}:${part}`
+                let told = 0
+                const once = () => {
+                    told++
+                    diagnostics.unsubscribe(channel, once)
+                }
+                diagnostics.subscribe(channel, once)
+                assert.equal(await one.withLock(() => "done"), "done")
+                await takeOver(other)
+                await other.release()
+                assert.equal(told, 1, channel)
+            }
+    })
+
     test("release() in a listener of acquire gives back what was just acquired", async (t) => {
         const [ one, other ] = await two(t, world)
         const released = []
