@@ -99,7 +99,8 @@ describe("both packages in an empty folder", () => {
             import advisoryLock = require("ipc-mutex/advisory-lock")
             import second = require("ipc-mutex/advisory-lock/v2")
             export const all: [ Mutex, advisoryLock.CreateMutex, second.CreateMutex ] = [ new Mutex("spm:x"), advisoryLock(), second("") ]`)
-        const options = [ "--noEmit", "--strict", "--target", "es2022", "--module", "commonjs", "--moduleResolution", "node10" ]
+        const options = [ "--noEmit", "--strict", "--target", "es2022", "--module", "commonjs", "--moduleResolution", "node10",
+            "--ignoreDeprecations", "6.0", "--ignoreConfig" ]
         execFileSync(process.execPath, [ join(root, "node_modules/typescript/bin/tsc"), ...options, "old.ts" ], { cwd: user, stdio: "inherit" })
     })
 
