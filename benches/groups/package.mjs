@@ -1,6 +1,6 @@
 // What it costs to have the package: time and memory to load it, and its size, as npm installs it.
 import { execFileSync } from "node:child_process"
-import { mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs"
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { npm, pack } from "../../scripts/pack.mjs"
@@ -23,6 +23,19 @@ function load (folder, statement) {
     return JSON.parse(execFileSync(process.execPath, [ program ], { encoding: "utf8" }))
 }
 
+/**
+ * The least that a package with this addon must do: Node.js finds a package by its `exports`, reads an empty file, and opens the binary.
+ * The package stands in a folder of its own, so that it is not counted as installed.
+ */
+function floor (folder) {
+    const own = join(folder, "floor"), empty = join(own, "node_modules/empty")
+    mkdirSync(empty, { recursive: true })
+    writeFileSync(join(empty, "package.json"), JSON.stringify({ exports: "./index.js" }))
+    writeFileSync(join(empty, "index.js"), "")
+    const binary = readdirSync(folder, { recursive: true }).find((file) => file.endsWith(".node"))
+    return [ own, `require("empty"); process.dlopen({ exports: {} }, ${JSON.stringify(join(folder, binary))})` ]
+}
+
 const RUNS = 15
 
 export const group = {
@@ -34,8 +47,8 @@ export const group = {
         return { target: folder, stop: async () => rmSync(folder, { recursive: true }) }
     },
     scenarios: [ {
-        name: "require", title: "Loaded by require", rounds: 1,
-        contenders: [ { role: "ours", label: "ipc-mutex" } ],
+        name: "require", title: "Loaded by require",
+        contenders: [ { role: "ours", label: "ipc-mutex" }, { role: "floor", label: "empty package, addon" } ],
         metrics: [
             { key: "time", title: "time", unit: "ms", better: "lower", goals: { limit: 5 } },
             { key: "memory", title: "memory", unit: "bytes", better: "lower", goals: { limit: 4e6 } },
@@ -43,15 +56,19 @@ export const group = {
             { key: "size", title: "unpacked", unit: "bytes", better: "lower", goals: { limit: 1e7 } },
             { key: "packages", title: "packages", unit: "", better: "lower", goals: { limit: 2 }, draw: false }
         ],
-        run: async (_contender, folder) => {
+        run: async ({ role }, folder) => {
+            const [ where, statement ] = role === "floor" ? floor(folder) : [ folder, `require("ipc-mutex")` ]
             // With the addon in the file cache, as after the first start; the same in a bare Node is taken off.
-            const runs = Array.from({ length: RUNS }, () => ({ with: load(folder, `require("ipc-mutex")`), bare: load(folder, "") }))
+            const runs = Array.from({ length: RUNS }, () => ({ with: load(where, statement), bare: load(where, "") }))
             const middle = (key) => runs.map((run) => run.with[key] - run.bare[key]).sort((one, other) => one - other)[RUNS >> 1]
+            const cost = { time: middle("time"), memory: middle("memory"), files: middle("files") }
+            if (role === "floor")
+                return cost
             const modules = join(folder, "node_modules")
             const packages = readdirSync(modules).filter((name) => !name.startsWith("."))
             const files = packages.flatMap((name) => readdirSync(join(modules, name), { recursive: true }).map((file) => statSync(join(modules, name, file))))
             const size = files.filter((file) => file.isFile()).reduce((sum, file) => sum + file.size, 0)
-            return { time: middle("time"), memory: middle("memory"), files: middle("files"), size, packages: packages.length }
+            return { ...cost, size, packages: packages.length }
         }
     } ]
 }
