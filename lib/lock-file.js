@@ -97,7 +97,8 @@ class FolderLock {
         this.isHeld  = false
     }
 
-    #leave () {
+    /** Gives the lock back, or the place in the line. */
+    leave () {
         const ticket = this.#ticket
         this.#forgetRequest()
         try {
@@ -111,7 +112,7 @@ class FolderLock {
 
     /** Gives the lock back, if it is held. */
     close () {
-        this.#leave()
+        this.leave()
         this.#lock.closeNow()
     }
 

@@ -85,6 +85,23 @@ describe("the API", () => {
         assert.throws(() => lockfile.lockSync(file, { retries: 1 }), code("ESYNC"))
     })
 
+    test("a call that cannot make the folder keeps nobody out between its tries", onLinux, async (t) => {
+        const { file } = place(t)
+        const { mkdir } = fs
+        const failed = new Promise((resolve) => {
+            fs.mkdir = (folder, done) => {
+                fs.mkdir = mkdir
+                done(Object.assign(new Error("read-only"), { code: "EROFS" }))
+                resolve()
+            }
+        })
+        const first = lockfile.lock(file, { retries: [ 200 ] })
+        await failed
+        await nextTurn()
+        lockfile.lockSync(file)()
+        await (await first)()
+    })
+
     test("of two locks of one file, each function releases its own, and once", async (t) => {
         const { parent, file } = place(t)
         const folders = [ "a", "b", "c" ].map((name) => join(parent, name))

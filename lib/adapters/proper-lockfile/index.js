@@ -55,7 +55,15 @@ async function lock (file, given) {
                         throw mainError(errors)
                     until = now + value
                 }
-                await pause(Math.min(until - now, LONGEST), held)
+                const ms = Math.min(until - now, LONGEST)
+                if (error.code === "ELOCKED")
+                    await pause(ms, held)
+                else {
+                    // What fails here, such as a read-only mount, may work for those behind.
+                    machine?.leave()
+                    await sleep(ms, options)
+                    until = 0
+                }
             }
         }
     }
