@@ -160,6 +160,7 @@ impl Private {
 
 /// Whatever the environment says of proxies.
 fn client() -> reqwest::Client {
+    #[expect(deprecated, reason = "as in src/backend/tls.rs")]
     let _ = rustls::crypto::ring::default_provider().install_default();
     reqwest::Client::builder().no_proxy().build().unwrap()
 }

@@ -22,12 +22,19 @@ use std::sync::Arc;
 const VERSION_1: &str = "UnsupportedCertVersion";
 const IS_CA: &str = "CaUsedAsEndEntity";
 
+#[expect(
+    deprecated,
+    reason = "it has no post-quantum key exchange; aws-lc has, but is a large C library to build for eight platforms"
+)]
+fn provider() -> CryptoProvider {
+    ring::default_provider()
+}
+
 /// The configuration of a TLS client after `options`, without ALPN.
 ///
 /// `Kind::Tls` names the file that cannot be read or used, and why.
 pub fn client_config(options: &RemoteOptions) -> Result<Arc<ClientConfig>> {
-    let provider = Arc::new(ring::default_provider());
-    let builder = ClientConfig::builder_with_provider(provider)
+    let builder = ClientConfig::builder_with_provider(Arc::new(provider()))
         .with_safe_default_protocol_versions()
         .map_err(no_setup)?
         .dangerous()
@@ -63,8 +70,7 @@ fn verifier(options: &RemoteOptions) -> Result<Arc<dyn ServerCertVerifier>> {
     if matches!(options.tls, Tls::Insecure | Tls::Prefer) {
         return Ok(Arc::new(Verifier::new(Rule::Anything)));
     }
-    let provider = Arc::new(ring::default_provider());
-    let chain = WebPkiServerVerifier::builder_with_provider(Arc::new(roots(options)?), provider);
+    let chain = WebPkiServerVerifier::builder_with_provider(Arc::new(roots(options)?), Arc::new(provider()));
     let chain = chain.build().map_err(no_setup)?;
     Ok(match options.tls {
         Tls::Chain => Arc::new(Verifier::new(Rule::AnyName(chain))),
@@ -229,7 +235,7 @@ impl Verifier {
     fn new(rule: Rule) -> Self {
         Self {
             rule,
-            provider: ring::default_provider(),
+            provider: provider(),
         }
     }
 
