@@ -136,19 +136,48 @@ test("a writer waits for a reader who has not heard that the session of its lead
     await noLeftovers(server)
 })
 
-test("a holder that is cut off has given up before anybody gets the lock, although its sessions end early", async (t) => {
-    const server = await consul(t, { params: { ...params, ttl: 10 } })
-    let away = undefined
-    const holder = await apart(t, server, undefined, () => away)
-    const kept = await holder.lock()
-    away = gate()
-    // As when its agent's node leaves the catalog.
-    for (const { ID } of await server.admin.sessions())
-        await server.admin.destroy(ID)
-    const next = await apart(t, server)
-    assert.equal(await next.withLock(() => kept.signal.aborted), true)
-    away.open()
-    await Promise.all([ holder.close(), next.close() ])
+test("a holder that is cut off has given up before anybody gets the lock, although its sessions end early", { concurrency: true }, async (t) => {
+    // As when its agent's node leaves the catalog. Behind a balancer, each session may be of another node.
+    const endings = { all: () => true, "only the first": ({ Behavior }) => Behavior === "delete" }
+    await Promise.all(Object.entries(endings).map(([ name, ends ]) => t.test(name, async (t) => {
+        const server = await consul(t, { params: { ...params, ttl: 10 } })
+        let away = undefined
+        const holder = await apart(t, server, () => away, () => away)
+        const kept = await holder.lock()
+        away = gate()
+        for (const { ID } of (await server.admin.sessions()).filter(ends))
+            await server.admin.destroy(ID)
+        const next = await apart(t, server)
+        const isOver = await next.withLock(() => kept.signal.aborted).finally(away.open)
+        assert.equal(isOver, true)
+        await Promise.all([ holder.close(), next.close() ])
+    })))
+})
+
+test("a reader that looks once more after it has left does not unlock a stranger's hold", async (t) => {
+    const server = await consul(t, { params })
+    const key = "IPC-Mutex-RPM/foo/leader"
+    const stranger = (await server.admin.call("PUT", "/v1/session/create", { Name: "stranger" })).ID
+    const first = await apart(t, server)
+    let step = "holds"
+    const reader = await apart(t, server, undefined, async (body, url) => {
+        if (step === "leaves" && body.includes("\"delete\"")) {
+            // The other reader goes in the same moment, so this one is to close behind both.
+            step = "looks"
+            await server.admin.remove((await server.admin.keys()).find((each) => each.modifyIndex === Number(oldest.token) && each.key !== key).key)
+        }
+        else if (step === "looks" && url.includes("/foo/?")) {
+            step = "over"
+            await server.admin.remove(key)
+            await server.admin.call("PUT", `/v1/kv/${key}?acquire=${stranger}`, "leader")
+        }
+    })
+    const oldest = await first.lock(SHARED)
+    const lock = await reader.lock(SHARED)
+    step = "leaves"
+    await lock.release()
+    assert.deepEqual([ step, (await find(server, "/leader")).session ], [ "over", stranger ])
+    await Promise.all([ first.close(), reader.close() ])
 })
 
 test("closing leaves no session although each request to end one is cut once", async (t) => {

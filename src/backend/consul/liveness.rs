@@ -102,6 +102,8 @@ impl Consul {
             let own = keys::session_of(process);
             let (now, out) = (clock::now(), txn::find(&pairs, &ping).map(|ping| ping.modify_index));
             let mut is_dead = txn::find(&pairs, process).is_none();
+            // Without its key it cannot renew. But only a ping proves that its last renewal has run out.
+            let belief = if is_dead { suspect.ttl } else { Duration::ZERO };
             match (suspect.ping.replace(out), out) {
                 _ if is_dead => {}
                 (before, out) if before != out => suspect.since.set(now),
@@ -124,7 +126,7 @@ impl Consul {
                 if let Some(leads) = suspect.leads.take() {
                     let (link, delay) = (self.link.clone(), self.options.lock_delay);
                     // If that fails, whoever still waits for it finds it dead once more.
-                    tokio::task::spawn_local(async move { session::free(&link, &leads, delay).await });
+                    tokio::task::spawn_local(async move { session::free(&link, &leads, belief, delay).await });
                 }
                 self.suspects.borrow_mut().remove(process);
                 self.upset.notify_waiters();

@@ -151,7 +151,7 @@ impl Consul {
         let (link, sessions, delay) = (self.link.clone(), sessions.clone(), self.options.lock_delay);
         self.background.run(async move {
             if may_hold && session::destroy(&link, &sessions.own).await.is_ok() {
-                let _ = session::free(&link, &sessions.leads, delay).await;
+                let _ = session::free(&link, &sessions.leads, Duration::ZERO, delay).await;
             }
             sessions.destroy(&link).await;
         });

@@ -137,8 +137,9 @@ impl Consul {
                     );
                     return Ok((ops, false));
                 }
+                // Any session may lock the key for the readers that this one has left; a stranger's is that of 1.1.2.
                 let is_ours = |session: &str| {
-                    is_freed
+                    is_freed && view.group().is_some()
                         || [&sessions.leads, &sessions.readers].iter().any(|own| *own == session)
                         || self.groups.borrow().contains_key(session)
                 };

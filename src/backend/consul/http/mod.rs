@@ -15,7 +15,7 @@ use crate::backend::bounded::LONGEST;
 use crate::clock;
 use crate::core::time::Moment;
 use crate::error::{Kind, Result};
-use crate::options::Tls;
+use crate::options::{Credentials, Tls};
 use crate::secret::Secret;
 use crate::url::Server;
 use batch::Batch;
@@ -81,6 +81,7 @@ pub struct Link {
     base: String,
     pub peer: Peer,
     server: Server,
+    credentials: RefCell<Credentials>,
     next_token: SingleFlight<Result<Option<Secret>>>,
     /// How long to wait for anything that should be answered at once.
     pub patience: Duration,
@@ -125,7 +126,8 @@ impl Link {
                 token: Rc::default(),
                 is_consul: Cell::new(false),
             },
-            server: server.clone(),
+            server: retired::without_function(server),
+            credentials: RefCell::new(server.credentials.clone()),
             next_token: SingleFlight::default(),
             patience,
             renewal_patience,

@@ -13,15 +13,23 @@ thread_local! {
     static RETIRED: RefCell<Vec<Weak<Link>>> = const { RefCell::new(Vec::new()) };
 }
 
+/// What a link is for. The option `credentials` counts as another function each time that it is used anew.
+pub fn without_function(server: &Server) -> Server {
+    let mut plain = server.clone();
+    plain.credentials.provider = None;
+    plain
+}
+
 impl Link {
     /// One that is retired and still at work, or a new one.
     pub fn to(server: &Server) -> Result<Rc<Self>> {
-        let leads_there = |link: &mut Weak<Self>| link.upgrade().is_some_and(|link| link.server == *server);
+        let plain = without_function(server);
+        let leads_there = |link: &mut Weak<Self>| link.upgrade().is_some_and(|link| link.server == plain);
         let retired = RETIRED.with_borrow_mut(|all| all.extract_if(.., leads_there).next()?.upgrade());
         let Some(link) = retired else {
             return Self::new(server).map(Rc::new);
         };
-        // The function that gave it may be another one by now.
+        link.credentials.replace(server.credentials.clone());
         link.peer.token.take();
         Ok(link)
     }
@@ -38,12 +46,21 @@ impl Link {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::options::Provider;
     use crate::url::{Target, parse};
+    use std::cell::Cell;
+    use tokio::sync::oneshot;
+
+    thread_local! {
+        static NUMBER: Cell<u32> = const { Cell::new(1) };
+    }
 
     fn link(host: &str) -> Rc<Link> {
-        let Target::Remote(remote) = parse(&format!("rpm+consul://{host}/id")).unwrap().target else {
+        let Target::Remote(mut remote) = parse(&format!("rpm+consul://{host}/id")).unwrap().target else {
             panic!()
         };
+        let name = (0, NUMBER.replace(NUMBER.get() + 1));
+        remote.server.credentials.provider = Some(Provider::new(name, || oneshot::channel().1));
         Link::to(&remote.server).unwrap()
     }
 

@@ -22,7 +22,7 @@ impl Link {
             None => self.next_token(limit).await?,
         };
         match send(token.clone()).await {
-            Err(fault) if fault.error.kind == Kind::Auth && self.server.credentials.provider.is_some() => {
+            Err(fault) if fault.error.kind == Kind::Auth && self.credentials.borrow().provider.is_some() => {
                 let next = match known() {
                     // Another request has replaced it already.
                     Some(next) if next != token => next,
@@ -39,7 +39,11 @@ impl Link {
 
     /// The program's function may take longer than `limit`. Its answer then serves the next request.
     async fn next_token(&self, limit: Duration) -> Result<Option<Secret>, Fault> {
-        let (credentials, patience, known) = (self.server.credentials.clone(), self.patience, self.peer.token.clone());
+        let (credentials, patience, known) = (
+            self.credentials.borrow().clone(),
+            self.patience,
+            self.peer.token.clone(),
+        );
         let next = self.next_token.join(async move {
             let current = credentials.current(patience).await?;
             let token = current.password.filter(|token| !token.reveal().is_empty());
