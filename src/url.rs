@@ -4,6 +4,7 @@
 //! error's `cause` there. No message quotes user, password or the value of a query parameter.
 
 mod authority;
+mod environment;
 mod mask;
 mod query;
 
@@ -274,6 +275,9 @@ fn remote(scheme: Scheme, length: usize, rest: &str) -> Result<Parsed> {
     }
     if !fragment.is_empty() {
         ignored = format!("{ignored}#{fragment}");
+    }
+    if ignored.contains(['@', '=']) {
+        ignored = mask(&ignored);
     }
     if query::is_hidden_in(path) {
         return Err(invalid(

@@ -198,7 +198,10 @@ test("TLS verifies the server: its CA, its dates and its name; a server without 
 test("PGSSLMODE protects a URL that says nothing about TLS", async (t) => {
     const server = await postgres(t, { password: true })
     const [ unsaid, plain ] = [ server.url("foo"), server.url("foo", { tls: "false" }) ]
-    t.after(() => { delete process.env.PGSSLMODE })
+    // A copy, as in a worker thread: the addon cannot read it.
+    const { env } = process
+    process.env = { ...env }
+    t.after(() => { process.env = env })
     for (const mode of [ "require", "verify-full", "no-verify", "typo" ]) {
         process.env.PGSSLMODE = mode
         assert.equal((await refusal(unsaid, { port: server.port })).code, "ERR_TLS", mode)

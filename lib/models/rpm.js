@@ -10,6 +10,11 @@ const snapshot = require("../snapshot.js")
 /** How much a request insists; the numbers are those of src/binding/remote.rs. */
 const TRY = 0, WAIT = 1, STEAL = 2
 
+const VARIABLES = [ "PGUSER", "PGPASSWORD", "PGSSLMODE", "PGSSLROOTCERT", "PGSSLCERT", "PGSSLKEY" ]
+
+/** As src/url/environment.rs takes them. */
+const variablesFor = (url) => url.startsWith("rpm+pgsql:") ? VARIABLES.map((name) => `${name}=${process.env[name] ?? ""}`).join("\0") : ""
+
 port.onCredentials(credentials.asked)
 
 /**
@@ -43,7 +48,7 @@ class RpmModel {
         this.number = credentials.enter(this.provide)
         try {
             await port.call((number) => {
-                this.mutex = native.remoteOpen(port.attach(), number, this.session.url, this.label, this.number)
+                this.mutex = native.remoteOpen(port.attach(), number, this.session.url, this.label, this.number, variablesFor(this.session.url))
                 port.mutexes.set(this.mutex, this)
             })
         }

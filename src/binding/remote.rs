@@ -51,9 +51,9 @@ fn express(js: Js, call: impl FnOnce(&Express) -> Way) -> Value {
 }
 
 entry! {
-    /// `remoteOpen(env, call, url, label, provider)`: the mutex's number; `call` hears when it is open. `provider`, if it is not 0, hears
-    /// questions for credentials.
-    open(5) |js, args| {
+    /// `remoteOpen(env, call, url, label, provider, variables)`: the mutex's number; `call` hears when it is open. `provider`, if it is not 0, hears
+    /// questions for credentials. `variables` are those of PostgreSQL, if that is the server.
+    open(6) |js, args| {
         let call = call(js, args[0], args[1]);
         let text = js.string(args[2]).unwrap_or_default();
         let fail = |error: Error| {
@@ -67,6 +67,7 @@ entry! {
             Ok(_) => return fail(Error::new(Kind::InvalidUrl, "not the URL of a lock on a server")),
             Err(error) => return fail(error),
         };
+        remote.server.complete(&js.string(args[5]).unwrap_or_default());
         remote.server.credentials.provider = questions::provider(call.env, js.u32(args[4]));
         let Some(runtime) = runtime() else {
             return fail(Error::new(Kind::Connect, "cannot start a thread for locks on servers"));

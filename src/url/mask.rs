@@ -25,6 +25,10 @@ const HARMLESS: [&str; 13] = [
 /// and the values of query parameters that are not known to be harmless.
 pub fn mask(text: &str) -> String {
     let (scheme, rest) = text.split_at(scheme_length(text));
+    // JSON, YAML, a line of `.pgpass`.
+    if scheme.is_empty() && (text.contains(['"', '{', '\n']) || text.matches(':').count() > 3) {
+        return "***".to_owned();
+    }
     let (before, query) = match rest.split_once('?') {
         // The question mark may stand in the password.
         Some((before, query)) if query.contains('@') => {
@@ -36,6 +40,7 @@ pub fn mask(text: &str) -> String {
     let before = match before.rsplit_once('@') {
         // Another kind of connection string: `host=db password=hunter2`, `db:6379,password=hunter2`.
         _ if before.contains('=') && !text.contains("://") => "***".to_owned(),
+        Some((userinfo, _)) if userinfo.to_ascii_lowercase().contains("password=") => "***".to_owned(),
         Some((userinfo, rest)) => masked_userinfo(userinfo) + rest,
         None if before.split('/').next().is_some_and(|host| host.contains('=')) => "***".to_owned(),
         None if text.contains("://") => masked_port(before),
@@ -44,10 +49,10 @@ pub fn mask(text: &str) -> String {
     format!("{scheme}{}{}", plain_part(&before), masked_query(query))
 }
 
-/// `text` up to the first sign of another syntax, in which a password may follow: parameters, JSON, a percent-encoded URL.
+/// `text` up to the first sign of another syntax, in which a password may follow: parameters, or a percent-encoded URL.
 fn plain_part(text: &str) -> String {
     let lower = text.to_ascii_lowercase();
-    let signs = ["=", "{\"", "{'", "{ ", "{\n", "%3a", "%3d"].into_iter();
+    let signs = ["=", "%3a", "%3d"].into_iter();
     match signs.filter_map(|sign| Some(lower.find(sign)? + sign.len())).min() {
         Some(end) => format!("{}***", &text[..end]),
         None => text.to_owned(),

@@ -49,6 +49,11 @@ pub async fn to_any_host<T>(login: &Login, open: impl AsyncFn(&Address, Duration
     let whole = login.options.connect_timeout;
     let deadline = Instant::now() + whole;
     let (mut last, mut telling) = (Error::new(Kind::InvalidUrl, "the URL names no server"), None);
+    // A refusal says more than that another host is down. Once a host has let us in, waits go on whatever else answers at the others.
+    let weight = |error: &Error| match error.kind {
+        Kind::Auth | Kind::Tls => 2,
+        kind => u8::from(kind == Kind::Connect && login.was_in.get()),
+    };
     let mut hosts: Vec<_> = login.addresses.iter().enumerate().collect();
     hosts.sort_by_key(|(index, _)| *index != login.last_host.get());
     let count = u32::try_from(hosts.len()).unwrap_or(u32::MAX);
@@ -63,26 +68,17 @@ pub async fn to_any_host<T>(login: &Login, open: impl AsyncFn(&Address, Duration
                 login.last_host.set(if is_quick { index } else { 0 });
                 return Ok(session);
             }
-            Err(error) if tells_most(&error, login.was_in.get()) => telling = Some(error),
+            Err(error) if weight(&error) > telling.as_ref().map_or(0, weight) => telling = Some(error),
             // The error does not depend on which host was tried first.
             Err(error) if index + 1 == login.addresses.len() => last = error,
             Err(_) => {}
         }
-        login
-            .last_address
-            .update(|last| last.map(|(reached, _)| (reached, true)));
+        if let Some((_, has_failed)) = login.last_addresses.borrow_mut().get_mut(address) {
+            *has_failed = true;
+        }
     }
     login.last_host.set(0);
     Err(telling.unwrap_or(last))
-}
-
-/// Whether one host's failure stands for all. At first a refusal does: it says more than that another host is down. Once a host has let us in, an
-/// outage does: waits go on, whatever answers at the others.
-fn tells_most(error: &Error, was_in: bool) -> bool {
-    match was_in {
-        false => matches!(error.kind, Kind::Auth | Kind::Tls),
-        true => error.kind == Kind::Connect,
-    }
 }
 
 /// Connects to `address` within `limit`, and makes sure that locks can be kept there.
@@ -176,6 +172,7 @@ fn read(message: &SimpleQueryMessage, sent: Moment) -> Option<Introduction> {
         id: SessionId {
             pid: text(0)?.parse().ok()?,
             started: text(2)?.parse().ok()?,
+            server: text(4)?.parse().ok()?,
             marker: None,
         },
         is_replica: text(1)? == "t",
@@ -219,7 +216,7 @@ async fn dial(login: &Login, address: &Address, deadline: Instant) -> Result<Lin
     let config = login.current().await?;
     let found = wire::look_up(address, deadline - Instant::now()).await;
     let mut found = found.map_err(|error| unreachable(address).because(error))?;
-    if let Some((last, has_failed)) = login.last_address.get()
+    if let Some((last, has_failed)) = login.last_addresses.borrow().get(address).copied()
         && let Some(at) = found.iter().position(|each| *each == last)
     {
         found.rotate_left(at + usize::from(has_failed));
@@ -292,9 +289,8 @@ async fn log_in(
         Ok((client, Box::pin(pump) as Pump))
     };
     let outcome = timeout_at(deadline, handshake).await;
-    login
-        .last_address
-        .set(reached.map(|reached| (reached, !matches!(outcome, Ok(Ok(_))))));
+    let last = reached.map(|reached| (address.clone(), (reached, !matches!(outcome, Ok(Ok(_))))));
+    login.last_addresses.borrow_mut().extend(last);
     let stranger = came.first().is_some_and(|byte| !wire::is_postgresql(byte));
     match outcome {
         Ok(Ok((client, pump))) => Ok(Link {

@@ -50,6 +50,10 @@ impl Standing {
         let opening = self.opening.join(async move {
             let session = contained(Session::open(&this.login, this.purpose)).await?;
             this.session.replace(Some(session.clone()));
+            // Whoever wanted it may have left long ago.
+            if let Some(tell) = this.login.on_open.get() {
+                tell();
+            }
             Ok(session)
         });
         opening.await
@@ -132,9 +136,9 @@ impl Control {
                 return Ok(());
             }
             let markers: Vec<_> = former.iter().map(|id| id.marker).collect();
-            let left = self
-                .among(&sql::terminate(), &former, &[(&markers, Type::INT4_ARRAY)])
-                .await?;
+            let servers: Vec<_> = former.iter().map(|id| id.server).collect();
+            let more: [Parameter<'_>; 2] = [(&markers, Type::INT4_ARRAY), (&servers, Type::INT8_ARRAY)];
+            let left = self.among(&sql::terminate(), &former, &more).await?;
             let over = |id: &SessionId| former.contains(id) && !left.contains(&id.pid);
             self.login.left_behind.borrow_mut().retain(|id| !over(id));
             if left.is_empty() {

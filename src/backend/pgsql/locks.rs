@@ -40,8 +40,11 @@ impl Locks {
         let claims: Rc<Claims> = Rc::default();
         let idle = Idle::new(server);
         Rc::new_cyclic(|this: &Weak<Locks>| {
-            let this = this.clone();
+            let (this, tidy) = (this.clone(), this.clone());
             // A new login has nobody yet who listens.
+            let _ = login
+                .on_open
+                .set(Box::new(move || tidy.upgrade().iter().for_each(Self::tidy_soon)));
             let _ = login.on_end.set(Box::new(move |session, why| {
                 if let Some(this) = this.upgrade() {
                     this.lose(session, why);

@@ -4,9 +4,9 @@ use crate::backend::{Context, tls};
 use crate::core::lease::Terms;
 use crate::error::{Error, Kind, Result, chain};
 use crate::options::{Credentials, RemoteOptions, Tls};
-use crate::secret::Secret;
 use crate::url::{Address, Server};
 use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::HashMap;
 use std::fmt::Display;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -24,6 +24,8 @@ pub struct SessionId {
     pub pid: i32,
     /// Microseconds since 1970, by the server's clock.
     pub started: i64,
+    /// When its server was started: after a restart, process ids repeat.
+    pub server: i64,
     /// Behind a pooler, which lends one server session to client after client: a random number for our use of it, see [`super::sql::mark`].
     pub marker: Option<i32>,
 }
@@ -52,6 +54,8 @@ pub struct Login {
     pub left_behind: RefCell<Vec<SessionId>>,
     /// Is told of the end of each session, once that is complete, and why.
     pub on_end: OnceCell<OnEnd>,
+    /// Is told of each session that stays open until somebody closes it.
+    pub on_open: OnceCell<Box<dyn Fn()>>,
     /// Whether the main session was cut, and there is no other yet.
     pub is_away: Cell<bool>,
     /// Where the sessions are, while there are any. Another server may answer under the same name, and its locks have nothing to do with these.
@@ -60,8 +64,8 @@ pub struct Login {
     pub is_pooled: Cell<bool>,
     /// Which of the `addresses` let us in last. It is tried first, so that a dead host costs its time only once.
     pub last_host: Cell<usize>,
-    /// The address of a name that was reached last, and whether it failed. The next connection begins there, or behind it.
-    pub last_address: Cell<Option<(SocketAddr, bool)>>,
+    /// For each host, its address that was reached last, and whether it failed. The next connection begins there, or behind it.
+    pub last_addresses: RefCell<HashMap<Address, (SocketAddr, bool)>>,
     /// No more sessions are wanted.
     pub is_closed: Cell<bool>,
     /// Whether the server has ever let us in: what was once fit for locks will be so again.
@@ -71,20 +75,13 @@ pub struct Login {
 
 impl Login {
     /// `name` is what the sessions are called unless the user has chosen a name.
-    ///
-    /// Without a user in the URL: `PGUSER`, else the user that the process runs as. Without a
-    /// password: `PGPASSWORD`, else none.
     pub fn new(server: &Server, context: Context, name: String) -> Self {
-        let mut credentials = server.credentials.clone();
-        credentials.user = credentials.user.or_else(|| variable("PGUSER"));
-        credentials.password = credentials.password.or_else(|| variable("PGPASSWORD").map(Secret::new));
-        let options = with_protection(server.options.clone());
         let mut config = Config::new();
         let given = server.options.application_name.clone();
         config
             .dbname(server.database.as_deref().unwrap_or("template1"))
             .application_name(given.unwrap_or(name))
-            .ssl_mode(match options.tls {
+            .ssl_mode(match server.options.tls {
                 Tls::Off => SslMode::Disable,
                 Tls::Prefer => SslMode::Prefer,
                 Tls::Verify | Tls::Chain | Tls::Insecure => SslMode::Require,
@@ -94,20 +91,21 @@ impl Login {
         let renew_every = LONGEST_BEAT.min(ttl / 3);
         Self {
             addresses: server.addresses.clone(),
-            options,
+            options: server.options.clone(),
             terms: Terms { ttl, renew_every },
             context,
             config,
             left_behind: RefCell::default(),
             on_end: OnceCell::new(),
+            on_open: OnceCell::new(),
             is_away: Cell::new(false),
             home: Cell::new(None),
             is_pooled: Cell::new(false),
             last_host: Cell::new(0),
-            last_address: Cell::new(None),
+            last_addresses: RefCell::default(),
             is_closed: Cell::new(false),
             was_in: Cell::new(false),
-            credentials,
+            credentials: server.credentials.clone(),
         }
     }
 
@@ -152,25 +150,6 @@ impl Login {
     pub fn masked(&self, text: &str) -> String {
         self.credentials.mask(text)
     }
-}
-
-/// Follows `PGSSLMODE` if the URL says nothing about TLS, as node-postgres does. A value that it does not know asks for all there is.
-fn with_protection(mut options: RemoteOptions) -> RemoteOptions {
-    if let Some(mode) = variable("PGSSLMODE").filter(|mode| !options.is_tls_chosen && mode != "disable") {
-        options.tls = if mode == "no-verify" {
-            Tls::Insecure
-        } else {
-            Tls::Verify
-        };
-        options.ca = variable("PGSSLROOTCERT").filter(|ca| ca != "system").map(Into::into);
-        options.crt = variable("PGSSLCERT").map(Into::into);
-        options.key = variable("PGSSLKEY").map(Into::into);
-    }
-    options
-}
-
-fn variable(name: &str) -> Option<String> {
-    std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
 /// How a statement failed.

@@ -63,7 +63,6 @@ const GOODBYE: Duration = Duration::from_millis(900);
 pub async fn connect(server: &Server, context: Context) -> Result<Rc<dyn Backend>> {
     let locks = Locks::new(server, context);
     locks.main.session().await?;
-    locks.tidy_soon();
     Ok(Rc::new(Pgsql(locks)))
 }
 
@@ -87,8 +86,6 @@ impl Pgsql {
         locks.tidy_soon();
         let ours = locks.requests.borrow().values().cloned().collect();
         let answer = query::query(&locks.control, wanted, ours, &locks.login.context.identity).await;
-        // Again: connecting may have taken longer than the connections stay.
-        locks.tidy_soon();
         // The server may have been replaced, and only a request would find that out.
         answer.inspect_err(|_| locks.leave_if_unused())
     }
@@ -115,7 +112,6 @@ impl Backend for Pgsql {
         };
         self.0.tidy_soon();
         let answer = timeout(limit, look).await;
-        self.0.tidy_soon();
         answer.unwrap_or_else(|_| Err(self.0.login.silence()))
     }
 
@@ -202,7 +198,10 @@ impl Backend for Pgsql {
                 let mut beat = pin!(session.beat());
                 if timeout(limit, &mut beat).await.is_err() {
                     // Only holds are worth waiting for the end of the lease.
-                    if claims.all(|claim| answering(claim) && claim.is_at(&session)).is_empty() {
+                    if claims
+                        .all(|claim| claim.state() == State::Held && claim.is_at(&session))
+                        .is_empty()
+                    {
                         session.cut(login::silent(&session.peer, limit));
                     }
                     beat.await;
@@ -221,15 +220,8 @@ impl Backend for Pgsql {
         };
         let beats: Vec<_> = sessions.into_values().map(beat).map(tokio::task::spawn_local).collect();
         // To its end, whoever waits for that: only then it finds out that the control session itself is silent. What fails is looked at again the next time.
-        let looking = locks.clone();
-        let look = tokio::task::spawn_local(async move {
-            let tokens = looking.control.tokens.current();
-            let _ = looking.control.look().await;
-            // If idle sessions were closed meanwhile, the look may have opened the control session again.
-            if tokens.is_some_and(|tokens| !tokens.is_open()) {
-                looking.tidy_soon();
-            }
-        });
+        let control = locks.control.clone();
+        let look = tokio::task::spawn_local(async move { control.look().await });
         let _ = timeout_at(deadline, look).await;
         for beat in beats {
             let _ = timeout_at(deadline, beat).await;

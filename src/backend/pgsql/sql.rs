@@ -229,14 +229,15 @@ pub fn mark(marker: i32) -> String {
     format!("; SELECT pg_catalog.pg_advisory_lock_shared({MARKERS}, {marker})")
 }
 
-/// Ends the sessions with the process ids `$1` that were started at `$2` (microseconds since 1970), and tells which of them there still
+/// Ends the sessions with the process ids `$1` that were started at `$2` on a server started at `$4` (microseconds since 1970), and tells which of them there still
 /// were. One behind a pooler is ours only while it has its [marker](mark) `$3`. One of another user is not ours to end, nor can it be
 /// told from a later one without a marker: while it has to do with a lock, it passes for the one it was.
 pub fn terminate() -> String {
     format!(
         "SELECT s.pid, CASE WHEN a.backend_start IS NOT NULL THEN pg_catalog.pg_terminate_backend(s.pid) END \
-         FROM ROWS FROM (pg_catalog.unnest($1), pg_catalog.unnest($2), pg_catalog.unnest($3)) s(pid, started, marker) \
+         FROM ROWS FROM (pg_catalog.unnest($1), pg_catalog.unnest($2), pg_catalog.unnest($3), pg_catalog.unnest($4)) s(pid, started, marker, server) \
          JOIN pg_catalog.pg_stat_activity a ON a.pid = s.pid AND COALESCE((EXTRACT(epoch FROM a.backend_start) * 1000000)::bigint = s.started, true) \
+         AND (EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time()) * 1000000)::bigint = s.server \
          WHERE s.marker IS NULL AND a.backend_start IS NOT NULL OR EXISTS (SELECT FROM pg_catalog.pg_locks l WHERE l.pid = s.pid AND l.locktype = 'advisory' \
          AND (s.marker IS NULL OR (l.classid::bigint, l.objid::bigint, l.objsubid) = ({MARKERS}, s.marker, 2)))"
     )

@@ -127,7 +127,10 @@ fn a_secret_is_masked_however_malformed_the_url_is() {
         ("foo://h/0,password=hunter2", "foo://h/0,password=***"),
         ("foo://h/0?ttl=1;password=hunter2", "foo://h/0?ttl=1;password=***"),
         ("foo://h/0?user=a?password=hunter2", "foo://h/0?user=a?password=***"),
-        (r#"{"host":"h","password":"hunter2"}"#, r#"{"***"#),
+        (r#"{"host":"h","password":"hunter2"}"#, "***"),
+        (r#"{"user":"a@b","password":"hunter2"}"#, "***"),
+        ("db:5432:app:user:hunter2", "***"),
+        ("foo://h:6379,password=a@hunter2", "foo://***"),
         ("foo%3A%2F%2Fx%3Ahunter2%40h", "foo%3A***"),
     ];
     for (text, shown) in cases {
@@ -236,6 +239,8 @@ fn half_a_password_is_no_lock_and_no_parameter() {
 
 #[test]
 fn a_password_in_the_path_is_no_lock_and_is_not_quoted() {
+    let list = parse("rpm+redis://x:a@h:6379/a,rpm+redis://x:hunter2@h:6380/a").unwrap();
+    assert_eq!(list.ignored_path, "***@h:6380/a");
     for path in [
         "a/;password=hunter2",
         "a;Password=hunter2",

@@ -1,0 +1,39 @@
+//! What PostgreSQL's environment variables add to a URL.
+
+use super::Server;
+use crate::options::Tls;
+use crate::secret::Secret;
+use std::mem::take;
+
+impl Server {
+    /// Fills in what the URL has left open, as node-postgres does. `variables` are `NAME=value`, separated by NUL. They come from `process.env`,
+    /// which is not the environment of the process in a worker thread or under Bun.
+    pub fn complete(&mut self, variables: &str) {
+        let variable = |name: &str| {
+            let mut values = variables
+                .split('\0')
+                .filter_map(|each| each.strip_prefix(name)?.strip_prefix('='));
+            values.find(|value| !value.is_empty()).map(str::to_owned)
+        };
+        let Self {
+            credentials, options, ..
+        } = self;
+        credentials.user = credentials.user.take().or_else(|| variable("PGUSER"));
+        credentials.password = credentials
+            .password
+            .take()
+            .or_else(|| variable("PGPASSWORD").map(Secret::new));
+        let is_open = !take(&mut options.is_tls_chosen);
+        if let Some(mode) = variable("PGSSLMODE").filter(|mode| is_open && mode != "disable") {
+            // A value that is not known asks for all there is.
+            options.tls = if mode == "no-verify" {
+                Tls::Insecure
+            } else {
+                Tls::Verify
+            };
+            options.ca = variable("PGSSLROOTCERT").filter(|ca| ca != "system").map(Into::into);
+            options.crt = variable("PGSSLCERT").map(Into::into);
+            options.key = variable("PGSSLKEY").map(Into::into);
+        }
+    }
+}
