@@ -130,6 +130,8 @@ class MachineLock {
     #name
     #table
     #handle
+    /** The effective user at `openNow()`. */
+    #user
 
     constructor (place, id, label, name = id) {
         this.#place = place
@@ -142,9 +144,14 @@ class MachineLock {
 
     /** @throws {MutexError} */
     openNow () {
+        this.#open()
+        this.#user = process.geteuid?.()
+    }
+
+    #open (table) {
         port.enter()
         try {
-            this.#enter(join(this.#place))
+            this.#enter(table ?? join(this.#place))
         }
         catch (error) {
             port.leave()
@@ -155,7 +162,9 @@ class MachineLock {
     /** The same for another lock of the folder. @param {MachineLock} other is open */
     openWith (other) {
         this.#place = other.#place
-        this.openNow()
+        // Another user has another table.
+        const isBound = other.#user !== process.geteuid?.() && tables.has(other.#table.number)
+        this.#open(isBound ? other.#table : undefined)
     }
 
     #enter (table) {

@@ -214,3 +214,14 @@ test("a holder is told when a link within a link on the way to its folder leads 
     point("current", "two")
     await waitFor(() => lock.signal.aborted, { timeout: 60_000, what: "the loss" })
 })
+
+test("a manager keeps its table for new names when the process becomes another user", asRoot, () => {
+    const program = `const { LockManager } = require("./index.js")
+        const locks = new LockManager("lpm:")
+        locks.withLock("before", async () => {
+            process.seteuid(${ANNA})
+            await locks.withLock(String(process.pid), async () => console.log((await locks.query()).held.some(({ name }) => name == process.pid)))
+        })`
+    const { stdout, stderr } = spawnSync(process.execPath, [ "-e", program ], { cwd: new URL("../..", import.meta.url), encoding: "utf8" })
+    assert.deepEqual([ stdout, stderr ], [ "true\n", "" ])
+})

@@ -18,6 +18,8 @@ use std::sync::atomic::AtomicU32;
 /// Bytes of the gate: who comes in, and then one per layout.
 pub const ENTRANCE: u64 = 0;
 pub const LAYOUTS: u64 = 255;
+/// Then one for each process that uses inotify, of which Linux has only 128 for all programs of a user together.
+const WATCHERS: u64 = 32;
 
 /// The files of one folder, open, with this process inside.
 pub struct Files {
@@ -28,7 +30,6 @@ pub struct Files {
     /// By which the table knows this process.
     pub epoch: u32,
     /// Kept open for the lock that says: a process with this layout lives.
-    #[cfg_attr(not(target_os = "linux"), expect(dead_code))]
     pub gate: File,
 }
 
@@ -36,6 +37,11 @@ impl Files {
     /// Whether the process with this epoch lives.
     pub fn is_alive(&self, epoch: u32) -> bool {
         epoch == self.epoch || system::is_locked(&self.file, system::READ, LIVES + u64::from(epoch), 1).unwrap_or(true)
+    }
+
+    /// Whether this process is one of those few, from now until its end.
+    pub fn may_watch(&self) -> bool {
+        (1..=WATCHERS).any(|byte| system::try_lock(&self.gate, system::WRITE, LAYOUTS + byte).unwrap_or(false))
     }
 
     /// Others may take this process for dead.

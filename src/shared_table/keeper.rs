@@ -2,7 +2,7 @@
 
 use super::member::Member;
 use super::system::{Watch, Watcher};
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
@@ -25,9 +25,7 @@ pub fn start() -> io::Result<Sender<Arc<Member>>> {
 }
 
 fn keep(member: &Member) {
-    let slots = member.act(0, |table, _| table.slots()).unwrap_or_default();
-    let others: HashSet<u32> = slots.into_iter().map(|(_, epoch)| epoch).collect();
-    let watcher = Watcher::new(&member.files.path(), others.len());
+    let watcher = Watcher::new(&member.files.path(), member.files.may_watch());
     // By epoch; `None` for those that cannot be watched.
     let mut watches: HashMap<u32, Option<Watch>> = HashMap::new();
     // It may have gone before it was watched.

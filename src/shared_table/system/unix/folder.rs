@@ -104,7 +104,12 @@ impl Folder {
 
 /// Whether a path leads to this file.
 pub fn is_at(file: &File, path: &Path) -> io::Result<bool> {
-    let (there, ours) = (path.symlink_metadata()?, file.metadata()?);
+    let ours = file.metadata()?;
+    // Also for a process that may not look into the folder any more.
+    if ours.nlink() == 0 {
+        return Ok(false);
+    }
+    let there = path.symlink_metadata()?;
     Ok((ours.dev(), ours.ino()) == (there.dev(), there.ino()))
 }
 

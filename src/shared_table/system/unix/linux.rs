@@ -41,9 +41,6 @@ const NOT_COHERENT: [u32; 23] = [
     0x7c7c_6673,
 ];
 
-/// How many processes of a table use inotify, of which Linux has only 128 for all programs of a user together.
-const WATCHERS: usize = 32;
-
 /// How many links Linux follows in one path, and one more for the path itself.
 const MOST_LINKS: usize = 41;
 
@@ -125,9 +122,8 @@ pub struct Watcher {
 }
 
 impl Watcher {
-    /// For a table that so many processes use.
-    pub fn new(table: &Path, processes: usize) -> Self {
-        let path = (processes < WATCHERS).then(inotify).and_then(Result::ok);
+    pub fn new(table: &Path, may_watch: bool) -> Self {
+        let path = may_watch.then(inotify).and_then(Result::ok);
         if let Some(path) = &path {
             watch_path(path, table);
         }

@@ -57,7 +57,7 @@ pub struct Watcher {
 }
 
 impl Watcher {
-    pub fn new(table: &Path, _processes: usize) -> Self {
+    pub fn new(table: &Path, _may_watch: bool) -> Self {
         let flags = libc::O_EVTONLY | libc::O_NONBLOCK;
         let watcher = Self {
             // SAFETY: a new descriptor, which no child inherits.

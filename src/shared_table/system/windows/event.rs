@@ -102,7 +102,7 @@ pub struct Watch(OwnedHandle);
 pub struct Watcher;
 
 impl Watcher {
-    pub fn new(_table: &Path, _processes: usize) -> Self {
+    pub fn new(_table: &Path, _may_watch: bool) -> Self {
         Self
     }
 
