@@ -7,14 +7,14 @@
  */
 function* delays (given = 0) {
     if (Array.isArray(given))
-        return yield* given
+        return yield* given.map(Number)
     const options = typeof given === "number" ? { retries: given } : given
-    const { retries = 10, factor = 2, minTimeout = 1000, maxTimeout = Infinity, randomize = false, forever = false } = options
+    const { retries, factor, minTimeout, maxTimeout, randomize, forever } = { retries: 10, factor: 2, minTimeout: 1000, maxTimeout: Infinity, ...options }
     if (minTimeout > maxTimeout)
         throw new Error("minTimeout is greater than maxTimeout")
     for (let tried = 0; forever || tried < retries; tried++) {
-        const pause = (randomize ? Math.random() + 1 : 1) * Math.max(minTimeout, 1) * factor ** (tried % Math.max(retries, 1))
-        yield Math.min(Math.round(pause), maxTimeout)
+        const pause = (randomize ? Math.random() + 1 : 1) * minTimeout * factor ** (retries >= 1 ? tried % retries : 0)
+        yield Math.min(Math.round(pause), maxTimeout) || 0
     }
 }
 

@@ -51,7 +51,7 @@ async function lock (file, given) {
                 if (!(now < until)) {
                     errors.push(error)
                     const { value, done } = pauses.next()
-                    if (done || now - began >= (options.retries.maxRetryTime ?? Infinity))
+                    if (done || now - began >= (options.retries.maxRetryTime || Infinity))
                         throw mainError(errors)
                     until = now + value
                 }
