@@ -229,6 +229,8 @@ class Flow {
         // The release brought the news.
         if (REVOKED.test(lock.signal.reason?.message))
             ended(looked - NEWS)
+        else if (closing || lock.signal.reason?.code === "ERR_LOCK_LOST")
+            say("unconfirmed", { id: mutex.id, owner: this.owner, from: String(granted), to: String(looked) })
         if (!shared && this.random() < 0.1)
             say(await use.late() ? "late" : "refused", { id: mutex.id, owner: this.owner })
     }

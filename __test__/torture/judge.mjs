@@ -1,5 +1,5 @@
 // The judgement of a torture: of the histories, of the register, of what clients wrote besides, of the bystander.
-import { check, now } from "../support/history.mjs"
+import { History, check, now } from "../support/history.mjs"
 import { isAboutOthers, judgeRegister } from "./guarded.mjs"
 import { endsExclusion, endsFencing, isHarmless } from "./faults.mjs"
 
@@ -14,6 +14,8 @@ const IDLE = 5
  * up there, so it is none only where there is one process.
  */
 const OVERTAKEN = 40
+/** How long a holder may take to hear that its lease was revoked. */
+const NEWS = 0.3
 /** The longest that the server may take for a bystander's call. */
 const SERVED = 5
 
@@ -50,7 +52,7 @@ export function judge ({ histories, lines, accesses, calls, schedule, ttl, targe
     const fencing = !schedule.some(({ name }) => endsFencing(target, name))
     let counts = {}
     try {
-        counts = check(histories, { order: "none", tokens: fencing, pending: true, exclusion })
+        counts = check([ ...histories, revoked(lines, schedule) ], { order: "none", tokens: fencing, pending: true, exclusion })
     }
     catch (error) {
         violations.push(error.message)
@@ -78,6 +80,19 @@ export function judge ({ histories, lines, accesses, calls, schedule, ttl, targe
     }
     counts = { ...counts, ...register.counts, late: count("late"), refused: count("refused"), fenced: count("fenced"), kept: count("kept"), served }
     return { violations, counts, recovery: recoveries(events, schedule) }
+}
+
+/** Holds that a lease revoked by hand may have ended: they were over before the news could come, and no release has confirmed them. */
+function revoked (lines, schedule) {
+    const history = new History()
+    const revocations = schedule.filter(({ name }) => name === "a lease is revoked")
+    for (const { id, owner, from, to } of lines.filter(({ kind }) => kind === "unconfirmed")) {
+        const [ begin, end ] = [ BigInt(from), BigInt(to) ]
+        const fault = revocations.find((each) => overlaps(each, begin, end, 0n) && end - each.to < nanoseconds(NEWS))
+        if (fault !== undefined)
+            history.lost(id, owner, { at: fault.from > begin ? fault.from : begin + 1n })
+    }
+    return history
 }
 
 /** By the name of a fault: how long after the end of each a client that it concerned was granted a lock (milliseconds), the shortest first. */
