@@ -50,8 +50,6 @@ test("a refusal of one lock does not take the token from the others, whatever th
     await assert.rejects(locks.tryLock("denied"), { code: "ERR_AUTH" })
     await lock.release()
     await locks.withLock("allowed", () => {})
-    // What was refused cannot be cleared away before it is allowed.
-    await server.admin.call("DELETE", `/v1/acl/policy/${(await server.admin.call("GET", "/v1/acl/policy/name/but")).ID}`)
     await locks.close()
     await noLeftovers(server)
 })

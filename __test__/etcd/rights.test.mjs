@@ -142,3 +142,12 @@ test("rights on one lock that are taken away cost no other lock, and in the end 
     for (const mutex of [ good, bad, fine ])
         await mutex.close()
 })
+
+test("a call that is denied leaves nothing to clear away", { timeout: 200_000 }, async (t) => {
+    const { server } = await withBob(t)
+    const mutex = await opened(t, server.url("denied", { connect_timeout: 300 }, AS_BOB))
+    await assert.rejects(mutex.lock(), { code: "ERR_AUTH" })
+    // It would wait for that.
+    await mutex.close()
+    await noLeftovers(server)
+})

@@ -81,6 +81,10 @@ pub struct Trace {
     writing: Arc<Mutex<()>>,
     /// A request that writes got no answer, and may still take effect.
     doubtful: Cell<bool>,
+    /// A request that writes was carried out, or may have been.
+    has_written: Cell<bool>,
+    /// The token does not permit this ask, and so would not permit clearing it away either.
+    pub is_denied: Cell<bool>,
     pub hold: RefCell<Option<Hold>>,
     /// The lock as it was when this hold began, if that is enough to leave it: nobody else was there or waited, or it is known who comes next.
     pub view: RefCell<Option<View>>,
@@ -224,6 +228,9 @@ impl Consul {
             if matches!(&answer, Err(fault) if fault.unanswered) {
                 doubted.doubtful.set(true);
             }
+            if doubted.doubtful.get() || matches!(answer, Ok(Outcome::Done(_))) {
+                doubted.has_written.set(true);
+            }
             answer
         });
         // It fails only when the runtime ends.
@@ -232,6 +239,11 @@ impl Consul {
 }
 
 impl Trace {
+    /// Whether it was denied before it had anything at the server. No request of it may be under way.
+    pub fn is_void(&self) -> bool {
+        self.is_denied.get() && !self.has_written.get()
+    }
+
     pub fn hold(&self) -> Option<Hold> {
         self.hold.borrow().clone()
     }

@@ -23,6 +23,10 @@ impl Consul {
             return Ok(Released::NotHeld);
         };
         self.settle(&trace, &sessions).await?;
+        if trace.is_void() {
+            self.forget(ask);
+            return Ok(Released::NotHeld);
+        }
         if self.leave_to_others(ask, &trace).await? {
             self.forget(ask);
             return Ok(Released::Freed);

@@ -92,7 +92,7 @@ impl Asking<'_> {
                 Next::Enter => self.enter(&view).await?,
                 Next::Delete(pair, conditions) => {
                     let txn = Txn::new().when(conditions).and_then([delete(&*pair.key)]);
-                    self.etcd.send(&self.who.ask.id, txn).await?;
+                    self.etcd.send(&self.who.ask.id, txn).await.0?;
                     Step::Continue(self.look(None).await?)
                 }
                 Next::Await(obstacle) => {

@@ -30,7 +30,10 @@ impl Etcd {
     /// Idempotent: what an ask left is recognised by its owner. A repeated message that finds nothing any more means
     /// success, if nothing else has taken the hold away.
     pub async fn give_back(&self, ask: &Ask) -> Result<Released, Fault> {
-        let last = self.messages.borrow().get(&ask.owner).cloned().unwrap_or_default();
+        let Some(last) = self.messages.borrow().get(&ask.owner).cloned() else {
+            // No message of it can have had an effect.
+            return Ok(Released::NotHeld);
+        };
         let mut unsure = last.lock().await;
         let begun = clock::now();
         let (mut successor, mut repeated, mut held, mut revision) = (None, false, None, None);
@@ -52,7 +55,8 @@ impl Etcd {
             }
             // A message that is still on its way can only do harm under the lease that it carries.
             let harmful = unsure.filter(|lease| self.current().is_some_and(|session| session.lease == *lease));
-            let (answer, again) = match self.send(&ask.id, leaving.txn(&heir, harmful)).await {
+            let (answer, again) = self.send(&ask.id, leaving.txn(&heir, harmful)).await;
+            let answer = match answer {
                 // The waiter's, and its place goes with it; or that of the tombstone, and what it was to stop cannot succeed
                 // any more either.
                 Err(Fault::LeaseGone) => {

@@ -151,7 +151,7 @@ impl Etcd {
 
     /// A transaction that concerns the lock `id` and no other, sent together with those of other locks; and whether it may have reached the
     /// server more than once.
-    pub fn send<'a>(&'a self, id: &'a Arc<str>, txn: Txn) -> LocalBoxFuture<'a, Result<(Answer, bool), Fault>> {
+    pub fn send<'a>(&'a self, id: &'a Arc<str>, txn: Txn) -> LocalBoxFuture<'a, (Result<Answer, Fault>, bool)> {
         Box::pin(async move {
             let messages = Cell::new(0);
             let result = self
@@ -165,7 +165,7 @@ impl Etcd {
                     }
                 })
                 .await;
-            Ok((result?, messages.get() > 1))
+            (result, messages.get() > 1)
         })
     }
 
@@ -174,18 +174,23 @@ impl Etcd {
     /// It goes on when the ask is withdrawn meanwhile, and the release waits for its end. Only if its answer is lost, the release must leave a
     /// tombstone.
     pub async fn take(&self, (id, owner): (&Arc<str>, &Owner), lease: i64, txn: Txn) -> Result<Answer, Fault> {
+        let is_first = !self.messages.borrow().contains_key(owner);
         let last = self.messages.borrow_mut().entry(owner.clone()).or_default().clone();
         let mut unsure = last.lock_owned().await;
-        let id = id.clone();
+        let (id, owner) = (id.clone(), owner.clone());
         self.to_the_end(async move |etcd| {
             // What was sent before under this lease stays on its way; under another, it can no longer succeed.
             let was_unsure = unsure.replace(lease) == Some(lease);
-            let result = etcd.send(&id, txn).await;
-            if matches!(result, Ok((_, false))) && !was_unsure {
+            let (result, again) = etcd.send(&id, txn).await;
+            let is_forbidden = matches!(result, Err(Fault::Forbidden(_)));
+            if (result.is_ok() || is_forbidden) && !again && !was_unsure {
                 *unsure = None;
+                // It has nothing at the server, which would forbid clearing away as well, for ever.
+                if is_forbidden && is_first {
+                    etcd.messages.borrow_mut().remove(&owner);
+                }
             }
-            drop(unsure);
-            result.map(|(answer, _)| answer)
+            result
         })
         .await
     }
