@@ -32,6 +32,12 @@ async function startRelay (t, server) {
     return {
         port: relay.address().port,
         mute: () => links.forEach(([ , upstream ]) => upstream.unpipe()),
+        /** Closes the connection that the server knows by this port. Its client finds out when it sends something. */
+        lose (port) {
+            const [ client, upstream ] = links.find(([ , each ]) => each.localPort === port)
+            client.unpipe().once("data", () => client.destroy()).resume()
+            upstream.unpipe().destroy()
+        },
         cut: () => links.forEach(([ client ]) => client.destroy()),
     }
 }
@@ -137,4 +143,22 @@ test("a wrong password is not hidden by another host that is down", async (t) =>
     const server = await postgres(t, { password: true })
     const url = server.url("foo", {}, { password: "wrong" }).replace(`:${server.port}`, `:${server.port},127.0.0.1:1`)
     await assert.rejects(opened(undefined, url), { code: "ERR_AUTH" })
+})
+
+test("no token is given for a lock whose session has ended unnoticed", async (t) => {
+    const server = await postgres(t, { database: "postgres" })
+    const relay = await startRelay(t, server)
+    const [ reader, writer ] = [ await opened(t, server.url("foo", { ttl: 600 }, relay.port)), await opened(t, server.url("foo")) ]
+    // After a wait, readers hold on a session of their own, which later ones join.
+    await writer.acquire()
+    const first = reader.lock({ shared: true })
+    await waitFor(async () => (await pids(server, false)).length === 1, { what: "the reader to wait" })
+    await writer.release()
+    await first
+    const [ [ port ] ] = await server.admin.query(`SELECT client_port FROM pg_stat_activity WHERE pid = ${(await pids(server, true))[0]}`)
+    relay.lose(Number(port))
+    const written = await writer.lock()
+    assert.equal(await reader.tryLock({ shared: true }).catch(() => null), null)
+    await written.release()
+    await reader.close()
 })

@@ -135,10 +135,7 @@ impl Control {
             if former.is_empty() {
                 return Ok(());
             }
-            let markers: Vec<_> = former.iter().map(|id| id.marker).collect();
-            let servers: Vec<_> = former.iter().map(|id| id.server).collect();
-            let more: [Parameter<'_>; 2] = [(&markers, Type::INT4_ARRAY), (&servers, Type::INT8_ARRAY)];
-            let left = self.among(&sql::terminate(), &former, &more).await?;
+            let left = self.among(&sql::terminate(), &former).await?;
             let over = |id: &SessionId| former.contains(id) && !left.contains(&id.pid);
             self.login.left_behind.borrow_mut().retain(|id| !over(id));
             if left.is_empty() {
@@ -153,11 +150,17 @@ impl Control {
     }
 
     /// Which of these sessions a statement gives: their process ids.
-    async fn among(&self, sql: &str, sessions: &[SessionId], more: &[Parameter<'_>]) -> Result<Vec<i32>> {
+    async fn among(&self, sql: &str, sessions: &[SessionId]) -> Result<Vec<i32>> {
         let pids: Vec<i32> = sessions.iter().map(|id| id.pid).collect();
         let started: Vec<i64> = sessions.iter().map(|id| id.started).collect();
-        let mut parameters: Vec<Parameter<'_>> = vec![(&pids, Type::INT4_ARRAY), (&started, Type::INT8_ARRAY)];
-        parameters.extend_from_slice(more);
+        let servers: Vec<i64> = sessions.iter().map(|id| id.server).collect();
+        let markers: Vec<Option<i32>> = sessions.iter().map(|id| id.marker).collect();
+        let parameters: [Parameter<'_>; 4] = [
+            (&pids, Type::INT4_ARRAY),
+            (&started, Type::INT8_ARRAY),
+            (&servers, Type::INT8_ARRAY),
+            (&markers, Type::INT4_ARRAY),
+        ];
         let rows = self.ask(|_| sql.to_owned(), &parameters).await?;
         Ok(rows.iter().filter_map(|row| row.try_get(0).ok()).collect())
     }
@@ -186,7 +189,7 @@ impl Control {
             return Ok(());
         }
         let begun = Instant::now();
-        let at_work = self.among(sql::AT_WORK, &ids, &[]).await?;
+        let at_work = self.among(&sql::at_work(), &ids).await?;
         // Those that have been answered meanwhile are gone.
         for patient in patients.iter().filter_map(Weak::upgrade) {
             let (session, idle_since) = (&patient.session, &patient.idle_since);

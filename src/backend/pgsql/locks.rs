@@ -259,7 +259,7 @@ impl Locks {
             let token = tokio::select! {
                 biased;
                 error = request.withdrawal() => Err(error),
-                token = this.control.token(request.held_at()) => token,
+                token = this.token(&request) => token,
             };
             match token {
                 Ok(token) => Self::settle(&request, Some(token)),
@@ -272,6 +272,15 @@ impl Locks {
                 }
             }
         });
+    }
+
+    /// A token that was drawn while the lock was held: one of later would be larger than that of the next holder.
+    async fn token(&self, request: &Request) -> Result<u64> {
+        let token = self.control.token(request.held_at()).await?;
+        if let Some(session) = request.held_at() {
+            session.ping().await?;
+        }
+        Ok(token)
     }
 
     fn settle(request: &Request, token: Option<u64>) {

@@ -189,11 +189,16 @@ pub fn begin_anew(version: i32, seconds: u64) -> String {
     )
 }
 
-/// Those of the sessions with the process ids `$1`, started at `$2` (microseconds since 1970), that execute something. What a session of another
-/// user does is not shown, which `credentials` may have named for it: it passes for the one that is asked for, and for busy.
-pub const AT_WORK: &str = "SELECT a.pid FROM ROWS FROM (pg_catalog.unnest($1), pg_catalog.unnest($2)) s(pid, started) \
+/// The sessions `s` with the process ids `$1`, started at `$2` on a server started at `$3` (microseconds since 1970), with the [markers](mark) `$4`, and
+/// what they do, `a`. The start of a session of another user is not shown, which `credentials` may have named for it: it passes for the one that is asked for.
+const SESSIONS: &str = "ROWS FROM (pg_catalog.unnest($1), pg_catalog.unnest($2), pg_catalog.unnest($3), pg_catalog.unnest($4)) s(pid, started, server, marker) \
      JOIN pg_catalog.pg_stat_activity a ON a.pid = s.pid AND COALESCE((EXTRACT(epoch FROM a.backend_start) * 1000000)::bigint = s.started, true) \
-     WHERE COALESCE(a.state <> 'idle', true)";
+     AND (EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time()) * 1000000)::bigint = s.server";
+
+/// Those of the [`SESSIONS`] that execute something. One of another user passes for busy.
+pub fn at_work() -> String {
+    format!("SELECT a.pid FROM {SESSIONS} WHERE COALESCE(a.state <> 'idle', true)")
+}
 
 const DATABASE: &str = "l.database = (SELECT datid FROM pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid()))";
 
@@ -229,15 +234,13 @@ pub fn mark(marker: i32) -> String {
     format!("; SELECT pg_catalog.pg_advisory_lock_shared({MARKERS}, {marker})")
 }
 
-/// Ends the sessions with the process ids `$1` that were started at `$2` on a server started at `$4` (microseconds since 1970), and tells which of them there still
-/// were. One behind a pooler is ours only while it has its [marker](mark) `$3`. One of another user is not ours to end, nor can it be
+/// Ends the [`SESSIONS`], and tells which of them there still were.
+/// One behind a pooler is ours only while it has its marker. One of another user is not ours to end, nor can it be
 /// told from a later one without a marker: while it has to do with a lock, it passes for the one it was.
 pub fn terminate() -> String {
     format!(
         "SELECT s.pid, CASE WHEN a.backend_start IS NOT NULL THEN pg_catalog.pg_terminate_backend(s.pid) END \
-         FROM ROWS FROM (pg_catalog.unnest($1), pg_catalog.unnest($2), pg_catalog.unnest($3), pg_catalog.unnest($4)) s(pid, started, marker, server) \
-         JOIN pg_catalog.pg_stat_activity a ON a.pid = s.pid AND COALESCE((EXTRACT(epoch FROM a.backend_start) * 1000000)::bigint = s.started, true) \
-         AND (EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time()) * 1000000)::bigint = s.server \
+         FROM {SESSIONS} \
          WHERE s.marker IS NULL AND a.backend_start IS NOT NULL OR EXISTS (SELECT FROM pg_catalog.pg_locks l WHERE l.pid = s.pid AND l.locktype = 'advisory' \
          AND (s.marker IS NULL OR (l.classid::bigint, l.objid::bigint, l.objsubid) = ({MARKERS}, s.marker, 2)))"
     )
