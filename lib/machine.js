@@ -18,15 +18,24 @@ const refused = new Map()
 
 /** The table of one folder, until it is deleted. */
 class Table {
+    #words = null
+
     constructor (number, place) {
-        const memory = native.machineWords(number)
         this.place   = place
         this.number  = number
-        this.words   = memory === undefined ? undefined : new Int32Array(memory)
         /** Who waits, by ticket. */
         this.waiters = new Map()
         /** The open locks, by handle. */
         this.locks   = new Map()
+    }
+
+    /** Made when first needed: V8 counts their megabytes, and collects all garbage after every few of them. */
+    get words () {
+        if (this.#words === null) {
+            const memory = native.machineWords(this.number)
+            this.#words = memory === undefined ? undefined : new Int32Array(memory)
+        }
+        return this.#words
     }
 
     /** @throws {MutexError} what the addon answered, if that is an error */
@@ -140,6 +149,7 @@ class MachineLock {
         this.#name  = name
         /** The lock's word. */
         this.word   = NONE
+        this.usesWord = true
     }
 
     /** @throws {MutexError} */
@@ -171,7 +181,7 @@ class MachineLock {
         const { handle, word, sign, owner } = table.checked(native.machineOpen(table.number, this.#id, this.#label))
         this.#table  = table
         this.#handle = handle
-        this.word    = table.words === undefined ? NONE : new Word(table.words, word, handle, sign, owner)
+        this.word    = !this.usesWord || table.words === undefined ? NONE : new Word(table.words, word, handle, sign, owner)
         table.locks.set(handle, this)
     }
 

@@ -176,6 +176,7 @@ impl Member {
             // As the table has them: another thread may have come and begun to wait a moment ago.
             let slots = table.slots()?.into_iter();
             for (slot, _) in slots.filter(|(_, epoch)| *epoch == self.process.epoch) {
+                table.catch_up(slot, news)?;
                 let before = table.before_all(slot, self.process.epoch)?;
                 watched.extend(before.into_iter().map(|process| (process.epoch, process)));
                 // Whoever granted something may have died before it could ring.

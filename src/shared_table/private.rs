@@ -33,6 +33,8 @@ impl Member {
         let other = PathBuf::from(format!("/dev/shm/ipc-mutex-{user}-clusters"));
         own.into_iter().chain([other]).find_map(|base| {
             make_base(&base).ok()?;
+            // Locks that are held through another mount may not show there.
+            system::Folder::open(&base).ok().filter(|base| base.is_coherent)?;
             tidy(&base);
             let mut name = [0; 16];
             getrandom::fill(&mut name).ok()?;

@@ -182,6 +182,19 @@ impl Table {
         Ok(was_there)
     }
 
+    /// Grants what a process has left undone, at the locks that a slot waits for: it may have died between two changes of a long run of readers.
+    pub fn catch_up(&self, slot: u32, news: &mut Vec<u32>) -> Result<()> {
+        let memory = &self.memory;
+        for request in memory.members(requests_of(slot_at(slot)?))? {
+            let at = memory.record(REQUEST, request)?;
+            let place = memory.load(at + REQUEST_PLACE)?;
+            if memory.load(waiters(memory.record(PLACE, place)?).ends)? == request {
+                self.promote(place, news)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Grants from the head of the queue as far as the holders permit.
     fn promote(&self, place: u32, news: &mut Vec<u32>) -> Result<()> {
         loop {

@@ -262,3 +262,29 @@ fn a_long_run_of_readers_is_granted_to_the_last_one() {
     assert!(table.finish(first, 1, &mut news).unwrap());
     assert_eq!(granted(&table, 2).len(), 1000);
 }
+
+#[test]
+fn readers_catch_up_on_the_grants_that_a_dying_writer_has_left_undone() {
+    let table = table();
+    let mut mutexes = opened(&table);
+    let mut ask = |slot, mode| {
+        act(
+            &table,
+            &mut mutexes,
+            Step::Request(0, slot, mode, Attempt::Wait),
+            &mut Vec::new(),
+        )
+    };
+    let Said::Asked(Outcome::Granted(writer, _)) = ask(1, Mode::Exclusive) else {
+        panic!()
+    };
+    for _ in 0..1000 {
+        ask(2, Mode::Shared);
+    }
+    assert_eq!(cut(10_000, || table.finish(writer, 1, &mut Vec::new())), None);
+    table.memory.roll_back().unwrap();
+    let early = granted(&table, 2).len();
+    assert!((1..1000).contains(&early), "{early}");
+    table.catch_up(2, &mut Vec::new()).unwrap();
+    assert_eq!(early + granted(&table, 2).len(), 1000);
+}
