@@ -1,7 +1,7 @@
 //! TLS for every backend: one rustls configuration, one crypto provider (ring), one way to say what went wrong.
 //!
 //! A server's certificate is verified against the certificates in `ca` and nothing else, or against the system's roots and
-//! those that `NODE_EXTRA_CA_CERTS` names where no `ca` is given. [`Tls::Insecure`] verifies nothing but still checks the handshake's signatures. Files are read
+//! those that `NODE_EXTRA_CA_CERTS` names where no `ca` is given. [`Tls::Insecure`] checks only the handshake's signatures, if it can read the key. Files are read
 //! anew by each call, so that a reconnect sees a rotated certificate.
 
 use crate::error::{Error, Kind, Result};
@@ -44,9 +44,13 @@ pub fn client_config(options: &RemoteOptions) -> Result<Arc<ClientConfig>> {
         (None, Some(key)) => return Err(unusable("key", key, "was given without a certificate (`crt`)")),
         (Some(crt), key) => {
             let (chain, key) = identity(crt, key)?;
-            builder
-                .with_client_auth_cert(chain, key)
-                .map_err(|error| unusable("crt", crt, "does not match the private key").because(error))?
+            builder.with_client_auth_cert(chain, key).map_err(|error| {
+                let why = match error.to_string().contains(VERSION_1) {
+                    true => "is X.509 version 1: issue one with a subjectAltName",
+                    false => "does not match the private key",
+                };
+                unusable("crt", crt, why).because(error)
+            })?
         }
     };
     Ok(Arc::new(config))
