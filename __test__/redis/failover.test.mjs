@@ -49,6 +49,25 @@ test("holds survive, and a release is made again until it is confirmed", async (
     await noLeftovers(server, { timeout: 40_000 })
 })
 
+test("a primary that has become a replica tells no waiter of a grant that it cannot write", async (t) => {
+    const server = await redis(t)
+    // With max_hold, grants and the answer to query() come over one connection, in their order.
+    const [ holder, waiter, other ] = await Promise.all([ 600, 601, 602 ].map((ttl) => opened(t, server.url("foo", { ttl, max_hold: 600 }))))
+    await holder.acquire()
+    let isGranted = false
+    const waits = waiter.acquire().then(() => { isGranted = true })
+    await pending(holder, 1)
+    await server.admin.command("DEL", "foo/lock.IPC-Mutex-rpm")
+    await demote(server)
+    await assert.rejects(other.tryAcquire())
+    await waiter.query().catch(() => {})
+    const wasGranted = isGranted
+    await promote(server)
+    await waitFor(() => other.tryAcquire().then(() => isGranted, () => false), { what: "the grant" })
+    await waits
+    assert.equal(wasGranted, false)
+})
+
 test("what is withdrawn while the server is a replica is cleared away when it is a primary again", async (t) => {
     const server = await redis(t)
     const near = await opened(t, server.url("foo"))

@@ -39,9 +39,10 @@ local function settle ()
             return false
         else
             local minted = mint(fenced)
-            call('PUBLISH', channel, owner .. ' ' .. minted .. ' ' .. asked)
             forget_waiter(owner)
             take(owner, minted, mode, fenced, ttl, channel, info)
+            -- Last: a message is not taken back if a write fails, as on a primary that has become a replica.
+            call('PUBLISH', channel, owner .. ' ' .. minted .. ' ' .. asked)
         end
     end
     return false
