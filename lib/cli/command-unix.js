@@ -102,10 +102,9 @@ class Command {
     /** Forwards a signal. */
     signal (name) {
         if (name === "SIGCONT") {
-            // A stop that was forwarded may have reached the command's children only.
-            if (this.#stopped || this.#stopping)
-                this.#continueSoon()
+            // Always: nobody tells us when only children of the command stand still.
             this.#stopping = false
+            this.#continueSoon()
             return
         }
         if (name === "SIGTSTP") {
