@@ -82,13 +82,13 @@ export function judge ({ histories, lines, accesses, calls, schedule, ttl, targe
     return { violations, counts, recovery: recoveries(events, schedule) }
 }
 
-/** Holds that a lease revoked by hand may have ended: they were over before the news could come, and no release has confirmed them. */
+/** Holds that a lease revoked by hand has ended: the holder has heard so, or had left before the news could come, and no release has confirmed the hold. */
 function revoked (lines, schedule) {
     const history = new History()
     const revocations = schedule.filter(({ name }) => name === "a lease is revoked")
-    for (const { id, owner, from, to } of lines.filter(({ kind }) => kind === "unconfirmed")) {
+    for (const { id, owner, from, to, isRevoked } of lines.filter(({ kind }) => kind === "unconfirmed")) {
         const [ begin, end ] = [ BigInt(from), BigInt(to) ]
-        const fault = revocations.find((each) => overlaps(each, begin, end, 0n) && end - each.to < nanoseconds(NEWS))
+        const fault = revocations.findLast((each) => overlaps(each, begin, end, 0n) && (isRevoked || end - each.to < nanoseconds(NEWS)))
         if (fault !== undefined)
             history.lost(id, owner, { at: fault.from > begin ? fault.from : begin + 1n })
     }
