@@ -244,7 +244,7 @@ jobs:
                     - { server: consul, version: "1.15", image: "hashicorp/consul:1.15", programs: "/bin/consul" }
                     - { server: consul, version: newest, image: "hashicorp/consul:latest", programs: "/bin/consul" }
                     - { server: etcd, version: "3.4.37" }
-                    - { server: etcd, version: "3.5.21" }
+                    - { server: etcd, version: "3.5.30" }
                     - { server: etcd, version: "3.6.0" }
         steps:
             - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0

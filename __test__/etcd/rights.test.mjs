@@ -1,5 +1,7 @@
 // Users, roles and tokens of etcd that change while locks are held, waited for and given back.
 import assert from "node:assert/strict"
+import { once } from "node:events"
+import { connect, createServer } from "node:http2"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 import { test } from "node:test"
@@ -31,6 +33,12 @@ async function withBob (t, ...ids) {
     for (const id of ids)
         await grant(id)
     return { server, grant, revoke }
+}
+
+/** Whether the server wants rights on all keys of a lease from whoever renews it. */
+async function guardsLeases ({ admin }) {
+    const [ , minor, patch ] = (await admin.call("/v3/maintenance/status")).version.split(".").map(Number)
+    return patch >= ({ 4: 42, 5: 28, 6: 9 }[minor] ?? 0)
 }
 
 for (const [ kind, config ] of [ [ "signed", [ "--auth-token", JWT ] ], [ "simple", [] ] ])
@@ -115,7 +123,8 @@ test("a waiter that was refused for want of rights leaves no place in the queue 
         await revoke("foo")
         await server.admin.remove("IPC-Mutex-RPM-foo-lock") // wakes it
         await waiting
-        assert.equal((await other.query()).pending.length, 1)
+        if (!await guardsLeases(server))
+            assert.equal((await other.query()).pending.length, 1)
         await grant("foo")
         await pending(other, 0)
         await lock.release().catch(() => {})
@@ -126,13 +135,17 @@ test("a waiter that was refused for want of rights leaves no place in the queue 
     await noLeftovers(server, { timeout: 60_000 })
 })
 
-test("rights on one lock that are taken away cost no other lock, and in the end that one", async (t) => {
+test("rights on one lock that are taken away cost that one, and no other where the server allows that", async (t) => {
     const { server, revoke } = await withBob(t, "good", "bad", "fine")
     const [ good, bad, fine ] = await Promise.all([ "good", "bad", "fine" ].map((id) => opened(t, server.url(id, {}, AS_BOB))))
     const locks = [ await good.lock(), await fine.lock({ shared: true }) ]
     const lost = await bad.lock()
     await revoke("bad")
     await waitFor(() => lost.signal.aborted, { timeout: 60_000, what: "the hold that cannot be proven to be lost" })
+    if (await guardsLeases(server)) {
+        await waitFor(() => locks.every(({ signal }) => signal.aborted), { timeout: 60_000, what: "the others to be lost with their lease" })
+        return waitFor(() => good.withLock(() => true).catch(() => false), { timeout: 60_000, what: "a new lease" })
+    }
     const end = performance.now() + 1000 * params.ttl
     await waitFor(() => performance.now() > end || locks.some(({ signal }) => signal.aborted), { timeout: 60_000 })
     for (const lock of locks) {
@@ -150,4 +163,53 @@ test("a call that is denied leaves nothing to clear away", { timeout: 200_000 },
     // It would wait for that.
     await mutex.close()
     await noLeftovers(server)
+})
+
+test("every message after the login shows the token, as etcd demands of renewals since 3.4.42, 3.5.28 and 3.6.9", async (t) => {
+    const server = await etcd(t, { password: true, params })
+    const upstream = connect(`http://127.0.0.1:${server.port}`).on("error", () => {})
+    const seen = new Map()
+    const front = createServer().on("sessionError", () => {}).on("stream", (asked, headers) => {
+        const method = headers[":path"].split("/").at(-1)
+        seen.set(method, seen.get(method) !== false && headers.token !== undefined)
+        const answer = upstream.request(headers)
+        let trailers = {}
+        answer.on("trailers", (said) => { trailers = said }).on("response", (said) => {
+            if (!asked.destroyed)
+                asked.respond(said, { waitForTrailers: true })
+            answer.pipe(asked)
+        })
+        asked.on("wantTrailers", () => asked.sendTrailers(trailers)).on("close", () => answer.close()).pipe(answer)
+        for (const stream of [ asked, answer ])
+            stream.on("error", () => {})
+    })
+    t.after(() => {
+        upstream.destroy()
+        front.close()
+    })
+    await once(front.listen(0, "127.0.0.1"), "listening")
+    const mutex = await opened(t, server.url("foo", {}, front.address().port))
+    await mutex.withLock(() => waitFor(() => seen.has("LeaseKeepAlive") && seen.has("Watch"), { timeout: 60_000 }))
+    await mutex.close()
+    assert.deepEqual([ ...seen ].filter(([ , hasToken ]) => !hasToken).map(([ method ]) => method), [ "Status", "Authenticate" ])
+})
+
+test("a user hands a lock to, and shares one with, a process that has locks on which it has no rights", async (t) => {
+    const { server } = await withBob(t, "common")
+    const urls = [ server.url("common", {}, AS_BOB), server.url("other"), server.url("common"), server.url("theirs"), server.url("theirs", { ttl: 7 }) ]
+    const [ bob, other, common, theirs, third ] = await Promise.all(urls.map((url) => opened(t, url)))
+    const kept = await other.lock()
+    const first = await bob.lock()
+    const waiting = common.lock()
+    await pending(bob, 1)
+    await first.release()
+    await (await waiting).release()
+    // The last two join readers of other processes, so they bring the leases that all readers renew.
+    const readers = []
+    for (const mutex of [ bob, third, common, theirs ])
+        readers.push(await mutex.lock({ shared: true }))
+    const leases = (await server.admin.keys()).filter(({ key }) => key.endsWith("-lock")).map(({ lease }) => lease)
+    assert.equal(new Set(leases).size, 3)
+    for (const lock of [ kept, ...readers ])
+        await lock.release()
 })

@@ -142,7 +142,7 @@ impl Asking<'_> {
                 conditions.push(keys.main_is(SHARED));
                 conditions.push(Compare::lease(&*keys.main, CompareOp::Equal, readers.lease));
                 if readers.lease != session.lease {
-                    let common = etcd.common_with(readers.lease).await?;
+                    let common = etcd.common_with(&ask.id, readers.lease).await?;
                     lease = common.lease;
                     self.common = Some(common);
                 }

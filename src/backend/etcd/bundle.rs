@@ -70,14 +70,17 @@ pub struct Bundles {
     most: Cell<usize>,
 }
 
+/// Whether the server may know who we are, and so check our rights.
+pub fn has_user(server: &Server) -> bool {
+    let credentials = &server.credentials;
+    credentials.user.is_some() || credentials.provider.is_some() || server.options.crt.is_some()
+}
+
 impl Bundles {
     pub fn new(server: &Server) -> Rc<Self> {
-        let credentials = &server.credentials;
-        let may_have_rights =
-            credentials.user.is_some() || credentials.provider.is_some() || server.options.crt.is_some();
         Rc::new(Self {
             next: RefCell::default(),
-            most: Cell::new(if may_have_rights { 1 } else { MOST }),
+            most: Cell::new(if has_user(server) { 1 } else { MOST }),
         })
     }
 

@@ -16,8 +16,11 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
+use tonic::body::Body;
+use tonic::codegen::http::{HeaderValue, Request};
 use tonic::transport::{Endpoint, Uri};
-use tower::service_fn;
+use tower::util::BoxCloneSyncService;
+use tower::{ServiceExt, service_fn};
 
 /// etcd refuses clients that ping more often than every five seconds.
 const PING_EVERY: Duration = Duration::from_secs(10);
@@ -48,6 +51,19 @@ pub fn lazy(address: &Address, options: &RemoteOptions, turn: u64) -> Result<Cha
         .keep_alive_timeout(options.connect_timeout);
     let dial = move |_: Uri| connector.clone().dial().map_ok(TokioIo::new);
     Ok(Channel::Tonic(endpoint.connect_with_connector_lazy(service_fn(dial))))
+}
+
+/// The same channel, on which every message shows the user's token and asks for a node that has a leader. etcd-client would do so only for its own messages.
+pub fn with_headers(channel: Channel, token: Option<HeaderValue>) -> Channel {
+    let add = move |mut request: Request<Body>| {
+        let headers = request.headers_mut();
+        headers.insert("hasleader", HeaderValue::from_static("true"));
+        if let Some(token) = &token {
+            headers.insert("token", token.clone());
+        }
+        request
+    };
+    Channel::Custom(BoxCloneSyncService::new(channel.map_request(add)))
 }
 
 #[cfg(test)]

@@ -2,13 +2,15 @@
 //!
 //! A process brings at most one such lease, for all locks at which it was the first to join readers of another process. All readers of these locks
 //! keep it alive, whether or not that process is still there. So a process renews as many leases as there are others whom it shares locks with, not one for
-//! each lock.
+//! each lock. Only where there are users, it brings one for each lock: newer servers let nobody renew a lease without rights on all its keys.
 
 use super::fault::Fault;
 use super::lease::{self, Purpose, Renewal, granted_ttl, keep_alive, keys_under};
 use super::store::Etcd;
 use crate::clock;
+use futures_util::future::join_all;
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Readers hear of a common lease only after the main key was moved there, and believe until then in what they have proven of the lease before. So it
@@ -22,8 +24,8 @@ const MANY: usize = 1000;
 /// What a process knows of common leases, and of those that they took the place of.
 #[derive(Default)]
 pub struct Commons {
-    /// The one that this process brings.
-    own: Option<i64>,
+    /// Those that this process brings: by lock, or one for all.
+    own: HashMap<Option<Arc<str>>, i64>,
     /// The last renewal of each, or how long it lasts.
     known: HashMap<i64, Renewal>,
 }
@@ -31,7 +33,7 @@ pub struct Commons {
 impl Etcd {
     /// The lease under which the main key is to live when this process joins its readers, renewed just now. `theirs` is the one under which it
     /// lives: it stays there if all readers keep that alive, and it lasts for this process.
-    pub async fn common_with(&self, theirs: i64) -> Result<Renewal, Fault> {
+    pub async fn common_with(&self, id: &Arc<str>, theirs: i64) -> Result<Renewal, Fault> {
         let mut commons = self.commons.lock().await;
         let theirs = match Purpose::of(theirs) {
             Purpose::Session => self.ttl_of(&mut commons, theirs).await?,
@@ -44,7 +46,8 @@ impl Etcd {
             }
         };
         let ttl = theirs.max(self.ttl) + HANDED_ROUND;
-        if let Some(own) = commons.own {
+        let scope = self.has_user.then(|| id.clone());
+        if let Some(&own) = commons.own.get(&scope) {
             match self.refresh(&mut commons, own).await {
                 Ok(renewal) if renewal.ttl >= ttl => return Ok(renewal),
                 Ok(_) | Err(Fault::LeaseGone) => {}
@@ -52,8 +55,8 @@ impl Etcd {
             }
         }
         let new = self.new_lease(Purpose::Common, ttl).await?.keep();
-        commons.own = Some(new.lease);
-        commons.known.insert(new.lease, new);
+        commons.own.insert(scope, new.lease);
+        commons.remember(new);
         Ok(new)
     }
 
@@ -81,14 +84,15 @@ impl Etcd {
         Ok(ttl)
     }
 
-    /// Ends the lease that this process has brought, if nobody reads under it any more. Nobody else puts keys there.
+    /// Ends the leases that this process has brought, if nobody reads under them any more. Nobody else puts keys there.
     pub async fn end_common(&self) {
-        let own = self.commons.lock().await.own.take();
-        if let Some(own) = own
-            && let Ok(0) = keys_under(&self.link, own).await
-        {
-            lease::revoke(&self.link, own).await;
-        }
+        let own = std::mem::take(&mut self.commons.lock().await.own);
+        let end = async |own| {
+            if let Ok(0) = keys_under(&self.link, own).await {
+                lease::revoke(&self.link, own).await;
+            }
+        };
+        join_all(own.into_values().map(end)).await;
     }
 }
 
@@ -96,6 +100,7 @@ impl Commons {
     fn remember(&mut self, renewal: Renewal) {
         if self.known.len() > MANY {
             self.known.clear();
+            self.own.clear();
         }
         self.known.insert(renewal.lease, renewal);
     }

@@ -4,13 +4,13 @@
 //! a connection that was cut meanwhile is noticed only by using it. **Every exchange may therefore reach the server more
 //! than once**, also long after it was given up here; whoever composes one takes care that this does no harm.
 
-use super::channel::lazy;
+use super::channel::{lazy, with_headers};
 use super::fault::{self, Fault};
 use crate::backend::{Context, Event, SingleFlight};
 use crate::clock;
 use crate::error::Kind;
 use crate::url::Server;
-use etcd_client::{Channel, Client, ConnectOptions};
+use etcd_client::{Channel, Client};
 use futures_util::future::LocalBoxFuture;
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
@@ -131,8 +131,8 @@ impl Link {
             if left <= self.limit / 10 {
                 break;
             }
-            let others = addresses.saturating_sub(attempt + 1);
-            let share = left / u32::try_from(others + 1).unwrap_or(1);
+            // Not an equal share: with many addresses, a node that is only slow would never be heard.
+            let share = if attempt + 1 < addresses { left / 2 } else { left };
             let epoch = self.epoch();
             let peer = self.peer();
             let once = async {
@@ -250,27 +250,26 @@ async fn log_in(server: Server, at: usize, turn: u64, limit: Duration) -> Result
             _ => Fault::Refused(error),
         })?;
     // By itself, etcd-client would balance over all addresses, dead ones included.
-    let connect = async |options| Client::from_channel(channel.clone(), Some(options)).await;
-    let plain = ConnectOptions::new().with_require_leader(true);
-    let mut options = plain.clone();
-    if let Some(user) = &given.user {
-        let greeting = async { connect(ConnectOptions::new()).await?.status().await };
+    let client_of = async |channel: &Channel| {
+        let client = Client::from_channel(channel.clone(), None).await;
+        client.map_err(|error| fault::sort(&error, &peer, credentials))
+    };
+    let mut token = None;
+    if let Some(user) = given.user {
         // Any answer will do: what is wrong, the login will tell.
-        let answered = timeout(limit, greeting).await;
+        let answered = timeout(limit, client_of(&channel).await?.status()).await;
         let _ = answered.map_err(|_| fault::silent(&peer, limit))?;
         let password = given.password.as_ref().map_or("", |password| password.reveal());
-        options = options.with_user(user, password);
+        let mut auth = client_of(&with_headers(channel.clone(), None)).await?.auth_client();
+        let login = timeout(LONGEST_LOGIN, auth.authenticate(user, password.to_owned())).await;
+        token = match login.map_err(|_| fault::silent(&peer, LONGEST_LOGIN))? {
+            Ok(answer) => answer.token().parse().ok(),
+            Err(error) if fault::lets_all_in(&error) => None,
+            Err(error) => return Err(fault::sort(&error, &peer, credentials)),
+        };
     }
-    let login = async {
-        match connect(options).await {
-            Err(error) if fault::lets_all_in(&error) => connect(plain).await,
-            answer => answer,
-        }
-    };
-    let client = timeout(LONGEST_LOGIN, login)
-        .await
-        .map_err(|_| fault::silent(&peer, LONGEST_LOGIN))?
-        .map_err(|error| fault::sort(&error, &peer, credentials))?;
+    let channel = with_headers(channel, token);
+    let client = client_of(&channel).await?;
     // It has a dozen parts, and each exchange would have a copy of all.
     Ok(Arc::new(Connection { client, channel }))
 }

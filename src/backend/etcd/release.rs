@@ -26,6 +26,14 @@ enum Heir {
     Whoever(Error),
 }
 
+impl Heir {
+    /// From now on nothing is put under the waiter's lease. Returns whether that is a change.
+    fn spare_lease(&mut self) -> bool {
+        let Self::Waiter(first) = self else { return false };
+        std::mem::take(&mut first.lease) != 0
+    }
+}
+
 impl Etcd {
     /// Idempotent: what an ask left is recognised by its owner. A repeated message that finds nothing any more means
     /// success, if nothing else has taken the hold away.
@@ -70,6 +78,8 @@ impl Etcd {
                     heir = Heir::Whoever(error);
                     continue;
                 }
+                // Newer servers want rights on all keys of a lease, and the waiter may have other locks. It takes this one itself then.
+                Err(Fault::Forbidden(_)) if heir.spare_lease() => continue,
                 other => other?,
             };
             repeated |= again;

@@ -26,12 +26,16 @@ use tokio::task::JoinSet;
 const HOLDS_PER_READ: usize = 60;
 /// Holds that begin to be watched at a time.
 const BEGINNING: usize = 20;
+/// Transactions of a user that may take something, at a time. For each, newer servers check the rights on all keys of the lease, and serve nobody meanwhile.
+const TAKING: usize = 16;
 
 pub struct Etcd {
     /// For the tasks that run beside.
     pub me: Weak<Etcd>,
     pub context: Context,
     pub ttl: Duration,
+    /// Whether the server may check rights.
+    pub has_user: bool,
     pub link: Rc<Link>,
     /// Renewals have a connection of their own, which slow foreground traffic does not hold up.
     pub renewer: Rc<Link>,
@@ -43,6 +47,7 @@ pub struct Etcd {
     pub holds: RefCell<HashMap<Owner, Hold>>,
     /// So many holds begin to be watched at a time: renewals must not queue behind thousands.
     pub beginning: Rc<Semaphore>,
+    taking: Arc<Semaphore>,
     pub messages: RefCell<HashMap<Owner, LastMessage>>,
     /// Leases that it keeps alive together with others.
     pub commons: Mutex<Commons>,
@@ -117,18 +122,21 @@ impl Etcd {
     pub fn new(server: &Server, context: Context) -> Rc<Self> {
         let ttl = Duration::from_secs(whole_seconds(server.options.ttl).unsigned_abs());
         let patience = server.options.patience();
+        let has_user = bundle::has_user(server);
         Rc::new_cyclic(|me| Etcd {
             me: me.clone(),
             link: Link::new(server, patience, Some(context.clone())),
             renewer: Link::new(server, patience.min(ttl / 3), None),
             context,
             ttl,
+            has_user,
             hub: Hub::default(),
             bundles: Bundles::new(server),
             session: RefCell::new(None),
             opening: Mutex::new(()),
             holds: RefCell::default(),
             beginning: Rc::new(Semaphore::new(BEGINNING)),
+            taking: Arc::new(Semaphore::new(if has_user { TAKING } else { Semaphore::MAX_PERMITS })),
             messages: RefCell::default(),
             commons: Mutex::default(),
             holds_per_read: Cell::new(HOLDS_PER_READ),
@@ -174,6 +182,7 @@ impl Etcd {
     /// It goes on when the ask is withdrawn meanwhile, and the release waits for its end. Only if its answer is lost, the release must leave a
     /// tombstone.
     pub async fn take(&self, (id, owner): (&Arc<str>, &Owner), lease: i64, txn: Txn) -> Result<Answer, Fault> {
+        let turn = self.taking.clone().acquire_owned().await;
         let is_first = !self.messages.borrow().contains_key(owner);
         let last = self.messages.borrow_mut().entry(owner.clone()).or_default().clone();
         let mut unsure = last.lock_owned().await;
@@ -182,6 +191,7 @@ impl Etcd {
             // What was sent before under this lease stays on its way; under another, it can no longer succeed.
             let was_unsure = unsure.replace(lease) == Some(lease);
             let (result, again) = etcd.send(&id, txn).await;
+            drop(turn);
             let is_forbidden = matches!(result, Err(Fault::Forbidden(_)));
             if (result.is_ok() || is_forbidden) && !again && !was_unsure {
                 *unsure = None;
