@@ -2,9 +2,10 @@
 import assert from "node:assert/strict"
 import { test } from "node:test"
 import { testCrowd, testWaiting } from "../servers/waiting.mjs"
-import { holder, opened, pending } from "../support/contenders.mjs"
+import { contender, holder, opened, pending } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { redis } from "../support/servers.mjs"
+import { waitFor } from "../support/waiting.mjs"
 
 watchLeaks()
 
@@ -24,4 +25,27 @@ test("a waiter sends nothing while it waits but its renewals", async (t) => {
     assert.equal(after.evalsha + (after.eval ?? 0), evalsha + whole)
     await child.send({ do: "release" })
     await (await waiting).release()
+})
+
+test("waiters that have died are passed over once, not by every script", async (t) => {
+    const DEAD = 200, TRIES = 50
+    const server = await redis(t)
+    const url = server.url("foo", { ttl: 3600 })
+    const mutex = await opened(t, url)
+    const lock = await mutex.lock()
+    const crowd = await contender(t, url)
+    for (let count = 0; count < DEAD; count++)
+        await crowd.send({ do: "lock", shared: true })
+    await pending(mutex, DEAD)
+    const listeners = async () => (await server.admin.command("PUBSUB", "CHANNELS")).length
+    const alive = await listeners()
+    await crowd.kill()
+    await waitFor(async () => await listeners() < alive)
+    await lock.release()
+    const commands = async () => Object.values(await server.admin.commandCounts()).reduce((sum, count) => sum + count, 0)
+    const before = await commands()
+    for (let count = 0; count < TRIES; count++)
+        await (await mutex.tryLock({ shared: true })).release()
+    const each = (await commands() - before) / TRIES
+    assert.ok(each < DEAD / 2, `${each} commands for each hold`)
 })

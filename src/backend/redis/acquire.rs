@@ -35,16 +35,16 @@ impl Redis {
     async fn wait_for(&self, ask: &Ask) -> Result<Taken, Refusal> {
         // Entered before the first question: the grant may come before the answer that says to wait.
         let waiter = self.waiting.enter(&ask.owner);
+        let refusal = |fault: Fault| match fault.cure {
+            Cure::Means if ask.waited.get() => Refusal::Away(fault.error),
+            _ => fault.into(),
+        };
         loop {
             waiter.change(Wait::asks);
             // A place in the queue is taken only on a connection on which the grant can be heard.
-            let live = self.foreground.live().await?;
+            let live = self.foreground.live().await.map_err(refusal)?;
             let channel = live.listening.get().then_some(&*live.channel);
-            let answer = self.ask_once(ask, &live, channel).await;
-            let (sent, asked, standing) = answer.map_err(|fault| match fault.cure {
-                Cure::Means if ask.waited.get() => Refusal::Away(fault.error),
-                _ => fault.into(),
-            })?;
+            let (sent, asked, standing) = self.ask_once(ask, &live, channel).await.map_err(refusal)?;
             match standing {
                 Standing::Held { token } => return Ok(Taken { token, leased_at: sent }),
                 Standing::Queued(_) => {
@@ -57,7 +57,8 @@ impl Redis {
                         return Ok(taken);
                     }
                 }
-                Standing::Busy => self.foreground.listen(&live).await?,
+                // Redis 8 refuses a subscription too when it is out of memory.
+                Standing::Busy => self.foreground.listen(&live).await.map_err(refusal)?,
                 Standing::Gone => return Err(self.peer.unexpected().into()),
             }
         }

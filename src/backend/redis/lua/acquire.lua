@@ -13,10 +13,9 @@ local queued = call('ZSCORE', QUEUE, owner)
 
 local function wait ()
     if not queued then
-        local last = call('ZREVRANGE', QUEUE, 0, 0, 'WITHSCORES')[2]
-        call('ZADD', QUEUE, text(tonumber(last or '0') + 1), owner)
+        call('ZADD', QUEUE, text(last_ticket() + 1), owner)
     end
-    call('ZADD', BEATS, text(now + ttl), owner)
+    keep_waiting(owner, queued or 0, ttl)
     call('HSET', INFO, owner, table.concat({ mode, fenced, ttl, channel, text(micros), info }, ' '))
     keep(tonumber(ttl), QUEUE, BEATS, INFO)
 end

@@ -42,11 +42,8 @@ local function call_back ()
     if state ~= 'free' and state ~= 'foreign' then
         return
     end
-    local pause = text(math.max(turns() - now, 0))
-    for _, owner in ipairs(call('ZRANGE', QUEUE, 0, -1)) do
-        local _, _, _, channel = string.match(call('HGET', INFO, owner) or '', ENTRY)
-        if channel and call('PUBLISH', channel, owner .. ' after ' .. pause) > 0 then
-            return
-        end
+    local owner, channel = first_waiter()
+    if owner then
+        call('PUBLISH', channel, owner .. ' after ' .. text(math.max(turns() - now, 0)))
     end
 end

@@ -1,9 +1,26 @@
 -- Who waits, and who is next. Put behind state.lua and legacy.lua.
 
--- Whether a waiter listens there, at this server. What is published goes to replicas as well, one of which may be the former primary, with connections
--- that nobody has closed: a grant is published only if it is heard here.
-local function is_heard (channel)
-    return call('PUBSUB', 'NUMSUB', channel)[2] > 0
+local function is_dead (owner)
+    return tonumber(call('ZSCORE', BEATS, owner) or '0') <= now
+end
+
+-- Forgets the dead among the parked, from the end. Returns the last ticket of those that are left, parked or not.
+local function last_ticket ()
+    while true do
+        local owner, ticket = unpack(call('ZREVRANGE', QUEUE, 0, 0, 'WITHSCORES'))
+        ticket = tonumber(ticket or '0')
+        if ticket < PARKED then
+            return ticket
+        elseif not is_dead(owner) then
+            local last = call('ZREVRANGEBYSCORE', QUEUE, text(PARKED - 1), '-inf', 'WITHSCORES', 'LIMIT', 0, 1)[2]
+            return math.max(ticket - PARKED, tonumber(last or '0'))
+        end
+        forget_waiter(owner)
+    end
+end
+
+local function is_left_free ()
+    return state == 'free' and turns() > now
 end
 
 -- Brings the lock up to date: readers whose time is over leave, and a free lock (unless it is left free for 1.1.2) goes to the first waiter, or
@@ -21,20 +38,14 @@ local function settle ()
         -- The main key was deleted, or taken after it had run out: the readers' holds are gone with it.
         forget_readers(call('ZRANGE', READERS, 0, -1))
     end
-    local rank = 0
     while state == 'free' or state == 'shared' do
-        local owner = call('ZRANGE', QUEUE, rank, rank)[1]
+        local owner, channel, mode, fenced, ttl, asked, info = first_waiter()
         if not owner then
-            return true
-        elseif state == 'free' and turns() > now then
+            return last_ticket() == 0 or not is_left_free()
+        elseif is_left_free() then
             return false
-        end
-        local beat = tonumber(call('ZSCORE', BEATS, owner) or '0')
-        local mode, fenced, ttl, channel, asked, info = string.match(call('HGET', INFO, owner) or '', ENTRY)
-        if not mode or beat <= now then
+        elseif is_dead(owner) then
             forget_waiter(owner)
-        elseif not is_heard(channel) then
-            rank = rank + 1
         elseif state == 'shared' and mode == 'x' then
             return false
         else
@@ -49,21 +60,9 @@ local function settle ()
 end
 
 -- How many are before this waiter. Those at the head who do not listen, such as a crowd that has just died, do not count.
-local deaf
-
 local function rank_of (owner)
-    if not deaf then
-        deaf = 0
-        while true do
-            local first = call('ZRANGE', QUEUE, deaf, deaf)[1]
-            local _, _, _, channel = string.match(first and call('HGET', INFO, first) or '', ENTRY)
-            if not first or channel and is_heard(channel) then
-                break
-            end
-            deaf = deaf + 1
-        end
-    end
-    return math.max(call('ZRANK', QUEUE, owner) - deaf, 0)
+    first_waiter()
+    return tonumber(call('ZSCORE', QUEUE, owner)) < PARKED and call('ZRANK', QUEUE, owner) or 0
 end
 
 -- The answer to a waiter: { 'queued', rank_of(), 1 if a 1.1.2 process holds the lock, ms until the lock may be free by itself

@@ -9,8 +9,9 @@ local ttl, answers = ARGV[1], {}
 -- words.lua says why this comes first.
 call('ZREM', QUEUE, '')
 for at = 2, #ARGV do
-    if call('ZSCORE', QUEUE, ARGV[at]) then
-        call('ZADD', BEATS, text(now + ttl), ARGV[at])
+    local ticket = call('ZSCORE', QUEUE, ARGV[at])
+    if ticket then
+        keep_waiting(ARGV[at], ticket, ttl)
         keep(tonumber(ttl), QUEUE, BEATS, INFO)
     end
 end

@@ -77,6 +77,33 @@ local function forget_waiter (owner)
     return call('ZREM', QUEUE, owner) == 1
 end
 
+-- A waiter that does not listen is parked behind all others, by adding this to its ticket. So each is passed over once, not by every script.
+local PARKED = 2 ^ 39
+
+-- The first waiter that listens at this server, and its entry. What is published goes to replicas as well, one of which may be the former primary,
+-- with connections that nobody has closed.
+local function first_waiter ()
+    while true do
+        local owner, ticket = unpack(call('ZRANGE', QUEUE, 0, 0, 'WITHSCORES'))
+        if not owner or tonumber(ticket) >= PARKED then
+            return
+        end
+        local mode, fenced, ttl, channel, asked, info = string.match(call('HGET', INFO, owner) or '', ENTRY)
+        if channel and call('PUBSUB', 'NUMSUB', channel)[2] > 0 then
+            return owner, channel, mode, fenced, ttl, asked, info
+        end
+        call('ZADD', QUEUE, text(ticket + PARKED), owner)
+    end
+end
+
+-- The waiter with this ticket is alive for `ttl` ms from now. If it was parked, it is back in its place.
+local function keep_waiting (owner, ticket, ttl)
+    if tonumber(ticket) >= PARKED then
+        call('ZADD', QUEUE, text(ticket - PARKED), owner)
+    end
+    call('ZADD', BEATS, text(now + ttl), owner)
+end
+
 local function forget_readers (owners)
     for _, owner in ipairs(owners) do
         call('ZREM', READERS, owner)

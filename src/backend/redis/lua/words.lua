@@ -3,7 +3,7 @@
 -- KEYS[1] MAIN     string, the lock as 1.1.2 knows it: exists exactly while somebody holds the lock, and runs out with
 --                  the hold. "ipc-mutex:x <owner> <token> <info>" is an exclusive hold of ours, "ipc-mutex:s" stands for
 --                  the readers, anything else is a 1.1.2 process
--- KEYS[2] QUEUE    sorted set, owner -> ticket: who waits, first come first served
+-- KEYS[2] QUEUE    sorted set, owner -> ticket: who waits, first come first served; see PARKED in state.lua
 -- KEYS[3] COUNTER  string, the last fencing token
 -- KEYS[4] TURNS    string, "<gap until> <next gap due> <interval>" (ms): when 1.1.2 processes get a chance, see legacy.lua
 -- KEYS[5] BEATS    sorted set, owner -> until when (ms) the waiter counts as alive; renewed like a hold

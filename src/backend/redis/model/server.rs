@@ -180,6 +180,11 @@ impl Server {
                     .filter(|(score, _)| (above..=below).contains(score));
                 Reply::List(chosen.map(|(_, name)| Reply::Text(name.clone())).collect())
             }
+            ("ZREVRANGEBYSCORE", [_, _, _, _, _, _, one]) if &**one == "1" => {
+                let last = self.sorted(key).into_iter().rfind(|(score, _)| *score <= number(2));
+                let words = |(score, name): (u64, &Text)| [Reply::Text(name.clone()), Reply::text(&score.to_string())];
+                Reply::List(last.into_iter().flat_map(words).collect())
+            }
             ("HGET", [_, field]) => self.field(key, field).cloned().into(),
             ("HSET", [_, field, text]) => {
                 self.data(key);

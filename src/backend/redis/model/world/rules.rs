@@ -6,6 +6,9 @@ use crate::backend::redis::answer;
 use crate::backend::redis::script::Call;
 use std::rc::Rc;
 
+/// As in `lua/state.lua`.
+const PARKED: u64 = 1 << 39;
+
 impl World {
     /// Runs a script, brings what it publishes on its way, and looks whether it did right.
     pub(super) fn run(&mut self, cast: &Cast, thief: Option<usize>, call: &Call) -> Result<redis::Value, String> {
@@ -96,8 +99,10 @@ impl World {
     fn queue(&self) -> Vec<(Rc<str>, bool)> {
         let now = self.server.ms();
         let beats = self.server.sorted(&key("beats"));
-        let queue = self.server.sorted(&key("queue")).into_iter();
+        let mut queue = self.server.sorted(&key("queue"));
+        queue.sort_by_key(|(ticket, _)| ticket % PARKED);
         queue
+            .into_iter()
             .map(|(_, name)| {
                 let channel = self.entry(name, 3);
                 let is_heard = channel.is_some_and(|channel| self.server.heard.iter().any(|heard| **heard == *channel));
