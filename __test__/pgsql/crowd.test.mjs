@@ -59,6 +59,22 @@ test("the limit of connections that wait is the user's to choose", async (t) => 
     }
 })
 
+test("locks that were waited for keep a bounded number of connections", async (t) => {
+    const server = await postgres(t, { password: true })
+    const ids = Array.from({ length: 12 }, () => freshId())
+    const holders = await Promise.all(ids.map((id) => opened(t, server.url(id))))
+    await Promise.all(holders.map((mutex) => mutex.acquire()))
+    const waiters = await Promise.all(ids.map((id) => opened(t, server.url(id, { max_waiting: 1 }))))
+    const waiting = async () => (await server.admin.locks()).some(({ granted }) => !granted)
+    for (const [ at, waiter ] of waiters.entries()) {
+        const wait = waiter.acquire()
+        await (at < 3 ? waitFor(waiting) : assert.rejects(waitFor(waiting, { timeout: 100 })))
+        await holders[at].release()
+        await wait
+    }
+    assert.equal(new Set((await server.admin.locks()).map(({ pid }) => pid)).size, 4)
+})
+
 /** How many statements about locks the server executed for each of `number` clients that wait for one lock in turn. */
 async function statements (t, server, number) {
     const id = freshId()

@@ -73,6 +73,24 @@ test("a commit that waits for a synchronous standby keeps nothing for a process 
     await noLeftovers(server)
 })
 
+test("calls that give up while a commit waits for a synchronous standby leave no commits to catch up on", async (t) => {
+    const server = await postgres(t, { password: true, config: [ "autovacuum = off", "wal_level = replica", "max_wal_senders = 1" ] })
+    const mutexes = await Promise.all(Array.from({ length: 50 }, () => opened(t, server.url(freshId(), { ttl: 60 }))))
+    const token = () => mutexes[0].withLock((lock) => lock.token)
+    const before = await token()
+    await server.configure("synchronous_standby_names", "away")
+    await waitFor(() => mutexes[0].withLock({ timeout: 500 }, () => false).catch(() => true), { what: "commits to wait" })
+    const stalled = BigInt((await server.admin.query("SELECT txid_snapshot_xmax(txid_current_snapshot())"))[0][0])
+    const withdrawn = new AbortController()
+    const calls = mutexes.map((mutex) => assert.rejects(mutex.lock({ signal: withdrawn.signal })))
+    await waitFor(async () => await locks(server, true) === mutexes.length, { what: "all to hold, without a token yet" })
+    withdrawn.abort()
+    await Promise.all(calls)
+    await server.configure("synchronous_standby_names", "")
+    const after = await token()
+    assert.ok(after > before && after - stalled < 10n, `${after - stalled} commits`)
+})
+
 test("calls that keep the server busy for longer than the ttl cost no hold", async (t) => {
     const server = await postgres(t, { password: true })
     const proxy = await startProxy(server, t)

@@ -6,6 +6,7 @@ use super::session::{Parameter, Purpose, Session};
 use super::sql;
 use crate::backend::{SingleFlight, contained};
 use crate::error::{Error, Kind, Result};
+use futures_util::future::try_join_all;
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
 use std::time::Duration;
@@ -205,24 +206,20 @@ impl Control {
         Ok(())
     }
 
-    /// A [token](Session::token), on a session that holds nothing: while a commit waits for a standby, the server does not notice that a client has died.
-    /// Only where no further connection can be had, the control session stands in, or else the one that has the lock: who was granted the lock must
+    /// So many [tokens](Session::token), on a session that holds nothing: while a commit waits for a standby, the server does not notice that a client has died.
+    /// Only where no further connection can be had, the control session stands in, or else that of a `holder`: who was granted the lock must
     /// not need another one to use it.
-    pub async fn token(self: &Rc<Self>, holder: Option<Rc<Session>>) -> Result<u64> {
+    pub async fn draw(&self, count: usize, holder: impl Fn() -> Option<Rc<Session>>) -> Result<Vec<u64>> {
         let mut failures = 0;
         loop {
             let session = match self.tokens.session().await {
                 Ok(session) => session,
-                Err(error) => self.standing.current().or_else(|| holder.clone()).ok_or(error)?,
+                Err(error) => self.standing.current().or_else(&holder).ok_or(error)?,
             };
-            // It stays a patient when its caller gives up: with short timeouts, nobody else would find out that the session is silent.
-            let (this, asked) = (self.clone(), session.clone());
-            let answer = tokio::task::spawn_local(async move {
-                this.patiently(&asked, uncancelled(async |_| asked.token().await)).await
-            });
-            match answer.await.map_err(|_| session.lost())? {
-                Ok(token) => return Ok(token),
-                Err(Fault::Gone(_)) if failures < RETRIES => failures += 1,
+            let all = try_join_all((0..count).map(|_| uncancelled(async |_| session.token().await)));
+            match self.patiently(&session, all).await {
+                Ok(tokens) => return Ok(tokens),
+                Err(Fault::Gone(_)) if failures < RETRIES && holder().is_some() => failures += 1,
                 Err(fault) => return Err(fault.into()),
             }
         }

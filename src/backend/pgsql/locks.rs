@@ -9,12 +9,14 @@ use super::query;
 use super::request::{Claim, Claims, Phase, Request, State, withdrawn};
 use super::session::{Purpose, Session};
 use super::sql::Verb;
+use super::tokens::Tokens;
 use super::waiting::{Waiting, until_next_look};
 use crate::backend::background::Lasting;
 use crate::backend::{Ask, Context, Owner, Refusal, Released, Taken};
 use crate::core::mode::Mode;
 use crate::error::{Error, Result};
 use crate::url::Server;
+use futures_util::future::OptionFuture;
 use idle::Idle;
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -28,6 +30,7 @@ pub struct Locks {
     pub waiting: Rc<Waiting>,
     pub requests: RefCell<HashMap<Owner, Rc<Request>>>,
     pub claims: Rc<Claims>,
+    tokens: Rc<Tokens>,
     keys: Keys,
     idle: Idle,
 }
@@ -57,6 +60,7 @@ impl Locks {
                 login,
                 requests: RefCell::default(),
                 claims,
+                tokens: Rc::default(),
                 keys: Keys::default(),
                 idle,
             }
@@ -100,10 +104,6 @@ impl Locks {
     }
 
     async fn serve(self: Rc<Self>, request: Rc<Request>) {
-        if !self.login.left_behind.borrow().is_empty() {
-            // It might have what is asked for. Should this fail, the request finds the lock taken.
-            let _ = Box::pin(self.control.end_left_behind()).await;
-        }
         match self.claim(&request).await {
             Ok(Some(claim)) => self.see_through(&claim).await,
             Ok(None) => {}
@@ -178,37 +178,49 @@ impl Locks {
 
     /// Takes the lock on the main session if it is free, else waits for it.
     async fn obtain(self: &Rc<Self>, claim: &Rc<Claim>) -> Result<(), Refusal> {
+        let is_tidy = || self.login.left_behind.borrow().is_empty();
         if claim.waits()
+            && is_tidy()
             && let Some(slot) = self.waiting.slot_without_a_try(claim.key)
         {
             return self.waiting.wait(claim, Some(slot), false).await;
         }
         let slots = &self.waiting.slots;
-        let (mut slot, mut turn) = (None, None);
+        let (mut slot, mut turn, mut has_tidied) = (None, None, false);
         loop {
             if self.try_on_main(claim).await? {
                 return Ok(());
             }
+            if !is_tidy() && !std::mem::replace(&mut has_tidied, true) {
+                // A former session of ours may have it. Should this fail, the lock is taken.
+                let _ = Box::pin(self.control.end_left_behind()).await;
+                continue;
+            }
             if !claim.stands_in_line() {
                 return Err(Refusal::Busy);
             }
-            // Who had to wait for the right to wait has looked at the lock once more: a connection may have become needless.
-            if slot.is_some() || claim.steals {
+            if claim.steals {
                 break;
             }
-            slot = slots.clone().try_acquire_owned().ok();
+            // Who had to wait for the right to wait has looked at the lock once more: a connection may have become needless.
+            let has_room = self.waiting.has_room();
+            slot = slot
+                .or_else(|| slots.clone().try_acquire_owned().ok())
+                .filter(|_| has_room);
             if slot.is_some() {
                 break;
             }
-            let turn = turn.get_or_insert_with(|| Box::pin(slots.clone().acquire_owned()));
+            let new_turn = || Box::pin(slots.clone().acquire_owned());
+            turn = has_room.then(|| turn.take().unwrap_or_else(new_turn));
             tokio::select! {
                 biased;
                 error = claim.ending() => return Err(error.into()),
                 // The semaphore is never closed.
-                given = turn => slot = given.ok(),
+                Some(given) = OptionFuture::from(turn.as_mut()) => (slot, turn) = (given.ok(), None),
                 () = until_next_look() => {}
             }
         }
+        drop(turn);
         self.waiting.wait(claim, slot, true).await
     }
 
@@ -275,8 +287,8 @@ impl Locks {
     }
 
     /// A token that was drawn while the lock was held: one of later would be larger than that of the next holder.
-    async fn token(&self, request: &Request) -> Result<u64> {
-        let token = self.control.token(request.held_at()).await?;
+    async fn token(&self, request: &Rc<Request>) -> Result<u64> {
+        let token = self.tokens.next(&self.control, request).await?;
         if let Some(session) = request.held_at() {
             session.ping().await?;
         }

@@ -16,7 +16,7 @@
 //!
 //! What is free when it is asked for is held on the main session, one for all locks of the process, where no statement waits. Who finds a lock
 //! taken waits for it on a session of its own, and holds it there ([`waiting`]). Fencing tokens are transaction ids, taken after the lock, on
-//! yet another session, because a commit may take long. Sessions are opened when they are needed, and closed when nobody holds or waits.
+//! yet another session, because a commit may take long ([`tokens`]). Sessions are opened when they are needed, and closed when nobody holds or waits.
 //!
 //! Nobody can take a lock from a session but by ending it, and with it other locks. So a thief stands at the head of the queue, and whoever has the
 //! lock looks with each heartbeat whether there is one, and lets go.
@@ -30,6 +30,7 @@ mod query;
 mod request;
 mod session;
 mod sql;
+mod tokens;
 mod waiting;
 mod wire;
 

@@ -121,6 +121,8 @@ pub struct Claim {
     pub mode: Mode,
     /// Whether it goes before all who wait, and whoever has the lock lets go.
     pub steals: bool,
+    /// Counts it among those that keep a session of their own.
+    pub counted: Cell<Option<Rc<()>>>,
     state: Cell<State>,
     session: RefCell<Option<Rc<Session>>>,
     /// In the order of their coming. The last one stays until the end, to be told of it.
@@ -134,6 +136,7 @@ impl Claim {
             key: first.key,
             mode: first.ask.mode,
             steals: first.ask.attempt == Attempt::Steal,
+            counted: Cell::new(None),
             state: Cell::new(State::Trying),
             session: RefCell::default(),
             members: RefCell::default(),

@@ -264,6 +264,8 @@ pub fn settings(ttl: std::time::Duration, keeps_locks: bool) -> String {
         ("idle_session_timeout", idle.to_string()),
         ("idle_in_transaction_session_timeout", "0".to_owned()),
         ("transaction_timeout", "0".to_owned()),
+        // With a planner switch of the role off, every statement looks costly enough to be compiled, for a second.
+        ("jit", "off".to_owned()),
         ("exit_on_error", "off".to_owned()),
         ("default_transaction_isolation", "read committed".to_owned()),
         ("default_transaction_deferrable", "off".to_owned()),

@@ -13,6 +13,7 @@ use super::sql;
 use crate::backend::{Event, Refusal};
 use crate::clock;
 use crate::error::{Error, Kind, Result};
+use futures_util::FutureExt;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -36,6 +37,11 @@ const SHORT_WAIT: Duration = Duration::from_secs(1);
 /// The oldest snapshot that a wait may keep, in seconds.
 const OLDEST: u64 = 20;
 
+/// For each wait that a process may have, so many locks may be held on the sessions on which they were waited for.
+const HELD: usize = 3;
+/// How long the right to wait stays unused after a session for it could not be opened. Each refused login costs the server a process.
+const REFUSED: Duration = Duration::from_secs(1);
+
 /// The right to wait at the server.
 pub type Slot = OwnedSemaphorePermit;
 
@@ -53,6 +59,8 @@ pub struct Waiting {
     /// Sessions that hold nothing and execute nothing, and since when.
     idle: RefCell<Vec<(Instant, Rc<Session>)>>,
     is_watching: Cell<bool>,
+    /// Each claim that was granted after a wait has a clone.
+    granted: Rc<()>,
 }
 
 impl Waiting {
@@ -65,7 +73,14 @@ impl Waiting {
             slots: Arc::new(Semaphore::new(slots.min(Semaphore::MAX_PERMITS))),
             idle: RefCell::default(),
             is_watching: Cell::new(false),
+            granted: Rc::default(),
         })
+    }
+
+    /// Whether another wait may begin: each one that is granted keeps its connection.
+    pub fn has_room(&self) -> bool {
+        let held = Rc::strong_count(&self.granted) - 1;
+        held / HELD < usize::try_from(self.login.options.max_waiting).unwrap_or(usize::MAX)
     }
 
     /// The right to wait for a lock that was contended a moment ago, if the session is at hand on which that was seen. To wait
@@ -83,14 +98,22 @@ impl Waiting {
 
     /// Resolves when the server has granted the lock to a session of its own. On `Err` that session is at its end on this side, and to be ended
     /// at the server.
-    pub async fn wait(self: &Rc<Self>, claim: &Rc<Claim>, _slot: Option<Slot>, was_tried: bool) -> Result<(), Refusal> {
+    pub async fn wait(
+        self: &Rc<Self>,
+        claim: &Rc<Claim>,
+        mut slot: Option<Slot>,
+        was_tried: bool,
+    ) -> Result<(), Refusal> {
         claim.enters(State::Waiting);
         // What looks after the wait is there before the wait.
         let ready = async { tokio::try_join!(self.take(claim.key), self.control.session()) };
         let (session, _) = tokio::select! {
             biased;
             error = claim.ending() => return Err(error.into()),
-            ready = ready => ready?,
+            ready = ready => ready.inspect_err(|_| {
+                let slot = slot.take();
+                tokio::task::spawn_local(sleep(REFUSED).map(|()| drop(slot)));
+            })?,
         };
         if was_tried {
             session.contended.set(Some((claim.key, TAKEN_FOR_GRANTED)));
@@ -106,7 +129,10 @@ impl Waiting {
         }
         let answer = self.control.patiently(&session, self.answer(&session, claim)).await;
         match answer {
-            Ok(()) if session.is_open() => Ok(()),
+            Ok(()) if session.is_open() => {
+                claim.counted.replace(Some(self.granted.clone()));
+                Ok(())
+            }
             Ok(()) => Err(session.lost().into()),
             Err(refusal) => {
                 // The lock may have been granted before that.
