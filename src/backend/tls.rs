@@ -4,6 +4,8 @@
 //! those that `NODE_EXTRA_CA_CERTS` names where no `ca` is given. [`Tls::Insecure`] checks only the handshake's signatures, if it can read the key. Files are read
 //! anew by each call, so that a reconnect sees a rotated certificate.
 
+pub mod system;
+
 use crate::error::{Error, Kind, Result};
 use crate::options::{RemoteOptions, Tls};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -170,12 +172,12 @@ fn roots(options: &RemoteOptions) -> Result<RootCertStore> {
         }
         return Ok(store);
     }
-    let found = rustls_native_certs::load_native_certs();
+    let found = system::load();
     // Some systems carry roots that no parser likes; the others are enough.
     store.add_parsable_certificates(found.certs);
-    if let Some(path) = std::env::var_os("NODE_EXTRA_CA_CERTS") {
+    if let Some(path) = &system::places().extra {
         // As in Node.js, which warns at its start of a file that it cannot use.
-        let extra = read("ca", Path::new(&path)).and_then(|pem| certificates(&pem, "ca", Path::new(&path)));
+        let extra = read("ca", path).and_then(|pem| certificates(&pem, "ca", path));
         store.add_parsable_certificates(extra.unwrap_or_default());
     }
     if store.is_empty() {

@@ -68,6 +68,7 @@ entry! {
             Err(error) => return fail(error),
         };
         remote.server.complete(&js.string(args[5]).unwrap_or_default());
+        crate::runtime::read_environment(&remote.server);
         remote.server.credentials.provider = questions::provider(call.env, js.u32(args[4]));
         let Some(runtime) = runtime() else {
             return fail(Error::new(Kind::Connect, "cannot start a thread for locks on servers"));

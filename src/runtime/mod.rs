@@ -28,8 +28,11 @@ mod tests;
 mod trying;
 
 use crate::backend::Identity;
+use crate::backend::tls;
 /// What the words of a call and its answer mean; whoever makes calls need not know the backends for that.
 pub use crate::backend::{Attempt, Info, Snapshot, Snapshots};
+use crate::options::Tls;
+use crate::url::Server;
 pub use commands::{Call, Command, EnvId, MutexId, Notice, Sink, Wanted};
 
 use express::Express;
@@ -88,5 +91,12 @@ impl Runtime {
         self.express.shut_down();
         self.send(Command::Shutdown { done });
         finished.recv_timeout(limit).is_ok()
+    }
+}
+
+/// Reads what the connections to `server` need of the environment. For JavaScript threads: the runtime's own must not, see [`tls::system`].
+pub fn read_environment(server: &Server) {
+    if server.options.tls != Tls::Off {
+        tls::system::places();
     }
 }

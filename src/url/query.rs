@@ -63,6 +63,11 @@ pub(super) fn read(scheme: Scheme, query: &str) -> Result<Query> {
             "parameters crt and key in URL: give both (the client's certificate and its private key) or none",
         ));
     }
+    if tls == Some(Tls::Chain) && options.ca.is_none() {
+        return Err(invalid(
+            "tls=verify-ca in URL needs ca: the system's CAs issue certificates to anybody",
+        ));
+    }
     let files = options.ca.is_some() || options.crt.is_some();
     options.is_tls_chosen = files || tls.is_some();
     options.tls = tls.unwrap_or(if files { Tls::Verify } else { Tls::Off });

@@ -121,10 +121,11 @@ fn a_pair_of_integers_is_the_key_and_the_id_stays_what_is_shown() {
 #[test]
 fn the_ways_of_libpq_to_use_tls_are_for_pgsql_only() {
     for (value, tls) in [("verify-ca", Tls::Chain), ("prefer", Tls::Prefer)] {
-        assert_eq!(options_of(&format!("rpm+pgsql://h/x?tls={value}")).tls, tls);
+        assert_eq!(options_of(&format!("rpm+pgsql://h/x?tls={value}&ca=/ca.pem")).tls, tls);
         let error = refusal(&format!("rpm+redis://h/x?tls={value}"));
         assert!(error.message.starts_with("invalid parameter tls"));
     }
+    assert!(refusal("rpm+pgsql://h/x?tls=verify-ca").message.contains("needs ca"));
     let options = options_of("rpm+pgsql://h/x?application_name=my%20app");
     assert_eq!(
         (options.application_name.as_deref(), options.max_waiting),
