@@ -13,8 +13,8 @@ watchLeaks()
 const TTL = 20
 const params = { ttl: TTL, connect_timeout: 30 }
 
-const openAll = (server, count, port) => Promise.all(Array.from({ length: count }, async (_, at) => {
-    const mutex = new Mutex(server.url(`foo${at}`, {}, port))
+const openAll = (server, count, port, more = {}) => Promise.all(Array.from({ length: count }, async (_, at) => {
+    const mutex = new Mutex(server.url(`foo${at}`, more, port))
     await mutex.open()
     return mutex
 }))
@@ -81,4 +81,14 @@ test("500 readers of one process come and go within the time limits of each", as
     await (await mutex.lock()).release()
     await mutex.close()
     await noLeftovers(server, { timeout: 60_000 })
+})
+
+test("tries do not time out while they wait behind other tries of their process", async (t) => {
+    const server = await consul(t)
+    const proxy = await startProxy(server, t)
+    const mutexes = await openAll(server, 500, proxy.port, { connect_timeout: 5, ttl: 60 })
+    proxy.delay(40)
+    const locks = await Promise.all(mutexes.map((mutex) => mutex.tryLock()))
+    await Promise.all(locks.map((lock) => lock.release()))
+    await closeAll(mutexes)
 })

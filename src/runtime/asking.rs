@@ -100,7 +100,7 @@ async fn acquire(entry: &Entry, request: &Request, deadline: Option<Instant>) ->
         return acquire().await;
     };
     let leftover = || entry.leftovers.of(&request.ask.id);
-    let tried = async {
+    let cleared = async {
         // What a withdrawn request has left is not somebody else's hold. It has to go first, because a backend forgets an ask that it has refused.
         if leftover().is_some() {
             entry.check().await?;
@@ -109,12 +109,17 @@ async fn acquire(entry: &Entry, request: &Request, deadline: Option<Instant>) ->
             let moved = entry.moved.notified();
             match leftover() {
                 Some(_) => moved.await,
-                None => return acquire().await,
+                None => return Ok(()),
             }
         }
     };
-    let late = |_| Err(leftover().unwrap_or_else(|| no_answer(&entry.server)).into());
-    timeout_at(deadline, tried).await.unwrap_or_else(late)
+    let late = || leftover().unwrap_or_else(|| no_answer(&entry.server));
+    timeout_at(deadline, cleared).await.unwrap_or_else(|_| Err(late()))?;
+    let answer = leaving::confirmed(entry, deadline, acquire()).await.ok_or_else(late)?;
+    if matches!(answer, Ok(_) | Err(Refusal::Busy)) {
+        entry.served.set(Instant::now());
+    }
+    answer
 }
 
 async fn fail(entry: Rc<Entry>, request: Rc<Request>, error: Error) {

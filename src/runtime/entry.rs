@@ -50,8 +50,8 @@ pub struct Entry {
     pub moved: Notify,
     /// Why the server could not be reached the last time, while it has not answered since.
     pub outage: RefCell<Option<Error>>,
-    /// When the server last confirmed a release.
-    pub freed: Cell<Instant>,
+    /// When the server last confirmed a release or answered a try.
+    pub served: Cell<Instant>,
     /// Wakes the keeper when there is something new to keep.
     pub keeper: Notify,
     /// Wakes requests that pause between two tries.
@@ -84,10 +84,10 @@ impl Entry {
             active: RefCell::default(),
             thieves: RefCell::default(),
             requests,
-            leftovers: Leftovers::default(),
+            leftovers: Leftovers::new(),
             moved: Notify::new(),
             outage: RefCell::default(),
-            freed: Cell::new(Instant::now()),
+            served: Cell::new(Instant::now()),
             keeper: Notify::new(),
             reconnected: Notify::new(),
             mutexes: RefCell::default(),

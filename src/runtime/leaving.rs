@@ -4,7 +4,7 @@ use super::commands::Notice;
 use super::entry::Entry;
 use super::pause::Pause;
 use super::request::{Phase, Request};
-use crate::backend::{Released, contained};
+use crate::backend::{Released, Stage, contained};
 use crate::clock;
 use crate::error::{Error, Kind, Result};
 use std::pin::pin;
@@ -82,11 +82,16 @@ pub async fn undo(entry: Rc<Entry>, request: Rc<Request>) {
     if let Err(error) = first {
         entry.leftovers.add(&request.ask.id, error);
         finish(&entry, &request);
-        let (mut pause, mut patience) = (Pause::new(), limit);
+        let (mut pause, mut patience, mut turn) = (Pause::new(), limit, None);
         while !entry.closed.get() {
             tokio::select! {
                 () = entry.reconnected.notified() => {}
                 () = tokio::time::sleep(pause.next()) => {}
+            }
+            // A hold is in somebody's way for certain. The others may be thousands, of which the server has never heard.
+            if request.ask.stage.get() != Stage::Held {
+                drop(turn.take());
+                turn = entry.leftovers.turn().await;
             }
             // One try may need several answers, each of which may take nearly `limit`: cut off too soon every time, it would never get to the last.
             patience = (patience * 2).min(limit * LONGEST_TRY);
@@ -126,7 +131,7 @@ pub fn finish(entry: &Rc<Entry>, request: &Rc<Request>) {
 /// A server that confirms others is not away, and will come to this one: the deadline moves. One that never does keeps nobody waiting for long.
 fn moved(entry: &Entry, deadline: Instant) -> Instant {
     let limit = entry.server.options.connect_timeout;
-    (entry.freed.get() + limit).clamp(deadline, deadline + limit * 9)
+    (entry.served.get() + limit).clamp(deadline, deadline + limit * 9)
 }
 
 /// Waits for what the server is to confirm; `None` if the deadline comes first.
@@ -156,7 +161,7 @@ async fn attempt(entry: &Entry, request: &Request, deadline: Instant, failure: O
         }))
     });
     if answer.is_ok() {
-        entry.freed.set(Instant::now());
+        entry.served.set(Instant::now());
     }
     answer
 }

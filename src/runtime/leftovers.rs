@@ -4,10 +4,14 @@ use crate::error::Error;
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::sync::Arc;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
-#[derive(Default)]
+/// How many are tried again at a time. One that fails keeps its turn during its pause, so a server that refuses them all is asked about ten times a second.
+pub const AT_A_TIME: usize = 16;
+
 pub struct Leftovers {
     by_lock: RefCell<HashMap<Arc<str>, Leftover>>,
+    turns: Semaphore,
 }
 
 struct Leftover {
@@ -18,6 +22,18 @@ struct Leftover {
 }
 
 impl Leftovers {
+    pub fn new() -> Self {
+        Self {
+            by_lock: RefCell::default(),
+            turns: Semaphore::new(AT_A_TIME),
+        }
+    }
+
+    /// Resolves when one more may be tried again, first come first served.
+    pub async fn turn(&self) -> Option<SemaphorePermit<'_>> {
+        self.turns.acquire().await.ok()
+    }
+
     /// Why the server may still have something of this lock; `None` if it has nothing.
     pub fn of(&self, id: &str) -> Option<Error> {
         self.by_lock.borrow().get(id).map(|leftover| leftover.error.clone())

@@ -1,10 +1,11 @@
 //! The end of a request: it is cleared away until the server has confirmed that.
 
 use super::world::{error, granted, rest, run, until};
-use crate::backend::{Refusal, Released};
+use crate::backend::{Attempt, Refusal, Released};
 use crate::clock;
 use crate::core::mode::Mode;
 use crate::error::Kind;
+use crate::runtime::leftovers::AT_A_TIME;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -28,6 +29,26 @@ fn a_withdrawn_wait_is_cleared_away_through_every_failure() {
         until("the end", || world.entry.leftovers.of("lock").is_none()).await;
         assert!(world.told(call).is_empty());
         assert_eq!(world.requests(), 0);
+    });
+}
+
+#[test]
+fn a_crowd_of_withdrawn_waits_is_cleared_away_a_few_at_a_time() {
+    run("connect_timeout=60", |world| async move {
+        let crowd = 3 * AT_A_TIME;
+        let calls: Vec<_> = (0..crowd).map(|_| world.request(Mode::Shared, Attempt::Wait)).collect();
+        until("the questions", || world.server.acquire.count() == crowd).await;
+        for call in calls {
+            world.cancel(call);
+        }
+        until("the first tries", || world.server.release.count() == crowd).await;
+        (0..crowd).for_each(|_| world.server.release.says(Err(error(Kind::Server))));
+        until("further tries", || world.server.release.count() >= crowd + AT_A_TIME).await;
+        world.entry.reconnected.notify_waiters();
+        rest().await;
+        assert_eq!(world.server.release.count(), crowd + AT_A_TIME);
+        (0..crowd).for_each(|_| world.server.release.says(Ok(Released::NotHeld)));
+        until("the end", || world.entry.leftovers.is_empty()).await;
     });
 }
 
@@ -65,7 +86,7 @@ fn a_release_that_is_refused_is_told_after_connect_timeout_and_goes_on() {
         let call = world.held(Mode::Exclusive).await;
         // Whether or not those of others are confirmed meanwhile.
         let begun = Instant::now();
-        world.entry.freed.set(begun + Duration::from_secs(60));
+        world.entry.served.set(begun + Duration::from_secs(60));
         world.release(call);
         world.server.release.says(Err(error(Kind::Auth)));
         let feed = async {

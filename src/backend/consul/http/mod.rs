@@ -72,6 +72,8 @@ pub struct Link {
     brief: Client,
     calls: Rc<Turns>,
     waits: Rc<Turns>,
+    /// Tries that have begun. Each needs several requests within its time, so the others wait here, before that time begins.
+    pub tries: Semaphore,
     /// The blocking queries of those who wait, by their paths.
     queries: RefCell<HashMap<String, Rc<Query>>>,
     /// How long a blocking query takes at most.
@@ -113,6 +115,7 @@ impl Link {
             brief: client(CALLS, Some(IDLE), patience)?,
             calls: Turns::new(CALLS),
             waits: Turns::new(WAITS),
+            tries: Semaphore::new(2 * CALLS),
             queries: RefCell::default(),
             read_wait: server.options.read_wait,
             releases: Batch::new(CALLS / 2),
