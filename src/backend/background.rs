@@ -79,6 +79,11 @@ impl<T: Clone> Default for SingleFlight<T> {
 }
 
 impl<T: Clone + 'static> SingleFlight<T> {
+    pub fn is_under_way(&self) -> bool {
+        let flight = self.0.borrow().as_ref().and_then(WeakShared::upgrade);
+        flight.is_some_and(|flight| flight.peek().is_none())
+    }
+
     /// Begins `work` now, unless there is some under way, and resolves with the outcome.
     pub fn join(&self, work: impl Future<Output = T> + 'static) -> Shared<LocalBoxFuture<'static, T>> {
         let mut current = self.0.borrow_mut();

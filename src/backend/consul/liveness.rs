@@ -123,7 +123,8 @@ impl Consul {
             if is_dead && self.link.are_absent([process.clone()]).await? {
                 // First, so that no lock is handed to it any more.
                 session::destroy(&self.link, own).await?;
-                if let Some(leads) = suspect.leads.take() {
+                let named = txn::find(&pairs, process).and_then(session::leads_of);
+                if let Some(leads) = suspect.leads.take().or(named) {
                     let (link, delay) = (self.link.clone(), self.options.lock_delay);
                     // If that fails, whoever still waits for it finds it dead once more.
                     tokio::task::spawn_local(async move { session::free(&link, &leads, belief, delay).await });

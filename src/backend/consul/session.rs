@@ -152,6 +152,7 @@ impl Sessions {
         let value = json!({
             "host": identity.host,
             "pid": identity.pid,
+            "leads": self.leads,
             // Consul does not count a write that changes nothing.
             "fence": self.fence.get() + 1,
         });
@@ -176,6 +177,12 @@ impl Sessions {
             _ => Ok(false),
         }
     }
+}
+
+/// The session that locks the leader keys of the process whose key this is.
+pub fn leads_of(process: &txn::Pair) -> Option<String> {
+    let value: serde_json::Value = serde_json::from_slice(&process.value()).ok()?;
+    value["leads"].as_str().map(str::to_owned)
 }
 
 /// Repeats a request once if it fails early, as on a connection that was just cut. Nobody asks again for the end of a session.

@@ -24,7 +24,11 @@ impl Link {
     /// One that is retired and still at work, or a new one.
     pub fn to(server: &Server) -> Result<Rc<Self>> {
         let plain = without_function(server);
-        let leads_there = |link: &mut Weak<Self>| link.upgrade().is_some_and(|link| link.server == plain);
+        let leads_there = |link: &mut Weak<Self>| {
+            // The answer of a function that is still running is not for the next one.
+            let fits = |link: Rc<Self>| link.server == plain && !link.next_token.is_under_way();
+            link.upgrade().is_some_and(fits)
+        };
         let retired = RETIRED.with_borrow_mut(|all| all.extract_if(.., leads_there).next()?.upgrade());
         let Some(link) = retired else {
             return Self::new(server).map(Rc::new);
