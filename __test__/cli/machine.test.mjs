@@ -1,7 +1,7 @@
 // Commands under locks of one machine, which need no server.
 import { describe, test } from "node:test"
 import assert from "node:assert/strict"
-import { cpSync, readFileSync, rmSync } from "node:fs"
+import { constants, cpSync, readFileSync, rmSync } from "node:fs"
 import { createRequire } from "node:module"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
@@ -123,3 +123,14 @@ describe("a lock of the machine", { skip }, () => {
         }
     })
 })
+
+for (const [ name, args ] of [ [ "exec", shell("grep flags /proc/self/fdinfo/2") ], [ "status", [] ] ])
+    test(`${name} leaves the pipes that it shares with other programs blocking`, { skip }, async (t) => {
+        const { url } = place(t)
+        const by = [ "sh", "-c", '{ "$@"; grep flags /proc/self/fdinfo/1; } 2>&1 | cat', "-" ]
+        for (const NODE_DEBUG of [ "", "ipc-mutex" ]) {
+            const { stdout } = await run(t, "ipc-mutex", [ name, url, ...args ], { by, env: { NODE_DEBUG } })
+            const flags = [ ...stdout.matchAll(/^flags:\s*(\d+)/gm) ].map(([ , octal ]) => parseInt(octal, 8) & constants.O_NONBLOCK)
+            assert.deepEqual(flags, name === "exec" ? [ 0, 0 ] : [ 0 ])
+        }
+    })

@@ -40,6 +40,26 @@ describe("a command that stands still", { skip }, () => {
         assert.equal((await job.end()).code, 3)
     })
 
+    test("is continued by one SIGCONT, though its child takes a while to handle SIGTSTP", async (t) => {
+        const { folder, url } = place(t)
+        writeFileSync(`${folder}/tidy.cjs`, `
+            let steps = 0
+            const step = () => ++steps < 5 ? setTimeout(step, 5) : process.kill(process.pid, "SIGSTOP") && process.exit(3)
+            process.on("SIGTSTP", step)
+            setTimeout(() => {}, 1e6)
+            console.log("ready")`)
+        // As a job of a shell: SIGTSTP does not stop a group that nobody could continue.
+        const by = [ "bash", "-c", 'set -m; "$@" & echo pid $!; wait -f $!', "-" ]
+        const job = start(t, "ipc-mutex", [ "exec", url, ...shell(`'${process.execPath}' ${folder}/tidy.cjs; exit $?`) ], { by })
+        await job.says("ready")
+        await job.says(/pid \d+\n/)
+        const program = Number(job.stdout.match(/pid (\d+)/)[1])
+        signal(program, "SIGTSTP")
+        await waitFor(() => state(program) === "T", patient("the program to stop"))
+        signal(program, "SIGCONT")
+        assert.equal((await job.end()).code, 3)
+    })
+
     test("leaves the keyboard to this program, and gets it again", async (t) => {
         const { url } = place(t)
         const code = "echo ready $$; kill -STOP $$; read line; echo \"got <$line>\"; kill -STOP $$; sleep 1000"

@@ -18,6 +18,8 @@ const NUMBERS = os.constants.signals
 const PERIOD = 500
 /** How long signals that were sent together may take to be heard, in milliseconds. */
 const SOON = 20
+/** How long a handler of SIGTSTP may take to stop its process, in milliseconds. */
+const TIDYING = 1000
 /** A signal's name; real-time signals have none. */
 const nameOf = (number) => Object.keys(NUMBERS).find((name) => NUMBERS[name] === number) ?? number
 
@@ -30,6 +32,7 @@ class Command {
     #stopping = false
     #timer
     #continuing
+    #halting
 
     static async start ({ file, args, url, lock, grace }, failure) {
         // When this process is killed, its lease goes on for half the time to live at least.
@@ -46,19 +49,20 @@ class Command {
     constructor (pipe, lock) {
         this.#lock = lock
         this.ended = new Promise((resolve) => { this.#end = resolve })
-        const events = new net.Socket({ fd: pipe, readable: true, writable: false })
+        // Never closed: that would create process.stderr, which makes a pipe non-blocking for all who share it.
+        const events = new net.Socket({ fd: pipe, readable: true, writable: true, allowHalfOpen: true })
         events.on("data", (bytes) => {
             for (let at = 0; at < bytes.length; at += 2)
                 this.#hear(bytes[at], bytes[at + 1])
         })
-        this.gone = new Promise((resolve) => events.once("close", resolve))
+        this.gone = new Promise((resolve) => events.once("end", resolve))
         // Also if no standard stream is a terminal: prompts for passwords open /dev/tty.
         this.#timer = setInterval(() => this.#poll(), PERIOD)
     }
 
     /** The system reports the stops of the command, but not those of its children. */
     #poll () {
-        if (this.#continuing !== undefined)
+        if (this.#continuing !== undefined || this.#halting !== undefined)
             return
         const number = native.commandStuck(this.#stopping)
         if (number > 0)
@@ -71,15 +75,21 @@ class Command {
             case KILLED:      return this.#end({ name: nameOf(number), keyboard: false })
             case INTERRUPTED: return this.#end({ name: nameOf(number), keyboard: true })
             case STOPPED:     return this.#halt(number)
-            case CONTINUED:   this.#stopped = false
+            case CONTINUED:   this.#goesOn()
         }
     }
 
     /** The command stands still, and this process too if the whole job is to. */
-    #halt (number) {
+    #halt (number, until = performance.now() + TIDYING) {
+        this.#cancelHalt()
+        this.#stopped = true
+        // A handler that is frozen halfway would stop its process after the job has been continued.
+        if (number === NUMBERS.SIGTSTP && performance.now() < until && native.commandHandlesStop()) {
+            this.#halting = setTimeout(() => this.#halt(number, until), SOON)
+            return
+        }
         const forwarded = this.#stopping
         this.#stopping = false
-        this.#stopped = true
         if (native.commandStopped(number, forwarded))
             this.#continueSoon()
     }
@@ -94,8 +104,18 @@ class Command {
         })
     }
 
-    #continue () {
+    #cancelHalt () {
+        clearTimeout(this.#halting)
+        this.#halting = undefined
+    }
+
+    #goesOn () {
+        this.#cancelHalt()
         this.#stopped = false
+    }
+
+    #continue () {
+        this.#goesOn()
         native.commandContinue()
     }
 
@@ -104,6 +124,7 @@ class Command {
         if (name === "SIGCONT") {
             // Always: nobody tells us when only children of the command stand still.
             this.#stopping = false
+            this.#cancelHalt()
             this.#continueSoon()
             return
         }
@@ -123,6 +144,7 @@ class Command {
 
     /** Sends a signal to all processes that come from the command, even to those that stand still. */
     end (name) {
+        this.#cancelHalt()
         native.commandSignal(NUMBERS[name], true)
         native.commandSignal(NUMBERS.SIGCONT, true)
     }
@@ -130,6 +152,7 @@ class Command {
     leave () {
         clearInterval(this.#timer)
         clearTimeout(this.#continuing)
+        this.#cancelHalt()
         native.commandLeave()
     }
 }

@@ -36,6 +36,7 @@ pub const FUNCTIONS: &[Function] = &[
     ("commandStopped", command_stopped),
     ("commandContinue", command_continue),
     ("commandStuck", command_stuck),
+    ("commandHandlesStop", command_handles_stop),
     ("commandLeave", command_leave),
     ("dieOfSignal", die_of_signal),
     ("exitNow", exit_now),
@@ -131,6 +132,13 @@ entry! {
 }
 
 entry! {
+    /// `commandHandlesStop()`: 1 if a process of the command's group still runs and has a handler for SIGTSTP, otherwise 0.
+    command_handles_stop(0) |js, _args| {
+        js.int(CHILD.get().is_some_and(|child| child.family.handles_stop()).into())
+    }
+}
+
+entry! {
     /// `commandLeave()`: what is left of the command does not end with this process any more.
     command_leave(0) |js, _args| {
         environment::HAS_COMMAND.store(false, Relaxed);
@@ -146,6 +154,7 @@ entry! {
     /// that is not possible.
     die_of_signal(2) |js, args| {
         environment::shut_down();
+        own::block_output();
         die(signal_of(js, args[0]), js.bool(args[1]));
         js.undefined()
     }
@@ -156,6 +165,7 @@ entry! {
     /// the hands of whoever has it now.
     exit_now(1) |js, args| {
         environment::shut_down();
+        own::block_output();
         // SAFETY: nothing comes after this.
         unsafe { libc::_exit(c_int::try_from(js.u32(args[0])).unwrap_or(0)) }
     }

@@ -152,6 +152,17 @@ impl Family {
             if command.signal_in(&["SigBlk", "SigIgn", "SigCgt"], &FROM_BACKGROUND).is_none())
     }
 
+    /// Whether a process of the group still runs, and has a handler for SIGTSTP.
+    #[cfg(target_os = "linux")]
+    pub fn handles_stop(&self) -> bool {
+        let mut members = self.members().into_iter().flatten();
+        members.any(|member| {
+            member.group == self.group()
+                && !matches!(member.state, 'T' | 't' | 'Z')
+                && member.signal_in(&["SigCgt"], &[libc::SIGTSTP]).is_some()
+        })
+    }
+
     /// The signal by which the terminal has stopped processes of the group: the one that was `heard`, or one that the system still shows.
     /// A stop for an unknown reason does not count, as somebody may have sent SIGSTOP on purpose.
     #[cfg(target_os = "linux")]
@@ -189,6 +200,11 @@ impl Family {
 
     #[cfg(not(target_os = "linux"))]
     pub fn is_stuck(&self) -> bool {
+        false
+    }
+
+    #[cfg(not(target_os = "linux"))]
+    pub fn handles_stop(&self) -> bool {
         false
     }
 

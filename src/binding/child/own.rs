@@ -54,6 +54,20 @@ pub fn leave_session(group: pid_t) -> bool {
     unsafe { libc::setpgid(0, group) == 0 && libc::setsid() != -1 }
 }
 
+/// Makes the standard output and error blocking. `process.stdout` and `process.stderr` make a pipe non-blocking, for all who share it. Node.js undoes that
+/// when it starts a program and when it exits, and this process does both without it.
+pub fn block_output() {
+    for descriptor in [libc::STDOUT_FILENO, libc::STDERR_FILENO] {
+        // SAFETY: numbers only.
+        unsafe {
+            let flags = libc::fcntl(descriptor, libc::F_GETFL);
+            if flags != -1 && flags & libc::O_NONBLOCK != 0 {
+                libc::fcntl(descriptor, libc::F_SETFL, flags & !libc::O_NONBLOCK);
+            }
+        }
+    }
+}
+
 /// Lets a signal be ignored, or do what it does by default.
 pub fn set_signal(signal: c_int, action: libc::sighandler_t) {
     // SAFETY: the action is one of the system's own.
