@@ -129,6 +129,17 @@ test("the connection's end rejects withLock and the unlock functions, and is a w
     assert.deepEqual(warnings, [ "IPC_MUTEX_LOST" ])
 })
 
+test("the unlock() of a lost hold does not release the next one", async (t) => {
+    const { key, a, sql } = contenders(t)
+    await a.lock()
+    const next = a.lock()
+    await server.admin.terminate((await server.admin.locks()).map(({ pid }) => pid))
+    await next
+    await assert.rejects(a.unlock(), { code: "ERR_LOCK_LOST" })
+    assert.equal(await sql.tryLock(key), false)
+    await a.unlock()
+})
+
 test("objects of both versions exclude each other", async (t) => {
     const { name, a } = contenders(t)
     const { tryLock, unlock } = version1(conString(server))(name)

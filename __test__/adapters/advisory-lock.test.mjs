@@ -355,6 +355,19 @@ describe("a connection that ends", () => {
         }
     })
 
+    test("does not let the unlock() of what it held release the next hold", async (t) => {
+        const { key, mutexes: [ a ], sql } = contenders(t, 1)
+        const heard = hearLosses(t)
+        await a.lock()
+        await server.admin.terminate((await server.admin.locks()).map(({ pid }) => pid))
+        await waitFor(() => heard.losses === 1, { what: "the loss to be heard of" })
+        await assert.rejects(a.lock(), { code: "ERR_LOCK_LOST" })
+        await a.lock()
+        assert.equal(await a.unlock(), false)
+        assert.equal(await sql.tryLock(key), false)
+        assert.equal(await a.unlock(), true)
+    })
+
     test("is noticed by a loop that only re-enters its lock, without a turn of the event loop", async (t) => {
         const pause = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5)
         for (const [ lock, again ] of [ [ "lock", "tryLock" ], [ "lock", "withLock" ], [ "lockShared", "tryLockShared" ] ]) {

@@ -62,8 +62,9 @@ function advisoryLock (connectionString) {
 function createMutex (pool) {
     /** The error that ended a hold, until a call has been told. */
     let loss
-    /** How many of the exclusive hold's takings are shared ones: who excludes all others needs no shared lock beside. */
-    let covered = 0
+    /** The holds that `unlock()` and `unlockShared()` give back, oldest first. A lost one stays: its holder must not give back the hold of the next. */
+    const locked = [], lockedShared = []
+    const keep = (list, hold) => hold !== null && list.push(hold) > 0
     const lost = (hold, error) => {
         loss = error
         hold.ontold = (told) => {
@@ -71,10 +72,7 @@ function createMutex (pool) {
                 loss = undefined
         }
     }
-    const exclusive = new Stack(pool, false, (hold, error) => {
-        lost(hold, error)
-        covered = 0
-    })
+    const exclusive = new Stack(pool, false, lost)
     const shared = new Stack(pool, true, lost)
 
     /** Each call begins so: the first one after a loss hears of it. */
@@ -95,21 +93,26 @@ function createMutex (pool) {
         ending.throwIfAborted()
         if (exclusive.hold === null)
             return shared.enter(wait)
-        covered++
         return exclusive.enter(wait)
     }
 
-    async function leaveShared (hold = shared.hold ?? exclusive.hold) {
-        if (hold === null || hold !== exclusive.hold)
-            return shared.leave(hold)
-        if (covered === 0)
-            return false
-        covered--
-        return exclusive.leave(hold)
+    const leave = (hold) => (hold === exclusive.hold ? exclusive : shared).leave(hold)
+
+    /** Gives the oldest of these back, also if the call is the one that hears of a loss. */
+    async function unlock (list) {
+        const hold = list.shift()
+        try {
+            begin()
+        }
+        catch (error) {
+            await leave(hold).catch(() => {})
+            throw error
+        }
+        return leave(hold)
     }
 
     async function end () {
-        covered = 0
+        locked.length = lockedShared.length = 0
         loss = undefined
         const reason = pool.end()
         await Promise.all([ exclusive.end(reason), shared.end(reason) ])
@@ -118,40 +121,38 @@ function createMutex (pool) {
     const functions = {
         async lock () {
             begin()
-            await exclusive.enter(true)
+            keep(locked, await exclusive.enter(true))
         },
         async tryLock () {
             begin()
-            return await exclusive.enter(false) !== null
+            return keep(locked, await exclusive.enter(false))
         },
         async unlock () {
-            begin()
-            return exclusive.count > covered && exclusive.leave()
+            return unlock(locked)
         },
         async withLock (fn) {
             begin()
             const hold = await exclusive.enter(true)
-            return guarded(hold, () => exclusive.leave(hold), fn)
+            return guarded(hold, () => leave(hold), fn)
         },
         async lockShared () {
             begin()
-            await enterShared(true)
+            keep(lockedShared, await enterShared(true))
         },
         async tryLockShared () {
             begin()
-            return await enterShared(false) !== null
+            return keep(lockedShared, await enterShared(false))
         },
         async unlockShared () {
-            begin()
-            return leaveShared()
+            return unlock(lockedShared)
         },
         async withLockShared (fn) {
             begin()
             const hold = await enterShared(true)
-            return guarded(hold, () => leaveShared(hold), fn)
+            return guarded(hold, () => leave(hold), fn)
         }
     }
-    const isIdle = () => exclusive.hold === null && shared.hold === null && loss === undefined && pool.isEmpty
+    const isIdle = () => exclusive.hold === null && shared.hold === null && loss === undefined && pool.isEmpty && locked.length + lockedShared.length === 0
     return { functions, end, isIdle, calls: 0 }
 }
 

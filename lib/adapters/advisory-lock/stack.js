@@ -34,11 +34,6 @@ class Stack {
         return this.#request?.answer
     }
 
-    /** How often it was taken and not given back. */
-    get count () {
-        return this.#count
-    }
-
     /**
      * Takes the lock once more.
      * @param {boolean} wait whether to wait for it
@@ -78,11 +73,11 @@ class Stack {
 
     /**
      * Gives the lock back once; the last time, the server hears of it.
-     * @param {object} [hold] which hold is meant, for callers who may come when it has been lost
+     * @param {object} [hold] which hold is meant; it may have been lost
      * @returns {Promise<boolean>} false: there was nothing to give back
      */
-    async leave (hold = this.#hold) {
-        if (hold === null || hold !== this.#hold)
+    async leave (hold) {
+        if (hold !== this.#hold)
             return false
         if (--this.#count === 0) {
             this.#hold = null
@@ -93,7 +88,8 @@ class Stack {
 
     /** Gives everything back, however often it was taken. @param {Error} reason for those who run with it */
     async end (reason) {
-        await this.#request?.answer.catch(() => {})
+        if (this.#request !== null)
+            await this.#request.answer.catch(() => {})
         const hold = this.#hold
         this.#hold = null
         this.#count = 0

@@ -38,15 +38,14 @@ function calls (pool, shared) {
         let isReleased = false
         // A held lock keeps the process alive, as the connection behind it does in the original.
         const alive = setInterval(() => {}, LONGEST)
-        const over = () => {
-            clearInterval(alive)
-            held.delete(unlock)
-        }
+        const over = () => clearInterval(alive)
         const unlock = async () => {
             if (isReleased)
                 throw new MutexError("ERR_NOT_ACQUIRED", "the lock has been unlocked before")
             isReleased = true
             over()
+            // Only now, also if it was lost: its holder's unlock() must not release the hold of the next one.
+            held.delete(unlock)
             await hold.release()
         }
         held.add(latest = unlock)
