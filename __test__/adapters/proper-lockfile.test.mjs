@@ -238,17 +238,25 @@ describe("the API", () => {
 
 describe("beside the original", () => {
     for (const name of [ ORIGINAL, OURS ])
-        for (const end of [ "", "process.exit()" ])
-            test(`${name} holds its locks until the last listener of the process's exit has run: ${end}`, { skip: process.platform === "win32" }, (t) => {
+        for (const [ end, options ] of [ [ "", "" ], [ "process.exit()", "" ], [ "", "{ fs: { ...fs } }" ], [ "process.exit()", "{ fs: { ...fs } }" ] ])
+            test(`${name} holds its locks until the last exit listener has run: ${end} ${options}`, { skip: process.platform === "win32" }, (t) => {
                 const { file, folder } = place(t)
                 const program = `
                     const [ name, file, folder ] = process.argv.slice(1)
-                    require(name).lockSync(file)
+                    require(name).lockSync(file, ${options})
                     process.on("exit", () => console.log(require("node:fs").existsSync(folder)))
                     ${end}`
                 assert.equal(execFileSync(process.execPath, [ "-e", program, require.resolve(name), file, folder ], { encoding: "utf8" }), "true\n")
                 assert.equal(existsSync(folder), false)
             })
+
+    for (const end of [ "process.emit = emit", "release(); process.exit()" ])
+        test(`with the option fs, no folder is left after ${end}`, (t) => {
+            const { file, folder } = place(t)
+            const program = `const { emit } = process; require(process.argv[1]).lock(process.argv[2], { fs: { ...fs } }).then((release) => { ${end} })`
+            execFileSync(process.execPath, [ "-e", program, require.resolve(OURS), file ])
+            assert.equal(existsSync(folder), false)
+        })
 
     for (const name of [ ORIGINAL, OURS ])
         test(`${name} leaves no folder if the process exits during a release`, { skip: process.platform === "win32" }, (t) => {

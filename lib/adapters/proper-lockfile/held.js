@@ -7,6 +7,9 @@ const { failure, folderOf, give, refresh, runSync } = require("./steps.js")
 /** The locks of this thread, by the path of the folder: with `lockfilePath`, one file may have several. */
 const locks = new Map()
 
+/** Those whose folder is there, and that the addon would not remove. */
+const unkept = new Set()
+
 /** The lock of the machine for a folder. There is none if the program brings its own file system along. */
 const machineOf = (folder, options) => options.fs === nodeFs ? FolderLock.open(folder) : undefined
 
@@ -30,7 +33,6 @@ class Held {
     /** The folder is made. */
     begin () {
         locks.set(this.folder, this)
-        watchExit()
         const { options, folder } = this
         const stop = options.fs === nodeFs ? keepFresh(folder, options, (message) => this.#compromised(new Error(message))) : undefined
         this.isKept = stop !== undefined
@@ -38,8 +40,11 @@ class Held {
             this.#stop = stop
             this.machine?.remember()
         }
-        else
+        else {
+            unkept.add(this)
             this.#updateAfter(options.update, performance.now())
+        }
+        watchExit(this.isKept)
     }
 
     /** The folder is about to be removed. If the process exits before that is done, the addon does it. Whoever waits is let in by `left`. */
@@ -50,6 +55,7 @@ class Held {
     }
 
     left () {
+        unkept.delete(this)
         this.#stop()
         this.machine?.forget()
         this.machine?.close()
@@ -88,24 +94,46 @@ class Held {
     }
 }
 
-let isWatching = false
+const watched = new Set()
 
-/** What is still held when the process exits is given back. */
-function watchExit () {
-    if (isWatching)
+/** What is still held when the process exits is given back: the locks that the addon keeps, or the others. */
+function watchExit (isKept) {
+    if (watched.has(isKept))
         return
-    isWatching = true
-    process.on("exit", () => {
-        for (const held of locks.values())
+    watched.add(isKept)
+    const giveBack = () => {
+        for (const held of isKept ? [ ...locks.values() ].filter((each) => each.isKept) : unkept)
             try {
-                if (!held.isKept)
+                if (!isKept)
                     runSync(give(held), held.options.fs)
                 held.machine?.forget()
             }
             catch {
                 // It is stale after a while.
             }
-    })
+    }
+    if (isKept)
+        process.on("exit", giveBack)
+    else
+        afterExitListeners(giveBack)
+}
+
+/** The program's own listeners still need its locks. No listener can be sure to be the last, so this wraps `emit`, as the original does. */
+function afterExitListeners (callback) {
+    const { emit } = process
+    let isWrapped = false
+    process.emit = function (name, ...args) {
+        isWrapped ||= name === "exit"
+        try {
+            return emit.call(this, name, ...args)
+        }
+        finally {
+            if (name === "exit")
+                callback()
+        }
+    }
+    // The package signal-exit replaces `emit` with what it found when it was loaded.
+    process.on("exit", () => isWrapped || callback())
 }
 
 /** The lock of a file: that which the options name, or else its latest. @throws `ENOTACQUIRED` */
