@@ -206,7 +206,8 @@ declare namespace Mutex {
      *
      * A name can be any string. The id of its lock is the name, with characters that a URL does not allow percent-encoded; a mutex with
      * that id uses the same lock. Two names never share a lock, except on PostgreSQL, whose keys have 32 bits: two names have the same key
-     * with a probability of one in four billion. You neither create nor close a name, and it costs nothing while nobody uses it.
+     * with a probability of one in four billion. You neither create nor close a name, and it costs nothing while nobody uses it. Only Redis
+     * keeps the last token of each name for a day.
      *
      * Methods do not throw; they reject, with a {@link MutexError} unless stated otherwise, and with `ERR_CLOSED` after
      * {@link LockManager.close}.

@@ -164,9 +164,9 @@ class LockManager extends EventEmitter {
             const group = this.#detector?.group()
             const send = (its) => (each, rest) => this.#send(each, its, rest)
             const asking = group === undefined ? send : (its) => (...args) => group.ask(() => send(its)(...args))
-            // A thief takes each lock anyway. Of those who try the same names, one must get them: nobody may have a name behind one that is taken.
-            const attempt = this.#place.model === "rpm" && kind === "LOCK" && !given.steal ? asking("TRY_LOCK") : undefined
-            const taken = several.takeAll(inOrder(name, this.#place), given, asking(kind), attempt, group?.held)
+            // A thief takes each lock anyway. Of those who try the same names, one must get them: the first name decides who.
+            const ahead = this.#place.model === "rpm" && !given.steal ? { attempt: asking("TRY_LOCK"), from: kind === "LOCK" ? 0 : 1 } : undefined
+            const taken = several.takeAll(inOrder(name, this.#place), given, asking(kind), ahead, group?.held)
             group?.promised(taken)
             return taken
         }

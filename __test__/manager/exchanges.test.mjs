@@ -13,15 +13,15 @@ watchLeaks({ grace: 120_000 })
 const DELAY = 100
 
 for (const [ name, start ] of Object.entries({ redis, postgres, etcd, consul }))
-    test(`${name}: several names that are free take as long as one`, async (t) => {
+    test(`${name}: several names that are free take as long as one, or as two if they are tried`, async (t) => {
         const server = await start(t)
         const proxy = await startProxy(server, t)
         const locks = new LockManager(server.url("", { connect_timeout: 30 }, proxy.port))
         t.after(() => locks.close())
         const names = Array.from({ length: 8 }, (_, number) => `name-${number}`)
-        const took = async (what) => {
+        const took = async (what, call = "lock") => {
             const begun = performance.now()
-            const lock = await locks.lock(what)
+            const lock = await locks[call](what)
             const time = performance.now() - begun
             await lock.release()
             return time
@@ -32,6 +32,8 @@ for (const [ name, start ] of Object.entries({ redis, postgres, etcd, consul }))
         const one = await fastest(0, () => took(names[0]))
         const all = await fastest(2 * one, () => took(names))
         assert.ok(all < 4 * one, `${all} ms for ${names.length} names, ${one} ms for one`)
+        const tried = await fastest(3 * one, () => took(names, "tryLock"))
+        assert.ok(tried < 6 * one, `${tried} ms to try ${names.length} names, ${one} ms for one`)
     })
 
 test("redis: what a lock costs does not grow with the number of others that the process holds", async (t) => {

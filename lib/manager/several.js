@@ -96,12 +96,12 @@ function giveBack (locks, patience = LONGEST_GOODBYE) {
  * @param {Array<string[]>} order see order.js
  * @param {{ timeout?: number, signal?: AbortSignal }} given for all together
  * @param {(name: string, given: object) => Promise<object | null>} take one
- * @param {(name: string, given: object) => Promise<object | null>} [attempt] takes one if it is free. Given where each question is an exchange with a
- *     server: then all that are left are asked for at once, and those behind one that is taken are given back
+ * @param {{ attempt: typeof take, from: number }} [ahead] given where each question is an exchange with a server. Once `from` locks are held,
+ *     `attempt` tries all others at once; those behind one that is taken are given back
  * @param {(flows: object[]) => void} [held] hears of the holds, as deadlock.js knows them; of none if the call fails
  * @returns {Promise<LockSet | null>} null if one of them was not to be had
  */
-async function takeAll (order, given, take, attempt, held) {
+async function takeAll (order, given, take, ahead, held) {
     const { timeout } = given
     const end = now() + (timeout ?? Infinity)
     // Aborts for the caller's reason, or because one of those that are held is lost while others are waited for.
@@ -119,9 +119,9 @@ async function takeAll (order, given, take, attempt, held) {
     const ask = (call, [ name ]) => call(name, { ...given, timeout: timeout && Math.max(0, end - now()), total: timeout, signal: controller.signal })
     try {
         while (taken.length < order.length) {
-            if (attempt !== undefined && taken.length + 1 < order.length) {
+            if (ahead !== undefined && taken.length >= ahead.from && taken.length + 1 < order.length) {
                 // Async: one that throws must not leave those before it without anybody who hears of their failure.
-                const { before, behind } = await takeFree(order.slice(taken.length).map(async (names) => ask(attempt, names)))
+                const { before, behind } = await takeFree(order.slice(taken.length).map(async (names) => ask(ahead.attempt, names)))
                 released = behind.length === 0 ? undefined : aside.runInAsyncScope(giveBack, undefined, behind)
                 before.forEach(keep)
                 if (taken.length === order.length)
