@@ -46,7 +46,6 @@ class FolderLock {
         // which changes when a container writes to a folder of its image for the first time.
         this.#lock   = new MachineLock("lpm:files", `file-${hash}-${birthtimeNs}`, folder)
         this.#lock.ended = () => this.#forgetRequest()
-        this.#lock.usesWord = false
         this.#lock.openNow()
         this.#note   = path.join(path.dirname(this.#lock.path), "files", hash)
     }

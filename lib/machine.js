@@ -139,6 +139,9 @@ class MachineLock {
     #name
     #table
     #handle
+    #word = NONE
+    /** What the word is made with. */
+    #spot
     /** The effective user at `openNow()`. */
     #user
 
@@ -147,21 +150,23 @@ class MachineLock {
         this.#id    = id
         this.#label = label
         this.#name  = name
-        /** The lock's word. */
-        this.word   = NONE
-        this.usesWord = true
+    }
+
+    /** The lock's word. Only `acquire()` needs it, and with it the table's memory. */
+    get word () {
+        return this.#word ??= this.#table.words === undefined ? NONE : new Word(this.#table.words, ...this.#spot)
     }
 
     /** @throws {MutexError} */
     openNow () {
-        this.#open()
+        this.#open(() => join(this.#place))
         this.#user = process.geteuid?.()
     }
 
-    #open (table) {
+    #open (findTable) {
         port.enter()
         try {
-            this.#enter(table ?? join(this.#place))
+            this.#enter(findTable())
         }
         catch (error) {
             port.leave()
@@ -173,21 +178,30 @@ class MachineLock {
     openWith (other) {
         this.#place = other.#place
         // Another user has another table.
-        const isBound = other.#user !== process.geteuid?.() && tables.has(other.#table.number)
-        this.#open(isBound ? other.#table : undefined)
+        this.#user = other.#user
+        const isBound = this.#user !== process.geteuid?.() && tables.has(other.#table.number)
+        this.#open(() => isBound ? other.#table : this.#rejoin())
+    }
+
+    /** The present table of the folder in which this lock was opened. */
+    #rejoin () {
+        if (this.#user !== process.geteuid?.() && !isPrivate(this.#place) && !/[?&]dir=/.test(this.#place))
+            throw new errors.MutexError("ERR_SERVER", "the lock table was deleted, and this process has changed its user since: restart it, or set ?dir=")
+        return join(this.#place)
     }
 
     #enter (table) {
         const { handle, word, sign, owner } = table.checked(native.machineOpen(table.number, this.#id, this.#label))
         this.#table  = table
         this.#handle = handle
-        this.word    = !this.usesWord || table.words === undefined ? NONE : new Word(table.words, word, handle, sign, owner)
+        this.#spot   = [ word, handle, sign, owner ]
+        this.#word   = undefined
         table.locks.set(handle, this)
     }
 
     /** All holds are over. @param {MutexError} _why */
     ended (_why) {
-        this.word = NONE
+        this.#word = NONE
     }
 
     /** Another request has stolen a hold. @param {number} _ticket 0: that by the word */
@@ -216,7 +230,7 @@ class MachineLock {
         let answer = call(this.#table.number, this.#handle)
         if (answer.code === "ERR_LOCK_LOST") {
             this.#table.end()
-            this.#enter(join(this.#place))
+            this.#enter(this.#rejoin())
             answer = call(this.#table.number, this.#handle)
         }
         return this.#table.checked(answer)
@@ -282,7 +296,7 @@ class MachineLock {
 
     /** All that it has has ended, but for what it took by the word. */
     closeNow () {
-        this.word = NONE
+        this.#word = NONE
         this.#table.locks.delete(this.#handle)
         this.#table.tell(native.machineClose(this.#table.number, this.#handle))
         port.leave()

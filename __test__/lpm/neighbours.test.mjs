@@ -225,3 +225,25 @@ test("a manager keeps its table for new names when the process becomes another u
     const { stdout, stderr } = spawnSync(process.execPath, [ "-e", program ], { cwd: new URL("../..", import.meta.url), encoding: "utf8" })
     assert.deepEqual([ stdout, stderr ], [ "true\n", "" ])
 })
+
+test("a mutex does not move to the table of another user when its own is deleted", asRoot, () => {
+    // Users that nobody else is, so that the table is this test's own.
+    const [ first, second ] = [ 0, 1 ].map((each) => 2_000_000 + 2 * process.pid + each)
+    const program = `const { Mutex } = require("./index.js")
+        const become = (user) => { process.seteuid(0); process.seteuid(user) }
+        const remove = (user) => { become(user); fs.rmSync("/dev/shm/ipc-mutex-" + user, { recursive: true, force: true }) }
+        const mutex = new Mutex("lpm:job")
+        require("./lib/models/lpm.js"), require("./lib/session.js"), require("./lib/with-lock.js")
+        become(${first})
+        mutex.open().then(async () => {
+            remove(${first})
+            become(${second})
+            let error
+            while (error?.code !== "ERR_SERVER" && !fs.existsSync("/dev/shm/ipc-mutex-${second}"))
+                await mutex.withLock(() => new Promise(setImmediate)).catch((thrown) => { error = thrown })
+            console.log(error?.message)
+            remove(${second})
+        })`
+    const { stdout } = spawnSync(process.execPath, [ "-e", program ], { cwd: new URL("../..", import.meta.url), encoding: "utf8", timeout: 60_000 })
+    assert.match(stdout, /has changed its user/)
+})

@@ -84,6 +84,6 @@ impl Word {
 
     pub fn free(&self, memory: &impl Memory) -> bool {
         memory.store(self.at + SINCE, 0);
-        memory.compare_exchange(self.at, self.handle, 0) == self.handle
+        memory.compare_exchange(self.at, self.handle, 0) == self.handle && memory.load(self.sign) == self.owner
     }
 }
