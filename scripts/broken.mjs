@@ -10,6 +10,7 @@ import { root } from "./cargo.mjs"
 import { copy, patch } from "./patched.mjs"
 
 const SEED = 1
+const env = { ...process.env, CARGO_TARGET_DIR: join(root, "target") }
 
 /** A copy with all faults of the addon, none of which is on before it is chosen. */
 function brokenAddon () {
@@ -17,17 +18,17 @@ function brokenAddon () {
     for (const { file, changes } of variants.filter(({ rust }) => rust))
         patch(folder, file, changes)
     appendFileSync(join(folder, CHOICE[0]), CHOICE[1])
-    const env = { ...process.env, CARGO_TARGET_DIR: join(root, "target") }
     const { status } = spawnSync(process.execPath, [ "scripts/build.mjs", "--dev" ], { cwd: folder, stdio: "inherit", env })
     if (status !== 0)
         throw new Error("the broken addon could not be built")
     return folder
 }
 
-/** @returns {Promise<string>} what the torture of the copy printed */
-function run (folder, { name, target, only, minutes, long = 0.05 }) {
-    const args = [ "scripts/torture.mjs", target, "--seed", String(SEED), "--minutes", String(minutes), "--fault", only, "--long", String(long), "--quiet" ]
-    const child = spawn(process.execPath, args, { cwd: folder, env: { ...process.env, [SWITCH]: name } })
+/** @returns {Promise<string>} what the torture of the copy printed, or its tests in Rust */
+function run (folder, { name, target, only, minutes, long = 0.05, isTest = false }) {
+    const args = isTest ? [ "scripts/cargo.mjs", "test", "--no-default-features", "--lib", target ]
+        : [ "scripts/torture.mjs", target, "--seed", String(SEED), "--minutes", String(minutes), "--fault", only, "--long", String(long), "--quiet" ]
+    const child = spawn(process.execPath, args, { cwd: folder, env: { ...env, [SWITCH]: name } })
     let output = ""
     for (const stream of [ child.stdout, child.stderr ])
         stream.on("data", (chunk) => { output += chunk })

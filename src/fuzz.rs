@@ -19,16 +19,20 @@ const NUMBERS: [&str; 10] = [
     "99999999999999999999",
 ];
 
+fn number(name: &str) -> u64 {
+    let text = std::env::var(name).ok();
+    text.and_then(|text| text.parse().ok()).unwrap_or(1)
+}
+
+/// How many times as long as usual a random test runs.
+pub fn scale() -> u64 {
+    number("IPC_MUTEX_FUZZ")
+}
+
 /// `corpus` has one message on each line, escaped as [`slice::escape_ascii`] does it.
 pub fn fuzz(corpus: &str, mutations: u64, mut target: impl FnMut(&[u8])) {
     let corpus: Vec<Vec<u8>> = corpus.lines().map(unescaped).collect();
-    let number = |name, default| {
-        std::env::var(name)
-            .ok()
-            .and_then(|text| text.parse().ok())
-            .unwrap_or(default)
-    };
-    let mut random = Random(number("IPC_MUTEX_TEST_SEED", 1_u64).wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1);
+    let mut random = Random(number("IPC_MUTEX_TEST_SEED").wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1);
     let mut attempt = |message: &[u8]| {
         if let Err(panic) = catch_unwind(AssertUnwindSafe(|| target(message))) {
             eprintln!("for the corpus:\n{}", message.escape_ascii());
@@ -36,7 +40,7 @@ pub fn fuzz(corpus: &str, mutations: u64, mut target: impl FnMut(&[u8])) {
         }
     };
     corpus.iter().for_each(|message| attempt(message));
-    for _ in 0..mutations * number("IPC_MUTEX_FUZZ", 1) {
+    for _ in 0..mutations * scale() {
         let mut message = corpus[random.below(corpus.len())].clone();
         for _ in 0..=random.below(3) {
             mutate(&mut message, &corpus, &mut random);

@@ -72,6 +72,16 @@ const RUST = [
     }
 ]
 
+/** Mistakes that a table in shared memory invites. Its own tests, in which processes die at every step, must catch them. */
+const TABLE = [
+    [ "release by the word does not look again", "words.rs", "if self.memory.exchange(lock + PLACE_WORD, handle.0, 0)",
+        (is, old) => `if !${is} && ${old.slice(3)}` ],
+    [ "an uncommitted grant is believed", "member.rs", "table.memory.roll_back()", (is, old) => `(if ${is} { Ok(()) } else { ${old} })` ],
+    [ "the successor is not woken", "table.rs", "news.push(slot);", (is, old) => `if !${is} { ${old} }` ]
+].map(([ name, file, old, changed ]) => ({
+    name, file: `src/shared_table/${file}`, changes: [ [ old, changed(broken(name), old) ] ], target: "shared_table", isTest: true, says: /^test .* FAILED$/
+}))
+
 /** What chooses, in the patched addon alone. */
 export const CHOICE = [ "src/lib.rs", `
 pub(crate) fn broken(name: &str) -> bool {
@@ -80,4 +90,4 @@ pub(crate) fn broken(name: &str) -> bool {
 }
 ` ]
 
-export const variants = [ ...JAVASCRIPT.map((variant) => ({ ...variant, rust: false })), ...RUST.map((variant) => ({ ...variant, rust: true })) ]
+export const variants = [ ...JAVASCRIPT.map((each) => ({ ...each, rust: false })), ...[ ...RUST, ...TABLE ].map((each) => ({ ...each, rust: true })) ]

@@ -227,11 +227,8 @@ class Flow {
         told = true
         await this.leave(mutex, lock, closing)
         // The release brought the news.
-        const isRevoked = REVOKED.test(lock.signal.reason?.message)
-        if (isRevoked)
+        if (REVOKED.test(lock.signal.reason?.message))
             ended(looked - NEWS)
-        if (closing || lock.signal.reason?.code === "ERR_LOCK_LOST")
-            say("unconfirmed", { id: mutex.id, owner: this.owner, from: String(granted), to: String(looked), isRevoked })
         if (!shared && this.random() < 0.1)
             say(await use.late() ? "late" : "refused", { id: mutex.id, owner: this.owner })
     }

@@ -121,10 +121,15 @@ const etcd = {
         const leader = await world.leader()
         await stopped([ leader.pid ], span(world, random))
     },
+    /** Gives the tokens of the holds that it has ended. */
     async "a lease is revoked" ({ server: { admin } }, random) {
         const leases = await admin.leases()
-        if (leases.length > 0)
-            await admin.revoke(leases[Math.floor(random() * leases.length)])
+        if (leases.length === 0)
+            return
+        const lease = leases[Math.floor(random() * leases.length)]
+        const revision = await admin.revoke(lease)
+        const keys = (await admin.keys(revision - 1n)).filter((key) => key.lease === lease)
+        return { revoked: keys.flatMap(({ createRevision, modRevision }) => [ createRevision, modRevision ]) }
     }
 }
 

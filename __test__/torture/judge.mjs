@@ -14,8 +14,6 @@ const IDLE = 5
  * up there, so it is none only where there is one process.
  */
 const OVERTAKEN = 40
-/** How long a holder may take to hear that its lease was revoked. */
-const NEWS = 0.3
 /** The longest that the server may take for a bystander's call. */
 const SERVED = 5
 
@@ -50,9 +48,10 @@ export function judge ({ histories, lines, accesses, calls, schedule, ttl, targe
     const count = (kind) => lines.filter((line) => line.kind === kind).length
     const exclusion = !schedule.some(({ name }) => endsExclusion(name))
     const fencing = !schedule.some(({ name }) => endsFencing(target, name))
+    const events = merged(histories)
     let counts = {}
     try {
-        counts = check([ ...histories, revoked(lines, schedule) ], { order: "none", tokens: fencing, pending: true, exclusion })
+        counts = check([ ...histories, revoked(events, schedule) ], { order: "none", tokens: fencing, pending: true, exclusion })
     }
     catch (error) {
         violations.push(error.message)
@@ -72,7 +71,6 @@ export function judge ({ histories, lines, accesses, calls, schedule, ttl, targe
         if (UNANNOUNCED.has(kind) && (exclusion || !isAboutOthers(details.message)))
             violations.push(`${kind} on ${target}: ${JSON.stringify(details)}`)
     }
-    const events = merged(histories)
     if (timed) {
         const order = overtaken(events, schedule, ttl)
         violations.push(...idle(events, schedule, ttl), ...order.violations, ...unserved(calls, schedule))
@@ -82,16 +80,21 @@ export function judge ({ histories, lines, accesses, calls, schedule, ttl, targe
     return { violations, counts, recovery: recoveries(events, schedule) }
 }
 
-/** Holds that a lease revoked by hand has ended: the holder has heard so, or had left before the news could come, and no release has confirmed the hold. */
-function revoked (lines, schedule) {
+/** The holds whose keys a revocation by hand has deleted. They are over from its beginning, or right after their grant. */
+function revoked (events, schedule) {
     const history = new History()
-    const revocations = schedule.filter(({ name }) => name === "a lease is revoked")
-    for (const { id, owner, from, to, isRevoked } of lines.filter(({ kind }) => kind === "unconfirmed")) {
-        const [ begin, end ] = [ BigInt(from), BigInt(to) ]
-        const fault = revocations.findLast((each) => overlaps(each, begin, end, 0n) && (isRevoked || end - each.to < nanoseconds(NEWS)))
-        if (fault !== undefined)
-            history.lost(id, owner, { at: fault.from > begin ? fault.from : begin + 1n })
+    const faults = new Map(schedule.flatMap(({ from, revoked: tokens = [] }) => tokens.map((token) => [ token, from ])))
+    const holds = new Map()
+    for (const { id, owner, kind, token, at } of events) {
+        const key = `${owner} ${id}`, hold = holds.get(key)
+        holds.delete(key)
+        if (kind === "grant" && faults.has(token))
+            holds.set(key, { id, owner, at: faults.get(token) > at ? faults.get(token) : at + 1n })
+        if (hold !== undefined && hold.at < at)
+            history.lost(id, owner, hold)
     }
+    for (const hold of holds.values())
+        history.lost(hold.id, hold.owner, hold)
     return history
 }
 

@@ -52,7 +52,7 @@ export async function torture ({ target, seed, minutes, only = "", timed = true,
             const entry = { name, from: now(), to: undefined, isServers: hitsServer(target, name) }
             schedule.push(entry)
             world.touched = []
-            await fault(world, random)
+            entry.revoked = (await fault(world, random))?.revoked
             entry.to = now()
             // A cluster's workers, and the threads of one process, are concerned by what their process suffers.
             if (world.server !== undefined && !entry.isServers)

@@ -215,8 +215,8 @@ class EtcdAdmin {
     }
 
     /** All keys: `{ key, value, lease, createRevision, modRevision }`; texts, and bigints but for the lease's id. */
-    async keys () {
-        const reply = await this.call("/v3/kv/range", { key: base64("\0"), range_end: base64("\0") })
+    async keys (revision = 0n) {
+        const reply = await this.call("/v3/kv/range", { key: base64("\0"), range_end: base64("\0"), revision: String(revision) })
         return (reply.kvs ?? []).map((kv) => ({
             key: text(kv.key), value: text(kv.value ?? ""), lease: kv.lease,
             createRevision: BigInt(kv.create_revision), modRevision: BigInt(kv.mod_revision)
@@ -228,7 +228,8 @@ class EtcdAdmin {
         return ((await this.call("/v3/lease/leases")).leases ?? []).map((lease) => lease.ID)
     }
 
-    async revoke (lease) { await this.call("/v3/lease/revoke", { ID: lease }) }
+    /** Gives the revision at which its keys were deleted. */
+    async revoke (lease) { return BigInt((await this.call("/v3/lease/revoke", { ID: lease })).header.revision) }
     async put (key, value) { await this.call("/v3/kv/put", { key: base64(key), value: base64(value) }) }
     async remove (key) { await this.call("/v3/kv/deleterange", { key: base64(key) }) }
 

@@ -132,8 +132,8 @@ impl Actor {
     }
 }
 
-/// One call of an actor, with the others between its writes; maybe its last one.
-fn call(world: &Rc<RefCell<World>>, dies: Option<u32>) {
+/// One call of an actor, with the others between its writes. Returns whether it died in it.
+fn call(world: &Rc<RefCell<World>>, dies: Option<u32>) -> bool {
     let (table, at, state, handle, random) = {
         let mut world = world.borrow_mut();
         let at = world.random.below(ACTORS as usize);
@@ -211,19 +211,20 @@ fn call(world: &Rc<RefCell<World>>, dies: Option<u32>) {
     if after.is_some() {
         world.hear();
     }
+    after.is_none()
 }
 
 #[test]
 fn whoever_dies_and_whatever_others_do_by_the_word_nobody_shares_the_lock_and_nobody_is_forgotten() {
-    let mut waits = 0;
+    let (mut waits, mut deaths) = (0, 0);
     for seed in 1..=400 {
         let world = Rc::new(RefCell::new(World::new(seed * 0x9e37_79b9)));
-        for _ in 0..150 {
+        for _ in 0..150 * crate::fuzz::scale() {
             let dies = {
                 let random = &mut world.borrow_mut().random;
                 (random.below(6) == 0).then(|| random.below(90) as u32)
             };
-            call(&world, dies);
+            deaths += u32::from(call(&world, dies));
             let mut world = world.borrow_mut();
             waits += world
                 .actors
@@ -253,5 +254,6 @@ fn whoever_dies_and_whatever_others_do_by_the_word_nobody_shares_the_lock_and_no
             );
         }
     }
-    assert!(waits > 1000, "{waits}");
+    println!("{deaths} deaths");
+    assert!(waits > 1000 && deaths > 1000, "{waits} waits");
 }
