@@ -1,4 +1,4 @@
-// Many mutexes that open at the same time.
+// Opening connections: many mutexes at the same time, and a server that is busy.
 import assert from "node:assert/strict"
 import { test } from "node:test"
 import Mutex from "../../index.mjs"
@@ -38,4 +38,15 @@ test("mutexes that open at the same time on a server that is silent are all told
     await Promise.all(mutexes.map((mutex) => mutex.open()))
     await mutexes[0].acquire()
     await Promise.all(mutexes.map((mutex) => mutex.close()))
+})
+
+test("a connection that is made again while the server runs a long script gets its name and its channel", async (t) => {
+    const server = await redis(t)
+    const mutex = await opened(t, server.url("foo", { ttl: 600 }))
+    await mutex.lock()
+    const { admin } = server
+    await admin.command("CONFIG", "SET", "lua-time-limit", 10)
+    const long = "local function now () local t = redis.call('TIME') return t[1] + t[2] / 1e6 end local since = now() repeat until now() > since + 1"
+    await Promise.all([ admin.command("CLIENT", "KILL", "TYPE", "pubsub"), admin.command("EVAL", long, 0) ])
+    await waitFor(async () => /name=ipc-mutex.* sub=1/.test(await admin.command("CLIENT", "LIST")), { what: "a connection that hears of thefts" })
 })

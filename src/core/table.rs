@@ -192,6 +192,12 @@ impl<T> Table<T> {
         }
     }
 
+    /// Its holders alone, however many wait.
+    pub fn holders(&self, id: &str) -> Vec<Seen<'_, T>> {
+        let lock = self.locks.find(id).and_then(|lock| self.locks.get(lock));
+        self.seen(lock.map(|lock| lock.holders).unwrap_or_default())
+    }
+
     /// [`Table::snapshot`] of a pinned lock.
     pub fn snapshot_at(&self, key: LockKey) -> Snapshot<'_, T> {
         let lock = self.locks.get(key.0);

@@ -155,7 +155,7 @@ impl Entry {
     /// Whether another request of the same lock has its turn in the gate, and is in one of these phases.
     pub fn is_ahead(&self, request: &Request, phases: &[Phase]) -> bool {
         let gate = self.gate.borrow();
-        let turns = gate.snapshot(&request.ask.id).held;
+        let turns = gate.holders(&request.ask.id);
         turns
             .iter()
             .any(|other| !std::ptr::eq(&**other.tag, request) && phases.contains(&other.tag.phase.get()))
@@ -333,7 +333,7 @@ impl Entry {
     /// The requests that have their turn for lock `id` in the gate.
     pub fn at_turn(&self, id: &str) -> Vec<Rc<Request>> {
         let gate = self.gate.borrow();
-        let turns = gate.snapshot(id).held;
+        let turns = gate.holders(id);
         turns.into_iter().map(|entry| entry.tag.clone()).collect()
     }
 

@@ -198,7 +198,13 @@ async fn introduce(
         }
     };
     let (answers, ()) = tokio::join!(connection.send_packed_commands(&pipeline, 0, count), subscribed);
-    let mut answers = answers?.into_iter().skip(1);
+    let mut answers = answers?.into_iter();
+    // A server that runs a long script answers HELLO and nothing else: the connection would lack its name and its channel for good.
+    if let Some(Value::ServerError(error)) = answers.next()
+        && error.code() == "BUSY"
+    {
+        return Err(error.into());
+    }
     let hello = match answers.next() {
         Some(Value::ServerError(error)) => return Err(error.into()),
         answer => answer.unwrap_or_default(),
