@@ -277,3 +277,15 @@ test("a reader that joins the readers who wait while they give up waits on", asy
     }
     await hold.release()
 })
+
+test("readers that come together share a few commits, and have a token each", async (t) => {
+    const server = await postgres(t, { password: true, config: [ "log_statement = 'all'" ] })
+    const mutex = await opened(t, server.url(freshId()))
+    const first = await mutex.lock()
+    const readers = Promise.all(Array.from({ length: 200 }, () => mutex.lock({ shared: true })))
+    await first.release()
+    const tokens = new Set((await readers).map(({ token }) => token))
+    assert.ok(tokens.size === 200 && [ ...tokens ].every((token) => token > first.token))
+    const commits = (await readFile(join(server.folder, "log"), "utf8")).match(/execute .*pg_logical_emit_message/g).length
+    assert.ok(commits < 100, `${commits} commits`)
+})

@@ -19,7 +19,12 @@ const pids = async (server, granted) => (await server.admin.locks()).filter((loc
 /** A proxy that does not tell the server when a client is gone. After `mute()`, the open connections get no replies; `cut()` closes their clients' side. */
 async function startRelay (t, server) {
     const links = []
+    let refused
     const relay = createServer((client) => {
+        if (refused !== undefined) {
+            refused++
+            return client.destroy()
+        }
         const upstream = connect(server.port, "127.0.0.1")
         links.push([ client, upstream ].map((end) => end.on("error", () => {})))
         client.pipe(upstream).pipe(client)
@@ -37,6 +42,13 @@ async function startRelay (t, server) {
             const [ client, upstream ] = links.find(([ , each ]) => each.localPort === port)
             client.unpipe().once("data", () => client.destroy()).resume()
             upstream.unpipe().destroy()
+        },
+        /** Refuses new connections until a few have come and `work` is done. */
+        async refuse (work) {
+            refused = 0
+            await work()
+            await waitFor(() => refused > 4, { what: "connections to be refused" })
+            refused = undefined
         },
         cut: () => links.forEach(([ client ]) => client.destroy()),
     }
@@ -161,4 +173,20 @@ test("no token is given for a lock whose session has ended unnoticed", async (t)
     assert.equal(await reader.tryLock({ shared: true }).catch(() => null), null)
     await written.release()
     await reader.close()
+})
+
+test("a reader that is granted the lock beside its former session ends that session", async (t) => {
+    const server = await postgres(t)
+    const relay = await startRelay(t, server)
+    const [ writer, reader ] = [ await opened(t, server.url("foo")), await opened(t, server.url("foo", { ttl: 600 }, relay.port)) ]
+    await writer.acquire()
+    const reading = reader.acquire({ shared: true })
+    await waitFor(async () => (await pids(server, false)).length === 1, { what: "the reader to wait" })
+    await relay.refuse(() => {
+        relay.cut()
+        return writer.release()
+    })
+    await reading
+    await reader.release()
+    assert.equal(await writer.tryAcquire(), true)
 })

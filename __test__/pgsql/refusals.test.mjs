@@ -3,7 +3,7 @@
 import { test } from "node:test"
 import assert from "node:assert/strict"
 import { readFile } from "node:fs/promises"
-import { createServer } from "node:net"
+import { connect, createServer } from "node:net"
 import { createServer as createWebServer } from "node:http"
 import { inspect } from "node:util"
 import { userInfo } from "node:os"
@@ -296,4 +296,18 @@ test("rights that are gone for a moment cost no wait and no hold", async (t) => 
     await Promise.all([ held[2], own ].map((lock) => lock.release()))
     await Promise.all([ ...holders, ...waiters ].map((mutex) => mutex.close()))
     await noLeftovers(server)
+})
+
+test("a pooler that knows pool_version, as only Pgpool-II does, is refused", async (t) => {
+    const server = await postgres(t)
+    const pooler = await pgbouncer(t, server, { mode: "session" })
+    const front = createServer((client) => {
+        const behind = connect(pooler.port, "127.0.0.1")
+        client.on("data", (bytes) => behind.write(bytes.toString("latin1").replace("pool_version", "work_mem    "), "latin1"))
+        behind.on("error", () => {}).pipe(client).on("error", () => {}).on("close", () => behind.destroy())
+    })
+    await new Promise((resolve) => front.listen(0, "127.0.0.1", resolve))
+    t.after(() => front.close())
+    const { port } = front.address()
+    assert.match((await refusal(server.url("foo", {}, port), { port })).message, /Pgpool-II/)
 })

@@ -117,6 +117,7 @@ async fn meet(login: &Login, address: &Address, deadline: Instant, link: &mut Li
         return Ok(introduction);
     }
     if !login.is_pooled.get() {
+        refuse_pgpool(link).await?;
         let peer = link.peer.clone();
         // A pool of one lets a second connection wait until the first is closed.
         let half = Instant::now() + (deadline - Instant::now()) / 2;
@@ -130,6 +131,27 @@ async fn meet(login: &Login, address: &Address, deadline: Instant, link: &mut Li
     // Not negative, so that `pg_locks` shows the same number.
     introduction.id.marker = Some((random >> 1).cast_signed());
     Ok(introduction)
+}
+
+/// Pgpool-II may send a lock to a replica, and takes a session that we end for the failure of the primary. Only it knows this setting.
+async fn refuse_pgpool(link: &mut Link) -> Result<()> {
+    let answer = tokio::select! {
+        biased;
+        answer = link.client.simple_query("SHOW pool_version") => answer,
+        Err(failure) = &mut link.pump => Err(failure),
+    };
+    let (kind, what) = match answer {
+        Err(failure) if failure.code() == Some(&SqlState::UNDEFINED_OBJECT) => return Ok(()),
+        Err(_) => (Kind::Connect, "did not say what it is"),
+        Ok(_) => (
+            Kind::Server,
+            "is Pgpool-II, which is not safe for locks: connect to the primary",
+        ),
+    };
+    Err(Error::new(
+        kind,
+        format!("the connection pooler at {} {what}", link.peer),
+    ))
 }
 
 fn no_session(peer: &str) -> Error {

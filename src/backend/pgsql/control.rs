@@ -6,7 +6,6 @@ use super::session::{Parameter, Purpose, Session};
 use super::sql;
 use crate::backend::{SingleFlight, contained};
 use crate::error::{Error, Kind, Result};
-use futures_util::future::try_join_all;
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
 use std::time::Duration;
@@ -206,7 +205,7 @@ impl Control {
         Ok(())
     }
 
-    /// So many [tokens](Session::token), on a session that holds nothing: while a commit waits for a standby, the server does not notice that a client has died.
+    /// So many [tokens](Session::tokens), on a session that holds nothing: while a commit waits for a standby, the server does not notice that a client has died.
     /// Only where no further connection can be had, the control session stands in, or else that of a `holder`: who was granted the lock must
     /// not need another one to use it.
     pub async fn draw(&self, count: usize, holder: impl Fn() -> Option<Rc<Session>>) -> Result<Vec<u64>> {
@@ -216,7 +215,7 @@ impl Control {
                 Ok(session) => session,
                 Err(error) => self.standing.current().or_else(&holder).ok_or(error)?,
             };
-            let all = try_join_all((0..count).map(|_| uncancelled(async |_| session.token().await)));
+            let all = uncancelled(async |_| session.tokens(count).await);
             match self.patiently(&session, all).await {
                 Ok(tokens) => return Ok(tokens),
                 Err(Fault::Gone(_)) if failures < RETRIES && holder().is_some() => failures += 1,

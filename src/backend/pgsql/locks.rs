@@ -187,6 +187,10 @@ impl Locks {
         }
         let slots = &self.waiting.slots;
         let (mut slot, mut turn, mut has_tidied) = (None, None, false);
+        if claim.mode == Mode::Shared {
+            // It would be granted beside a former session of ours, and leave that one there.
+            let _ = Box::pin(self.control.end_left_behind()).await;
+        }
         loop {
             if self.try_on_main(claim).await? {
                 return Ok(());

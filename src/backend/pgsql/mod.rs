@@ -223,6 +223,8 @@ impl Backend for Pgsql {
         // To its end, whoever waits for that: only then it finds out that the control session itself is silent. What fails is looked at again the next time.
         let control = locks.control.clone();
         let look = tokio::task::spawn_local(async move { control.look().await });
+        let control = locks.control.clone();
+        tokio::task::spawn_local(async move { control.end_left_behind().await });
         let _ = timeout_at(deadline, look).await;
         for beat in beats {
             let _ = timeout_at(deadline, beat).await;

@@ -14,6 +14,7 @@ use crate::core::time::Moment;
 use crate::error::{Error, Kind, Result};
 use crate::url::Address;
 use futures_util::future::join_all;
+use futures_util::future::try_join_all;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::future::poll_fn;
 use std::pin::pin;
@@ -215,14 +216,19 @@ impl Session {
         self.value(Call { verb, mode, shape }, &parameters).await
     }
 
-    /// A fencing token that is larger than all before. Each is a commit, which takes as long as the server's disk and its synchronous standbys.
-    pub async fn token(&self) -> Result<u64, Fault> {
-        let token = Call {
-            verb: Verb::Token,
-            mode: Mode::Exclusive,
-            shape: Shape::Big,
+    /// So many fencing tokens, each larger than all before. The last is a commit, which takes as long as the server's disk and its synchronous standbys,
+    /// and stands for the others.
+    pub async fn tokens(&self, count: usize) -> Result<Vec<u64>, Fault> {
+        let draw = async |verb| {
+            let (mode, shape) = (Mode::Exclusive, Shape::Big);
+            self.value(Call { verb, mode, shape }, &[])
+                .await
+                .map(i64::cast_unsigned)
         };
-        self.value(token, &[]).await.map(i64::cast_unsigned)
+        let mut tokens = try_join_all((1..count).map(|_| draw(Verb::Number))).await?;
+        tokens.push(draw(Verb::Token).await?);
+        tokens.sort_unstable();
+        Ok(tokens)
     }
 
     /// Executes a statement with one answer, prepared at its first use.

@@ -21,6 +21,8 @@ pub enum Verb {
     /// is not flushed to disk when it commits, and after a crash the server would give the same id again; the logical message makes it one that has
     /// written, so that the answer comes after the flush.
     Token,
+    /// The same without the flush: on disk only when a later `Token` is.
+    Number,
 }
 
 /// A prepared statement about one lock. Its answer is one value.
@@ -64,6 +66,7 @@ impl Call {
                  AND l.mode = 'ExclusiveLock' AND (l.classid::bigint, l.objid::bigint, l.objsubid) = {locator} \
                  AND {pid}::int = ANY (pg_catalog.pg_blocking_pids(l.pid)))"
             ),
+            Verb::Number => "SELECT pg_catalog.txid_current()".to_owned(),
             Verb::Token => {
                 "SELECT CASE WHEN pg_catalog.pg_logical_emit_message(true, 'ipc-mutex', '') IS NULL THEN NULL \
                 ELSE pg_catalog.txid_current() END"

@@ -10,9 +10,6 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use tokio::sync::oneshot;
 
-/// Readers of one lock get a token each. So many of them are served in one round.
-const READERS: usize = 32;
-
 struct Caller {
     request: Rc<Request>,
     answer: oneshot::Sender<Result<u64>>,
@@ -60,18 +57,14 @@ impl Tokens {
         }
     }
 
-    /// Its callers, each with the number of those before it that have the same lock.
+    /// Its callers, each with the number of those before it that have the same lock: readers get a token each.
     fn next_round(&self) -> Vec<(usize, Caller)> {
         let mut counts = HashMap::<Key, usize>::new();
-        let mut round = Vec::new();
-        for caller in self.waiting.take().into_iter().filter(|each| !each.answer.is_closed()) {
+        let callers = self.waiting.take().into_iter().filter(|each| !each.answer.is_closed());
+        let numbered = |caller: Caller| {
             let count = counts.entry(caller.request.key).or_default();
-            match *count < READERS {
-                true => round.push((*count, caller)),
-                false => self.waiting.borrow_mut().push(caller),
-            }
-            *count += 1;
-        }
-        round
+            (std::mem::replace(count, *count + 1), caller)
+        };
+        callers.map(numbered).collect()
     }
 }
