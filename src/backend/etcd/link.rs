@@ -265,7 +265,13 @@ async fn log_in(server: Server, at: usize, turn: u64, limit: Duration) -> Result
         token = match login.map_err(|_| fault::silent(&peer, LONGEST_LOGIN))? {
             Ok(answer) => answer.token().parse().ok(),
             Err(error) if fault::lets_all_in(&error) => None,
-            Err(error) => return Err(fault::sort(&error, &peer, credentials)),
+            Err(error) => {
+                return Err(match fault::sort(&error, &peer, credentials) {
+                    // That would say of the caller's own message that it has done nothing.
+                    Fault::Forbidden(error) => Fault::Refused(error),
+                    fault => fault,
+                });
+            }
         };
     }
     let channel = with_headers(channel, token);

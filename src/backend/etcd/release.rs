@@ -12,6 +12,7 @@ use crate::core::mode::Mode;
 use crate::error::Error;
 use etcd_client::{Compare, GetOptions, KeyValue, Txn, TxnOp, TxnOpResponse};
 use std::sync::Arc;
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
 /// What becomes of the lock when its holder leaves.
@@ -21,7 +22,7 @@ enum Heir {
     /// The first waiter has it or, if it wants to share it, may take it.
     Waiter(Pair),
     /// It is free, whoever waits: 1.1.2 shall find it so.
-    Legacy(NewLease),
+    Legacy(NewLease, OwnedSemaphorePermit),
     /// It is free, whoever waits: the server is full, and takes only what deletes.
     Whoever(Error),
 }
@@ -55,11 +56,12 @@ impl Etcd {
         let mut heir = successor.map_or(Heir::Nobody, Heir::Waiter);
         let (mut has_left, full) = loop {
             if let Some(held) = &mut held
+                && let Ok(turn) = self.gaps.clone().try_acquire_owned()
                 && self.contention.is_due(&ask.id, held, matches!(heir, Heir::Waiter(_)))
                 // A lease that takes longer is over when it comes, and the release must not wait for it.
                 && let Ok(Ok(gap)) = timeout(legacy::LONGEST, self.new_lease(Purpose::Common, legacy::LONGEST)).await
             {
-                heir = Heir::Legacy(gap);
+                heir = Heir::Legacy(gap, turn);
             }
             // A message that is still on its way can only do harm under the lease that it carries.
             let harmful = unsure.filter(|lease| self.current().is_some_and(|session| session.lease == *lease));
@@ -90,8 +92,8 @@ impl Etcd {
             };
             let answers = answer.response.op_responses();
             if answer.response.succeeded() {
-                if let Heir::Legacy(gap) = heir {
-                    self.leave_room(ask.id.clone(), leaving.keys.main, gap);
+                if let Heir::Legacy(gap, turn) = heir {
+                    self.leave_room(ask.id.clone(), leaving.keys.main, gap, turn);
                 }
                 break (true, full);
             }
@@ -148,9 +150,10 @@ impl Etcd {
     }
 
     /// Ends a gap when the lock was free for long enough, and sees whether 1.1.2 makes use of it.
-    fn leave_room(&self, id: Arc<str>, main: String, gap: NewLease) {
+    fn leave_room(&self, id: Arc<str>, main: String, gap: NewLease, turn: OwnedSemaphorePermit) {
         let me = self.me.clone();
         tokio::task::spawn_local(async move {
+            let _turn = turn;
             let Some(etcd) = me.upgrade() else { return };
             let look = async {
                 let mut watcher = etcd.hub.watch(&etcd.link, &main).await.ok()?;
@@ -204,7 +207,7 @@ impl<'a> Leaving<'a> {
                 (Some(first.stands()), vec![main, delete(&*first.key)])
             }
             Heir::Waiter(first) => (Some(first.stands()), vec![free]),
-            Heir::Legacy(gap) => (None, vec![free, put(&*keys.gap, b"", gap.granted.lease)]),
+            Heir::Legacy(gap, _) => (None, vec![free, put(&*keys.gap, b"", gap.granted.lease)]),
             Heir::Whoever(_) => (None, vec![free]),
         };
         let leave = pass.into_iter().chain(reader.clone()).chain(tombstone.clone());

@@ -28,6 +28,8 @@ const HOLDS_PER_READ: usize = 60;
 const BEGINNING: usize = 20;
 /// Transactions of a user that may take something, at a time. For each, newer servers check the rights on all keys of the lease, and serve nobody meanwhile.
 const TAKING: usize = 16;
+/// Gaps for 1.1.2 at a time. Each has a lease, whose end costs newer servers a write to their disk, and they serve nobody meanwhile.
+const GAPS: usize = 32;
 
 pub struct Etcd {
     /// For the tasks that run beside.
@@ -48,6 +50,7 @@ pub struct Etcd {
     /// So many holds begin to be watched at a time: renewals must not queue behind thousands.
     pub beginning: Rc<Semaphore>,
     taking: Arc<Semaphore>,
+    pub gaps: Arc<Semaphore>,
     pub messages: RefCell<HashMap<Owner, LastMessage>>,
     /// Leases that it keeps alive together with others.
     pub commons: Mutex<Commons>,
@@ -137,6 +140,7 @@ impl Etcd {
             holds: RefCell::default(),
             beginning: Rc::new(Semaphore::new(BEGINNING)),
             taking: Arc::new(Semaphore::new(if has_user { TAKING } else { Semaphore::MAX_PERMITS })),
+            gaps: Arc::new(Semaphore::new(GAPS)),
             messages: RefCell::default(),
             commons: Mutex::default(),
             holds_per_read: Cell::new(HOLDS_PER_READ),
