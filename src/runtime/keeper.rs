@@ -7,6 +7,7 @@ use crate::backend::Event;
 use crate::clock;
 use crate::core::lease::Terms;
 use crate::core::time::Moment;
+use std::iter::{from_fn, once};
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -28,12 +29,13 @@ pub async fn run(entry: Rc<Entry>, mut events: mpsc::UnboundedReceiver<Event>) {
         let sleep = time_to_sleep(&entry, now, renewals.next_due(&entry));
         tokio::select! {
             event = events.recv() => match event {
-                Some(event) => {
+                // With all that have come: each turn of the loop looks at every request.
+                Some(first) => for event in once(first).chain(from_fn(|| events.try_recv().ok())) {
                     if matches!(event, Event::Reconnected) {
                         renewals.begin_anew(&entry);
                     }
                     take_event(&entry, event);
-                }
+                },
                 None => return,
             },
             () = renewals.answered(&entry) => {}

@@ -80,6 +80,7 @@ pub async fn undo(entry: Rc<Entry>, request: Rc<Request>) {
     let limit = entry.server.options.connect_timeout;
     let first = attempt(&entry, &request, Instant::now() + limit, None).await;
     if let Err(error) = first {
+        let mut kind = error.kind;
         entry.leftovers.add(&request.ask.id, error);
         finish(&entry, &request);
         let (mut pause, mut patience, mut turn) = (Pause::new(), limit, None);
@@ -91,12 +92,16 @@ pub async fn undo(entry: Rc<Entry>, request: Rc<Request>) {
             // A hold is in somebody's way for certain. The others may be thousands, of which the server has never heard.
             if request.ask.stage.get() != Stage::Held {
                 drop(turn.take());
-                turn = entry.leftovers.turn().await;
+                turn = entry.leftovers.turn(kind).await;
             }
             // One try may need several answers, each of which may take nearly `limit`: cut off too soon every time, it would never get to the last.
             patience = (patience * 2).min(limit * LONGEST_TRY);
-            if entry.closed.get() || attempt(&entry, &request, Instant::now() + patience, None).await.is_ok() {
+            if entry.closed.get() {
                 break;
+            }
+            match attempt(&entry, &request, Instant::now() + patience, None).await {
+                Ok(_) => break,
+                Err(error) => kind = error.kind,
             }
         }
         entry.leftovers.remove(&request.ask.id);
@@ -160,7 +165,8 @@ async fn attempt(entry: &Entry, request: &Request, deadline: Instant, failure: O
             Error::new(Kind::Connect, message)
         }))
     });
-    if answer.is_ok() {
+    // A backend says at once that it has nothing of an ask that never got to the server.
+    if answer == Ok(Released::Freed) || answer.is_ok() && request.ask.waited.get() {
         entry.served.set(Instant::now());
     }
     answer

@@ -1,6 +1,6 @@
 //! What withdrawn requests may still have at the server, because clearing away has failed so far.
 
-use crate::error::Error;
+use crate::error::{Error, Kind};
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,6 +12,8 @@ pub const AT_A_TIME: usize = 16;
 pub struct Leftovers {
     by_lock: RefCell<HashMap<Arc<str>, Leftover>>,
     turns: Semaphore,
+    /// Those that lack a right may do so for ever, and keep no others waiting.
+    denied: Semaphore,
 }
 
 struct Leftover {
@@ -26,12 +28,18 @@ impl Leftovers {
         Self {
             by_lock: RefCell::default(),
             turns: Semaphore::new(AT_A_TIME),
+            denied: Semaphore::new(AT_A_TIME),
         }
     }
 
-    /// Resolves when one more may be tried again, first come first served.
-    pub async fn turn(&self) -> Option<SemaphorePermit<'_>> {
-        self.turns.acquire().await.ok()
+    /// Resolves when one more may be tried again after this `failure`, first come first served.
+    pub async fn turn(&self, failure: Kind) -> Option<SemaphorePermit<'_>> {
+        let turns = if failure == Kind::Auth {
+            &self.denied
+        } else {
+            &self.turns
+        };
+        turns.acquire().await.ok()
     }
 
     /// Why the server may still have something of this lock; `None` if it has nothing.

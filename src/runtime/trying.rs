@@ -39,7 +39,12 @@ async fn known(entry: &Entry, request: &Request) -> Result<()> {
     entry.outage.take();
     loop {
         let moved = entry.moved.notified();
-        if request.phase.get() != Phase::Queued || entry.is_ahead(request, &[Phase::Held, Phase::Asking]) {
+        // One that asks may only be waiting for what a withdrawn request has left.
+        let phases: &[Phase] = match entry.leftovers.of(&request.ask.id) {
+            Some(_) => &[Phase::Held],
+            None => &[Phase::Held, Phase::Asking],
+        };
+        if request.phase.get() != Phase::Queued || entry.is_ahead(request, phases) {
             return Ok(());
         }
         moved.await;

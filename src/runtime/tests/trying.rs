@@ -90,10 +90,11 @@ fn what_a_withdrawn_request_has_left_at_the_server_is_not_somebody_else() {
         world.cancel(waits);
         world.server.release.says(Err(error(Kind::Server)));
         until("the end", || world.requests() == 0).await;
-        let call = world.try_lock();
+        let (call, behind) = (world.try_lock(), world.try_lock());
+        world.server.check.says(Ok(()));
         world.server.check.says(Ok(()));
         rest().await;
-        assert!(world.told(call).is_empty());
+        assert!(world.told(call).is_empty() && world.told(behind).is_empty());
         assert_eq!(
             world.server.acquire.count(),
             1,
