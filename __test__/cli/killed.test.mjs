@@ -82,13 +82,17 @@ test("a group that has got the number of a command which is over is somebody els
         // Once the program says that something is left, it knows that the group is not.
         "while exec waits for the rest": [ "", `until grep -q "still run" said; do sleep 0.05; done; read number <command
             ${reuse}; kill $wrapper; wait $wrapper` ],
+        "after a daemon has left it": [ "", `until grep -q "still run" said; do sleep 0.05; done; read number <command; touch leave
+            until [ -s daemon ]; do sleep 0.05; done; sleep 3; ${reuse}; kill $wrapper; wait $wrapper`,
+        "{ until [ -e leave ]; do sleep 0.05; done; exec setsid sh -c 'echo $$ >daemon; exec sleep 1000'; } &" ],
         "while the guard ends the rest": [ "trap \"\" TERM;", `until read rest <daemon; do sleep 0.05; done; read number <command
             kill -9 $wrapper; while [ -d /proc/$number ]; do sleep 0.05; done; sleep 0.2
             ${reuse}; while [ -d /proc/$rest ]; do sleep 0.05; done; sleep 0.1` ]
     }
-    await Promise.all(Object.entries(scripts).map(async ([ name, [ trap, script ] ]) => {
+    await Promise.all(Object.entries(scripts).map(async ([ name, [ trap, script, other ] ]) => {
         const { folder, url } = place(t)
-        const command = shell(`echo $$ >command; setsid -f sh -c '${trap} echo $$ >daemon; exec sleep 1000'; until [ -s daemon ]; do sleep 0.05; done`)
+        const daemon = `setsid -f sh -c '${trap} echo $$ >daemon; exec sleep 1000'; until [ -s daemon ]; do sleep 0.05; done`
+        const command = shell(`echo $$ >command; ${other ?? daemon}`)
         const by = [ ...namespace, "bash", "-c", `"$@" 2>said & wrapper=$!; ${script}; kill -0 $number && echo spared`, "bash" ]
         const { stdout } = await run(t, "ipc-mutex", [ "exec", "--grace", "4", url, ...command ], { by, cwd: folder })
         assert.equal(stdout, "spared\n", name)

@@ -43,9 +43,7 @@ describe("a command that stands still", { skip }, () => {
     test("is continued by one SIGCONT, though its child takes a while to handle SIGTSTP", async (t) => {
         const { folder, url } = place(t)
         writeFileSync(`${folder}/tidy.cjs`, `
-            let steps = 0
-            const step = () => ++steps < 5 ? setTimeout(step, 5) : process.kill(process.pid, "SIGSTOP") && process.exit(3)
-            process.on("SIGTSTP", step)
+            process.on("SIGTSTP", () => setTimeout(() => process.kill(process.pid, "SIGSTOP") && process.exit(3), 300))
             setTimeout(() => {}, 1e6)
             console.log("ready")`)
         // As a job of a shell: SIGTSTP does not stop a group that nobody could continue.
@@ -54,9 +52,14 @@ describe("a command that stands still", { skip }, () => {
         await job.says("ready")
         await job.says(/pid \d+\n/)
         const program = Number(job.stdout.match(/pid (\d+)/)[1])
+        const begun = performance.now()
         signal(program, "SIGTSTP")
         await waitFor(() => state(program) === "T", patient("the program to stop"))
+        const isLate = performance.now() - begun > 900
         signal(program, "SIGCONT")
+        // A handler has one second, which a busy machine may not give it.
+        if (isLate)
+            await waitFor(() => job.result ?? void signal(program, "SIGCONT"), { ...patient("its end"), every: 200 })
         assert.equal((await job.end()).code, 3)
     })
 

@@ -40,7 +40,7 @@ describe("standard error that nobody reads", { skip }, () => {
         const by = unread(t, folder)
         const mutex = await opened(t, url)
         const held = await mutex.lock()
-        const jobs = [ 1, 2 ].map(() => start(t, "ipc-mutex", [ "exec", "-v", url, ...shell("echo in") ], { by }))
+        const jobs = [ 1, 2 ].map(() => start(t, "ipc-mutex", [ "exec", "-v", url, ...shell("echo in") ], { by, env: { NODE_DEBUG: "ipc-mutex" } }))
         await waitFor(async () => (await mutex.query()).pending.length === 2, patient("two waiters"))
         // Their first words are due.
         await waitFor(async () => (await mutex.query()).pending.every(({ since }) => Date.now() - since > 1000), patient("them to have waited"))

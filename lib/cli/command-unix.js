@@ -49,13 +49,12 @@ class Command {
     constructor (pipe, lock) {
         this.#lock = lock
         this.ended = new Promise((resolve) => { this.#end = resolve })
-        // Never closed: that would create process.stderr, which makes a pipe non-blocking for all who share it.
-        const events = new net.Socket({ fd: pipe, readable: true, writable: true, allowHalfOpen: true })
+        const events = new net.Socket({ fd: pipe, readable: true, writable: false })
         events.on("data", (bytes) => {
             for (let at = 0; at < bytes.length; at += 2)
                 this.#hear(bytes[at], bytes[at + 1])
         })
-        this.gone = new Promise((resolve) => events.once("end", resolve))
+        this.gone = new Promise((resolve) => events.once("close", resolve))
         // Also if no standard stream is a terminal: prompts for passwords open /dev/tty.
         this.#timer = setInterval(() => this.#poll(), PERIOD)
     }

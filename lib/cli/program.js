@@ -19,6 +19,7 @@ const { version } = require("../../package.json")
  */
 async function main ({ name, help, read }, args) {
     const speaker = new Speaker(name, isWritable)
+    speaker.takeOverStderr()
     process.on("uncaughtException", (error) => leave(error, speaker))
     // What NODE_OPTIONS loads, such as tracing, often ends the process at a signal, while the command still works.
     for (const event of process.eventNames().filter((each) => /^SIG/.test(String(each))))

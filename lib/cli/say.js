@@ -1,6 +1,7 @@
 "use strict"
 
 const fs = require("node:fs")
+const { Writable } = require("node:stream")
 const tty = require("node:tty")
 
 /** Text from elsewhere in one line, without what could steer a terminal. */
@@ -54,6 +55,14 @@ class Speaker {
     say (text) {
         this.clear()
         this.#write(`${this.program}: ${oneLine(text)}\n`)
+    }
+
+    /** From now on, what NODE_DEBUG and preloaded modules write to a pipe goes the same way, and cannot stop this program either. */
+    takeOverStderr () {
+        if (this.#terminal)
+            return
+        const write = (bytes, _encoding, done) => done(this.#write(bytes))
+        Object.defineProperty(process, "stderr", { value: Object.assign(new Writable({ write }), { fd: 2 }), configurable: true, enumerable: true })
     }
 
     /** A line that the next one replaces; on a terminal only. */

@@ -3,6 +3,7 @@
 //! A thread waits for the processes and writes what happens into a pipe that JavaScript reads, two bytes at a time: what, and the exit
 //! code or the number of a signal. The pipe ends when no process is left that comes from the command. One command per process.
 
+mod change;
 mod family;
 #[cfg(target_os = "linux")]
 mod guard;
@@ -17,17 +18,18 @@ mod terminal;
 
 use super::environment;
 use super::raw::{Function, Js, Value, entry};
+use change::{Change, change_soon, changed, next_change};
 use family::{Family, Orphans};
 use guard::Guard;
 use libc::{c_int, pid_t};
 use own::{die, own_group};
 use parking_lot::{Mutex, MutexGuard};
 use std::fs::File;
-use std::io::{self, Write};
+use std::io::Write;
 use std::sync::OnceLock;
 use std::sync::atomic::Ordering::Relaxed;
+use std::thread;
 use std::time::Duration;
-use std::{mem, thread};
 use terminal::Terminal;
 
 pub const FUNCTIONS: &[Function] = &[
@@ -154,7 +156,7 @@ entry! {
     /// that is not possible.
     die_of_signal(2) |js, args| {
         environment::shut_down();
-        own::block_output();
+        own::block_streams();
         die(signal_of(js, args[0]), js.bool(args[1]));
         js.undefined()
     }
@@ -165,7 +167,7 @@ entry! {
     /// the hands of whoever has it now.
     exit_now(1) |js, args| {
         environment::shut_down();
-        own::block_output();
+        own::block_streams();
         // SAFETY: nothing comes after this.
         unsafe { libc::_exit(c_int::try_from(js.u32(args[0])).unwrap_or(0)) }
     }
@@ -199,19 +201,25 @@ fn signal_of(js: Js, value: Value) -> c_int {
 impl Child {
     /// Waits for one process after the other until nobody is left.
     fn watch(&self, mut pipe: File) {
+        let mut has_ended = false;
         loop {
-            let found = next_change(0);
+            // Not all that matters afterwards is heard here: a daemon leaves the group, or Node.js waits for a child of its own.
+            let found = match has_ended {
+                true => change_soon(),
+                false => next_change(0),
+            };
             let mut state = self.state.lock();
             let said = match found {
                 // Only now it is gone, under the lock: no signal goes to a number that is somebody else's.
-                Some(pid) => self.take(pid, &mut state),
-                None if state.ended => None,
+                Change::Of(pid) => self.take(pid, &mut state),
+                _ if state.ended => None,
                 // Somebody else has waited for it.
-                None => return,
+                _ => return,
             };
+            has_ended = state.ended;
             // A thousand may have ended at once, and to look who is left takes a while.
-            if state.ended && next_change(libc::WNOHANG).is_none() {
-                state.over = self.is_over(&mut state, found.is_none());
+            if state.ended && !next_change(libc::WNOHANG).is_there() {
+                state.over = self.is_over(&mut state, found == Change::NoChildren);
             }
             let over = state.over;
             drop(state);
@@ -222,7 +230,7 @@ impl Child {
             if over {
                 return;
             }
-            if found.is_none() {
+            if found == Change::NoChildren {
                 thread::sleep(PERIOD);
             }
         }
@@ -251,7 +259,7 @@ impl Child {
         };
         state.found_none = if is_left { 0 } else { state.found_none + 1 };
         // One that has ended while we looked may have started another one. But a neighbour's may end all the time.
-        let is_left = is_left || (state.found_none < LOOKS && next_change(libc::WNOHANG).is_some());
+        let is_left = is_left || (state.found_none < LOOKS && next_change(libc::WNOHANG).is_there());
         if !is_left {
             self.guard.dismiss();
         }
@@ -298,34 +306,10 @@ impl Child {
         let state = self.state.lock();
         // It may have ended a moment ago, which `watch` has yet to notice: what it has left behind would miss the signal.
         let command = self.family.group().cast_unsigned();
-        let ended = state.ended || changed(libc::P_PID, command, libc::WEXITED | libc::WNOHANG).is_some();
+        let ended = state.ended || changed(libc::P_PID, command, libc::WEXITED | libc::WNOHANG).is_there();
         if !state.over {
             self.family.send(signal, everybody || ended);
         }
         ended
-    }
-}
-
-/// The next process that has ended, was stopped or was continued, which stays as it is; `None` if this process has no children, or with
-/// `WNOHANG` none that has changed.
-fn next_change(how: c_int) -> Option<pid_t> {
-    changed(libc::P_ALL, 0, how | libc::WEXITED | libc::WSTOPPED | libc::WCONTINUED)
-}
-
-/// A child of which `what` is true, which stays as it is.
-fn changed(which: libc::idtype_t, number: libc::id_t, what: c_int) -> Option<pid_t> {
-    loop {
-        // SAFETY: plain data, for which all zeros are valid; and a pointer to it.
-        let (result, about) = unsafe {
-            let mut about = mem::zeroed::<libc::siginfo_t>();
-            (libc::waitid(which, number, &mut about, what | libc::WNOWAIT), about)
-        };
-        if result == 0 {
-            // SAFETY: filled in for a child.
-            return Some(unsafe { about.si_pid() }).filter(|pid| *pid != 0);
-        }
-        if io::Error::last_os_error().kind() != io::ErrorKind::Interrupted {
-            return None;
-        }
     }
 }

@@ -54,10 +54,10 @@ pub fn leave_session(group: pid_t) -> bool {
     unsafe { libc::setpgid(0, group) == 0 && libc::setsid() != -1 }
 }
 
-/// Makes the standard output and error blocking. `process.stdout` and `process.stderr` make a pipe non-blocking, for all who share it. Node.js undoes that
+/// Makes the standard streams blocking. `process.stdout` and its like make a pipe non-blocking, for all who share it. Node.js undoes that
 /// when it starts a program and when it exits, and this process does both without it.
-pub fn block_output() {
-    for descriptor in [libc::STDOUT_FILENO, libc::STDERR_FILENO] {
+pub fn block_streams() {
+    for descriptor in 0..=2 {
         // SAFETY: numbers only.
         unsafe {
             let flags = libc::fcntl(descriptor, libc::F_GETFL);

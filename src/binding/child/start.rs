@@ -2,7 +2,7 @@
 
 use super::family::{Family, MARK, Orphans};
 use super::guard::Guard;
-use super::own::{block_output, own_group, set_signal};
+use super::own::{block_streams, own_group, set_signal};
 use super::terminal::Terminal;
 use super::{CHILD, Child, State};
 use libc::pid_t;
@@ -44,7 +44,7 @@ pub fn start(
     let foreground = hand_over && !neighbours && terminal.as_ref().is_some_and(Terminal::is_ours);
     let given = terminal.as_ref().filter(|_| foreground).map(AsRawFd::as_raw_fd);
     become_reaper();
-    block_output();
+    block_streams();
     // SAFETY: what runs between fork and exec are system calls, and memory that was there before.
     unsafe {
         command.pre_exec(move || {
