@@ -52,6 +52,9 @@ class FolderLock {
 
     /** Takes the lock, if it is free. @returns {boolean} whether it is held now; also true if the table fails, as then the folder alone decides */
     take () {
+        // It may have been granted while the event loop was busy.
+        if (!this.isHeld && this.#ticket !== 0)
+            this.#lock.hear()
         return this.isHeld || this.#ticket === 0 && this.#ask(false)
     }
 

@@ -250,12 +250,12 @@ describe("beside the original", () => {
                 assert.equal(existsSync(folder), false)
             })
 
-    for (const end of [ "process.emit = emit", "release(); process.exit()" ])
-        test(`with the option fs, no folder is left after ${end}`, (t) => {
-            const { file, folder } = place(t)
-            const program = `const { emit } = process; require(process.argv[1]).lock(process.argv[2], { fs: { ...fs } }).then((release) => { ${end} })`
-            execFileSync(process.execPath, [ "-e", program, require.resolve(OURS), file ])
-            assert.equal(existsSync(folder), false)
+    for (const [ when, end ] of [ [ "before", "release(); process.exit()" ], [ "after", "release()" ] ])
+        test(`with the option fs, the folder is removed once if the process exits ${when} its removal was asked for`, (t) => {
+            const { file } = place(t)
+            const program = `const rmdirSync = () => console.log("removed"), rmdir = () => process.exit(rmdirSync())
+                require(process.argv[1]).lock(process.argv[2], { fs: { ...fs, rmdir, rmdirSync } }).then((release) => { ${end} })`
+            assert.equal(execFileSync(process.execPath, [ "-e", program, require.resolve(OURS), file ], { encoding: "utf8" }), "removed\n")
         })
 
     for (const name of [ ORIGINAL, OURS ])

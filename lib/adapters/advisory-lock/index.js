@@ -6,6 +6,7 @@ const { guarded } = require("./guarded.js")
 const { keyOf, strToKey } = require("./key.js")
 const { database } = require("./url.js")
 
+const WARNING = { type: "MutexWarning", code: "IPC_MUTEX_STILL_HELD" }
 const FUNCTIONS = [ "lock", "tryLock", "unlock", "withLock", "lockShared", "tryLockShared", "unlockShared", "withLockShared" ]
 
 /**
@@ -108,7 +109,10 @@ function createMutex (pool) {
             await leave(hold).catch(() => {})
             throw error
         }
-        return leave(hold)
+        const isLeft = await leave(hold)
+        if (!isLeft && list.some((each) => each === exclusive.hold || each === shared.hold))
+            process.emitWarning("unlock() ended a hold that was lost; the lock was taken again, and needs another unlock()", WARNING)
+        return isLeft
     }
 
     async function end () {

@@ -51,6 +51,10 @@ class Pool {
             }
             if (wait)
                 await mutex.acquire({ shared, signal })
+            if (signal.aborted) {
+                await mutex.release().catch(() => {})
+                throw signal.reason
+            }
         }
         catch (error) {
             this.#keep(mutex)

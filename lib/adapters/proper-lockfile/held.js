@@ -28,6 +28,8 @@ class Held {
         this.times   = []
         /** Whether the addon keeps the folder fresh, and removes it when no JavaScript runs any more. */
         this.isKept  = false
+        /** Whether the file system was told to remove the folder. */
+        this.isRemoved = false
     }
 
     /** The folder is made. */
@@ -104,7 +106,8 @@ function watchExit (isKept) {
     const giveBack = () => {
         for (const held of isKept ? [ ...locks.values() ].filter((each) => each.isKept) : unkept)
             try {
-                if (!isKept)
+                // A removal that waits in the thread pool is done before the process ends. After a second one, it would hit the next holder's folder.
+                if (!isKept && !held.isRemoved)
                     runSync(give(held), held.options.fs)
                 held.machine?.forget()
             }
@@ -121,9 +124,7 @@ function watchExit (isKept) {
 /** The program's own listeners still need its locks. No listener can be sure to be the last, so this wraps `emit`, as the original does. */
 function afterExitListeners (callback) {
     const { emit } = process
-    let isWrapped = false
     process.emit = function (name, ...args) {
-        isWrapped ||= name === "exit"
         try {
             return emit.call(this, name, ...args)
         }
@@ -132,8 +133,6 @@ function afterExitListeners (callback) {
                 callback()
         }
     }
-    // The package signal-exit replaces `emit` with what it found when it was loaded.
-    process.on("exit", () => isWrapped || callback())
 }
 
 /** The lock of a file: that which the options name, or else its latest. @throws `ENOTACQUIRED` */

@@ -101,7 +101,8 @@ function* remove (folder) {
 const replaced = () => failure("ECOMPROMISED", "Unable to update lock within the stale threshold")
 
 /** Removes the folder of a lock, but not that of whoever has taken the lock over because this process stood still for too long. */
-function* give ({ folder, ino, times, isKept }) {
+function* give (lock) {
+    const { folder, ino, times, isKept } = lock
     let found
     try {
         found = yield [ "stat", folder ]
@@ -112,6 +113,7 @@ function* give ({ folder, ino, times, isKept }) {
     // The next folder often gets the same number, and some overlays give the same folder another one, but not while the addon has it open.
     if (found !== undefined && (isKept ? found.ino !== ino : !isOneOf(found.mtime, times)))
         throw replaced()
+    lock.isRemoved = true
     yield* remove(folder)
 }
 
