@@ -138,6 +138,8 @@ class MachineLock {
     /** What its users call it. */
     #name
     #table
+    /** The same, or the one in which a lock was opened with this one since. */
+    #latest
     #handle
     #word = NONE
     /** What the word is made with. */
@@ -179,8 +181,9 @@ class MachineLock {
         this.#place = other.#place
         // Another user has another table.
         this.#user = other.#user
-        const isBound = this.#user !== process.geteuid?.() && tables.has(other.#table.number)
-        this.#open(() => isBound ? other.#table : this.#rejoin())
+        const isBound = this.#user !== process.geteuid?.() && tables.has(other.#latest.number)
+        this.#open(() => isBound ? other.#latest : this.#rejoin())
+        other.#latest = this.#table
     }
 
     /** The present table of the folder in which this lock was opened. */
@@ -192,7 +195,7 @@ class MachineLock {
 
     #enter (table) {
         const { handle, word, sign, owner } = table.checked(native.machineOpen(table.number, this.#id, this.#label))
-        this.#table  = table
+        this.#table  = this.#latest = table
         this.#handle = handle
         this.#spot   = [ word, handle, sign, owner ]
         this.#word   = undefined

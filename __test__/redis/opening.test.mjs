@@ -42,7 +42,10 @@ test("mutexes that open at the same time on a server that is silent are all told
 
 test("a connection that is made again while the server runs a long script gets its name and its channel", async (t) => {
     const server = await redis(t)
-    const mutex = await opened(t, server.url("foo", { ttl: 600 }))
+    // With this option, the addon's thread has all connections.
+    const mutex = new Mutex(server.url("foo", { ttl: 600 }), { credentials: () => ({ password: server.password }) })
+    t.after(() => mutex.close())
+    await mutex.open()
     await mutex.lock()
     const { admin } = server
     await admin.command("CONFIG", "SET", "lua-time-limit", 10)

@@ -127,7 +127,10 @@ const etcd = {
         if (leases.length === 0)
             return
         const lease = leases[Math.floor(random() * leases.length)]
-        const revision = await admin.revoke(lease)
+        const revision = await admin.revoke(lease).catch((error) => error.status === 404 ? undefined : Promise.reject(error))
+        // It has ended by itself meanwhile.
+        if (revision === undefined)
+            return
         const keys = (await admin.keys(revision - 1n)).filter((key) => key.lease === lease)
         return { revoked: keys.flatMap(({ createRevision, modRevision }) => [ createRevision, modRevision ]) }
     }
