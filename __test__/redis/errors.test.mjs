@@ -4,6 +4,7 @@ import { createServer } from "node:net"
 import { createServer as createWeb } from "node:http"
 import { execFile } from "node:child_process"
 import { createRequire } from "node:module"
+import { spawnSync } from "node:child_process"
 import { test } from "node:test"
 import { inspect, promisify } from "node:util"
 import { LockManager, Mutex } from "../../index.mjs"
@@ -285,4 +286,17 @@ test("a user before the colon, which is ignored, is named when the server refuse
     const server = await redis(t, { password: true })
     const mutex = new Mutex(`rpm+redis://app:wrong-hunter2@127.0.0.1:${server.port}/foo`)
     await assert.rejects(mutex.open(), (error) => error.code === "ERR_AUTH" && /write user=<name> in the query/.test(error.message))
+})
+
+test("a system without CA certificates has those of Node.js", async (t) => {
+    const bare = [ "--mount", "sh", "-c", 'mount -t tmpfs none /etc/ssl && exec "$@"', "-" ]
+    if (spawnSync("unshare", [ ...bare, "true" ]).status !== 0)
+        return t.skip("needs the right to hide a folder")
+    const server = await redis(t, { tls: true })
+    const program = `const { prototype } = require("node:module"), load = prototype.require, rootCertificates = [ fs.readFileSync(process.argv[1], "utf8") ]
+        prototype.require = function (name) { return name === "node:tls" ? { rootCertificates } : load.call(this, name) }
+        new (require("./index.js"))(process.argv[2]).open().then(() => "open", String).then(console.log)`
+    const ca = new URL(server.url("foo")).searchParams.get("ca")
+    const args = [ ...bare, process.execPath, "-e", program, ca, server.url("foo", { ca: undefined, tls: "true" }) ]
+    assert.equal(spawnSync("unshare", args, { cwd: new URL("../..", import.meta.url), env: { PATH: process.env.PATH }, encoding: "utf8" }).stdout, "open\n")
 })

@@ -15,6 +15,12 @@ const VARIABLES = [ "PGUSER", "PGPASSWORD", "PGSSLMODE", "PGSSLROOTCERT", "PGSSL
 /** As src/url/environment.rs takes them. */
 const variablesFor = (url) => url.startsWith("rpm+pgsql:") ? VARIABLES.map((name) => `${name}=${process.env[name] ?? ""}`).join("\0") : ""
 
+/** Small container images have no CA certificates; programs there rely on those of Node.js. */
+function completeRoots (url) {
+    if ((/[?&](tls|crt)=/i.test(url) || process.env.PGSSLMODE) && native.remoteRoots(undefined))
+        native.remoteRoots(require("node:tls").rootCertificates.join("\n"))
+}
+
 port.onCredentials(credentials.asked)
 
 /**
@@ -44,6 +50,7 @@ class RpmModel {
     }
 
     async open () {
+        completeRoots(this.session.url)
         port.enter()
         this.number = credentials.enter(this.provide)
         try {

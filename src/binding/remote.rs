@@ -21,6 +21,7 @@ const WAIT: u32 = 1;
 const STEAL: u32 = 2;
 
 pub const FUNCTIONS: &[Function] = &[
+    ("remoteRoots", roots),
     ("remoteOpen", open),
     ("remoteCredentials", credentials),
     ("remoteRequest", request),
@@ -47,6 +48,13 @@ fn express(js: Js, call: impl FnOnce(&Express) -> Way) -> Value {
         Way::NoLine => js.int(NO_LINE),
         Way::Lane(Departure::Together) => js.int(TOGETHER),
         Way::Lane(Departure::Now(bytes)) => js.latin1(&bytes),
+    }
+}
+
+entry! {
+    /// `remoteRoots(pem)`: takes the CA certificates of Node.js, if they are given. Whether they are still needed, because the system has none.
+    roots(1) |js, args| {
+        js.flag(crate::runtime::complete_roots(js.string(args[0]).as_deref()))
     }
 }
 

@@ -30,6 +30,7 @@ mod trying;
 use crate::backend::Identity;
 use crate::backend::tls;
 /// What the words of a call and its answer mean; whoever makes calls need not know the backends for that.
+pub use crate::backend::tls::system::complete as complete_roots;
 pub use crate::backend::{Attempt, Info, Snapshot, Snapshots};
 use crate::options::Tls;
 use crate::url::Server;

@@ -4,13 +4,23 @@
 //! on another thread then crashes.
 
 use rustls_native_certs::{CertificateResult, load_certs_from_paths, load_native_certs};
+use rustls_pki_types::CertificateDer;
+use rustls_pki_types::pem::PemObject;
 use std::env;
 use std::path::PathBuf;
 use std::sync::OnceLock;
 
+/// macOS and Windows have a store of their own, and an environment that any thread may read.
+const HAS_STORE: bool = cfg!(any(windows, target_os = "macos"));
+
+/// The roots that Node.js brings along, where the system has none.
+static BUNDLED: OnceLock<Vec<CertificateDer<'static>>> = OnceLock::new();
+
 pub struct Places {
     file: Option<PathBuf>,
     folders: Vec<PathBuf>,
+    /// Nobody has named any, and the system has no bundle of roots, as in small container images.
+    is_bare: bool,
     /// `NODE_EXTRA_CA_CERTS`.
     pub extra: Option<PathBuf>,
 }
@@ -21,6 +31,7 @@ pub fn places() -> &'static Places {
     PLACES.get_or_init(|| {
         let variable = |name| env::var_os(name).filter(|value| !value.is_empty());
         let folders = variable("SSL_CERT_DIR").map(|list| env::split_paths(&list).collect());
+        let is_named = folders.is_some() || variable("SSL_CERT_FILE").is_some();
         let (file, folders) = match (variable("SSL_CERT_FILE"), folders) {
             #[cfg(all(unix, not(target_os = "macos")))]
             (None, None) => {
@@ -30,17 +41,32 @@ pub fn places() -> &'static Places {
             (file, folders) => (file.map(PathBuf::from), folders.unwrap_or_default()),
         };
         let extra = variable("NODE_EXTRA_CA_CERTS").map(PathBuf::from);
-        Places { file, folders, extra }
+        let is_bare = !HAS_STORE && !is_named && file.is_none();
+        Places {
+            file,
+            folders,
+            is_bare,
+            extra,
+        }
     })
 }
 
-/// Reads the roots anew. macOS and Windows have a store of their own, and an environment that any thread may read.
+/// Takes the roots of Node.js if they are given, in PEM format. Returns whether they are still needed.
+pub fn complete(bundled: Option<&str>) -> bool {
+    if let Some(pem) = bundled {
+        BUNDLED.get_or_init(|| CertificateDer::pem_slice_iter(pem.as_bytes()).flatten().collect());
+    }
+    places().is_bare && BUNDLED.get().is_none()
+}
+
+/// Reads the roots anew.
 pub fn load() -> CertificateResult {
-    if cfg!(any(windows, target_os = "macos")) {
+    if HAS_STORE {
         return load_native_certs();
     }
     let Places { file, folders, .. } = places();
     let mut found = load_certs_from_paths(file.as_deref(), None);
+    found.certs.extend(BUNDLED.get().into_iter().flatten().cloned());
     for folder in folders {
         let more = load_certs_from_paths(None, Some(folder));
         found.certs.extend(more.certs);
