@@ -200,3 +200,14 @@ test("a silent connection for tokens is replaced although each call gives up ear
     }, { what: "the silent session to end" })
     await mutex.close()
 })
+
+test("a token waits for its commit even if synchronous_commit is switched off after the login", async (t) => {
+    const server = await postgres(t, { password: true, config: [ "wal_level = replica", "max_wal_senders = 1" ] })
+    const [ held, mutex ] = [ await opened(t, server.url(freshId(), { ttl: 60 })), await opened(t, server.url(freshId(), { ttl: 60 })) ]
+    await held.lock()
+    await server.configure("synchronous_commit", "off")
+    await server.configure("synchronous_standby_names", "away")
+    const waits = async () => (await server.admin.query("SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep'")).length > 0
+    await waitFor(() => mutex.withLock({ timeout: 500 }, () => false).catch(waits), { what: "a commit to wait for the standby" })
+    await server.configure("synchronous_standby_names", "")
+})

@@ -19,7 +19,7 @@ pub enum Verb {
     IsAwaited,
     /// Draw a fencing token, whatever the lock: the transaction's id with its epoch, which grows from grant to grant. A transaction that only has an id
     /// is not flushed to disk when it commits, and after a crash the server would give the same id again; the logical message makes it one that has
-    /// written, so that the answer comes after the flush.
+    /// written, so that the answer comes after the flush, whatever `synchronous_commit` is by now.
     Token,
     /// The same without the flush: on disk only when a later `Token` is.
     Number,
@@ -69,7 +69,8 @@ impl Call {
             Verb::Number => "SELECT pg_catalog.txid_current()".to_owned(),
             Verb::Token => {
                 "SELECT CASE WHEN pg_catalog.pg_logical_emit_message(true, 'ipc-mutex', '') IS NULL THEN NULL \
-                ELSE pg_catalog.txid_current() END"
+                ELSE pg_catalog.txid_current() END, CASE WHEN pg_catalog.current_setting('synchronous_commit') = 'off' \
+                THEN pg_catalog.set_config('synchronous_commit', 'on', true) END"
                     .to_owned()
             }
         }
@@ -256,8 +257,7 @@ pub fn terminate() -> String {
 /// heartbeat, and soon after. Something in between may acknowledge what a dead client never sees: a session that `keeps_locks`
 /// is ended as well when it hears no statement for as long. `lock_timeout` is the net below [`begin_anew`], see [`wait`]; where each error
 /// ends its session (`exit_on_error`), an interruption would end the wait.
-/// `synchronous_commit = off` would answer before a token is on disk. Users that Vault makes are often set to become their application's role, which may
-/// neither see nor end their sessions.
+/// Users that Vault makes are often set to become their application's role, which may neither see nor end their sessions.
 pub fn settings(ttl: std::time::Duration, keeps_locks: bool) -> String {
     let silent = ttl.as_millis().div_ceil(1000) + 1;
     let idle = if keeps_locks { silent * 1000 } else { 0 };
@@ -284,9 +284,7 @@ pub fn settings(ttl: std::time::Duration, keeps_locks: bool) -> String {
         .collect();
     format!(
         "SET statement_timeout = 0; SET ROLE NONE; SELECT pg_catalog.set_config(s.name, v.value, false) FROM (VALUES {}) v(name, value) \
-         JOIN pg_catalog.pg_settings s ON s.name = v.name; \
-         SELECT pg_catalog.set_config('synchronous_commit', 'on', false) \
-         WHERE pg_catalog.current_setting('synchronous_commit') = 'off'",
+         JOIN pg_catalog.pg_settings s ON s.name = v.name",
         values.join(",")
     )
 }
