@@ -11,6 +11,7 @@ use crate::clock;
 use crate::core::mode::Mode;
 use crate::error::Error;
 use etcd_client::{Compare, GetOptions, KeyValue, Txn, TxnOp, TxnOpResponse};
+use futures_util::future::OptionFuture;
 use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
@@ -65,7 +66,9 @@ impl Etcd {
             }
             // A message that is still on its way can only do harm under the lease that it carries.
             let harmful = unsure.filter(|lease| self.current().is_some_and(|session| session.lease == *lease));
+            let turn = OptionFuture::from(matches!(heir, Heir::Waiter(_)).then(|| self.handing.acquire())).await;
             let (answer, again) = self.send(&ask.id, leaving.txn(&heir, harmful)).await;
+            drop(turn);
             let answer = match answer {
                 // The waiter's, and its place goes with it; or that of the tombstone, and what it was to stop cannot succeed
                 // any more either.

@@ -50,6 +50,8 @@ pub struct Etcd {
     /// So many holds begin to be watched at a time: renewals must not queue behind thousands.
     pub beginning: Rc<Semaphore>,
     taking: Arc<Semaphore>,
+    /// The same for releases that put a key under a waiter's lease.
+    pub handing: Semaphore,
     pub gaps: Arc<Semaphore>,
     pub messages: RefCell<HashMap<Owner, LastMessage>>,
     /// Leases that it keeps alive together with others.
@@ -126,6 +128,7 @@ impl Etcd {
         let ttl = Duration::from_secs(whole_seconds(server.options.ttl).unsigned_abs());
         let patience = server.options.patience();
         let has_user = bundle::has_user(server);
+        let puts = if has_user { TAKING } else { Semaphore::MAX_PERMITS };
         Rc::new_cyclic(|me| Etcd {
             me: me.clone(),
             link: Link::new(server, patience, Some(context.clone())),
@@ -139,7 +142,8 @@ impl Etcd {
             opening: Mutex::new(()),
             holds: RefCell::default(),
             beginning: Rc::new(Semaphore::new(BEGINNING)),
-            taking: Arc::new(Semaphore::new(if has_user { TAKING } else { Semaphore::MAX_PERMITS })),
+            taking: Arc::new(Semaphore::new(puts)),
+            handing: Semaphore::new(puts),
             gaps: Arc::new(Semaphore::new(GAPS)),
             messages: RefCell::default(),
             commons: Mutex::default(),
