@@ -4,19 +4,19 @@ local function is_dead (owner)
     return tonumber(call('ZSCORE', BEATS, owner) or '0') <= now
 end
 
--- Forgets the dead among the parked, from the end. Returns the last ticket of those that are left, parked or not.
+-- The last ticket in the queue, parked or not. Forgets the dead among the parked.
 local function last_ticket ()
-    while true do
-        local owner, ticket = unpack(call('ZREVRANGE', QUEUE, 0, 0, 'WITHSCORES'))
-        ticket = tonumber(ticket or '0')
-        if ticket < PARKED then
-            return ticket
-        elseif not is_dead(owner) then
-            local last = call('ZREVRANGEBYSCORE', QUEUE, text(PARKED - 1), '-inf', 'WITHSCORES', 'LIMIT', 0, 1)[2]
-            return math.max(ticket - PARKED, tonumber(last or '0'))
-        end
-        forget_waiter(owner)
+    local ticket = tonumber(call('ZREVRANGE', QUEUE, 0, 0, 'WITHSCORES')[2] or '0')
+    if ticket < PARKED then
+        return ticket
     end
+    for _, owner in ipairs(call('ZRANGEBYSCORE', BEATS, '-inf', text(now))) do
+        if tonumber(call('ZSCORE', QUEUE, owner) or '0') >= PARKED then
+            forget_waiter(owner)
+        end
+    end
+    local last = call('ZREVRANGEBYSCORE', QUEUE, text(PARKED - 1), '-inf', 'WITHSCORES', 'LIMIT', 0, 1)[2]
+    return call('EXISTS', QUEUE) == 1 and math.max(ticket - PARKED, tonumber(last or '0')) or 0
 end
 
 local function is_left_free ()
