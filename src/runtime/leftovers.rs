@@ -12,8 +12,8 @@ pub const AT_A_TIME: usize = 16;
 pub struct Leftovers {
     by_lock: RefCell<HashMap<Arc<str>, Leftover>>,
     turns: Semaphore,
-    /// Those that lack a right may do so for ever, and keep no others waiting.
-    denied: Semaphore,
+    /// Those that the server refuses may be refused for ever, and keep no others waiting.
+    refused: Semaphore,
 }
 
 struct Leftover {
@@ -28,14 +28,14 @@ impl Leftovers {
         Self {
             by_lock: RefCell::default(),
             turns: Semaphore::new(AT_A_TIME),
-            denied: Semaphore::new(AT_A_TIME),
+            refused: Semaphore::new(AT_A_TIME),
         }
     }
 
     /// Resolves when one more may be tried again after this `failure`, first come first served.
     pub async fn turn(&self, failure: Kind) -> Option<SemaphorePermit<'_>> {
-        let turns = if failure == Kind::Auth {
-            &self.denied
+        let turns = if failure != Kind::Connect {
+            &self.refused
         } else {
             &self.turns
         };
