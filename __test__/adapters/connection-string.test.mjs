@@ -13,7 +13,7 @@ import { conString, session } from "./databases.mjs"
 watchLeaks()
 for (const name of Object.keys(process.env).filter((each) => each.startsWith("PG")))
     delete process.env[name]
-const me = userInfo().username
+const me = process.env.USER || userInfo().username
 
 /** Sets environment variables for the time of a test. */
 function environment (t, variables) {

@@ -54,7 +54,7 @@ function database (text) {
     delete given.ssl
     delete given.uselibpqcompat
     const known = { ...fromEnvironment(given), ...given }
-    const user = known.user ?? systemUser()
+    const user = known.user ?? (process.env[process.platform === "win32" ? "USERNAME" : "USER"] || systemUser())
     const name = known.dbname ?? user
     if (DOTS.test(name))
         throw invalid('a database cannot be called "." or ".." here')
@@ -129,7 +129,8 @@ function parameters (known, modes) {
     if (modes[sslmode] === "verify-ca" && (sslrootcert ?? "system") === "system")
         throw invalid("sslmode=verify-ca needs a file as sslrootcert; give one, or use verify-full")
     // Who asks for nothing gets what there is; who names certificates wants them used. A root certificate makes libpq's "require" verify.
-    const mode = sslmode === "require" && sslrootcert !== undefined ? "verify-ca" : sslmode ?? (hasFiles(known) ? "verify-full" : undefined)
+    const verifying = sslrootcert === "system" ? "verify-full" : "verify-ca"
+    const mode = sslmode === "require" && sslrootcert !== undefined ? verifying : sslmode ?? (hasFiles(known) ? "verify-full" : undefined)
     const tls = mode === undefined ? "prefer" : modes[mode]
     // Also "false": otherwise PGSSLMODE would count.
     const query = { tls: tls ?? "false" }
