@@ -47,7 +47,11 @@ impl Consul {
                 Some(known) => (known, false),
                 None => self.look(ask).await?,
             };
-            let place = match view.role(&ask.owner, &sessions.leads) {
+            let role = view.role(&ask.owner, &sessions.leads);
+            if is_stolen || !matches!(role, Role::Nobody) {
+                trace.is_known.set(true);
+            }
+            let place = match role {
                 Role::Holder { index, group } => {
                     let is_enough = is_alone || group.is_none() && !view.queue.is_empty();
                     trace.view.replace(Some(view).filter(|_| is_enough));

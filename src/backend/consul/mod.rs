@@ -111,18 +111,14 @@ impl Backend for Consul {
     }
 
     async fn acquire(&self, ask: Rc<Ask>) -> Result<Taken, Refusal> {
-        let answer = match ask.attempt {
+        match ask.attempt {
             Attempt::Wait | Attempt::Steal => self.strive(&ask).await,
             Attempt::Try => {
                 let _turn = self.link.tries.acquire().await;
                 let answer = tokio::time::timeout(self.link.patience, self.strive(&ask)).await;
                 answer.unwrap_or_else(|_| Err(Refusal::Away(self.no_answer())))
             }
-        };
-        if matches!(&answer, Err(Refusal::Failed(error)) if error.kind == Kind::Auth) {
-            self.trace(&ask.owner).is_denied.set(true);
         }
-        answer
     }
 
     async fn release(&self, ask: Rc<Ask>) -> Result<Released> {

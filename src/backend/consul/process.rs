@@ -81,10 +81,8 @@ pub struct Trace {
     writing: Arc<Mutex<()>>,
     /// A request that writes got no answer, and may still take effect.
     doubtful: Cell<bool>,
-    /// A request that writes was carried out, or may have been.
-    has_written: Cell<bool>,
-    /// The token does not permit this ask, and so would not permit clearing it away either.
-    pub is_denied: Cell<bool>,
+    /// The server may have something of it: a request that writes was carried out, or may have been, or a look has found it.
+    pub is_known: Cell<bool>,
     pub hold: RefCell<Option<Hold>>,
     /// The lock as it was when this hold began, if that is enough to leave it: nobody else was there or waited, or it is known who comes next.
     pub view: RefCell<Option<View>>,
@@ -229,7 +227,7 @@ impl Consul {
                 doubted.doubtful.set(true);
             }
             if doubted.doubtful.get() || matches!(answer, Ok(Outcome::Done(_))) {
-                doubted.has_written.set(true);
+                doubted.is_known.set(true);
             }
             answer
         });
@@ -239,11 +237,6 @@ impl Consul {
 }
 
 impl Trace {
-    /// Whether it was denied before it had anything at the server. No request of it may be under way.
-    pub fn is_void(&self) -> bool {
-        self.is_denied.get() && !self.has_written.get()
-    }
-
     pub fn hold(&self) -> Option<Hold> {
         self.hold.borrow().clone()
     }

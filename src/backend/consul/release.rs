@@ -23,7 +23,8 @@ impl Consul {
             return Ok(Released::NotHeld);
         };
         self.settle(&trace, &sessions).await?;
-        if trace.is_void() {
+        // As after an outage or a denial, which would stop clearing away as well.
+        if !trace.is_known.get() {
             self.forget(ask);
             return Ok(Released::NotHeld);
         }

@@ -25,7 +25,7 @@ impl Link {
     pub fn to(server: &Server) -> Result<Rc<Self>> {
         let plain = without_function(server);
         let leads_there = |link: &mut Weak<Self>| {
-            // The answer of a function that is still running is not for the next one.
+            // Not while its `credentials` function runs: that token belongs to the last mutex.
             let fits = |link: Rc<Self>| link.server == plain && !link.next_token.is_under_way();
             link.upgrade().is_some_and(fits)
         };
