@@ -158,7 +158,9 @@ impl Asking<'_> {
         let otherwise = queues.then(|| self.queue()).into_iter().chain(who.reads(None));
         let otherwise: Vec<_> = otherwise.filter(|_| !is_short).collect();
         let txn = Txn::new().when(conditions).and_then(operations).or_else(otherwise);
-        let answer = etcd.take((&ask.id, owner), session.lease, txn).await?;
+        // Nobody renews a common lease before the main key is there, so that must not wait for a turn.
+        let moves = lease != session.lease && seen.main.as_ref().is_some_and(|main| main.lease != lease);
+        let answer = etcd.take((&ask.id, owner), session.lease, txn, moves).await?;
         Ok(match answer.response.succeeded() {
             true => self.hold(answer.header.as_ref(), answer.revision(), lease).await?,
             // The same once more, with a place in the queue.
@@ -199,7 +201,7 @@ impl Asking<'_> {
             .when([keys.main_is(value)])
             .and_then(who.reads(None))
             .or_else(otherwise);
-        let answer = etcd.take((&ask.id, &ask.owner), session.lease, txn).await?;
+        let answer = etcd.take((&ask.id, &ask.owner), session.lease, txn, false).await?;
         self.seen(&answer).await
     }
 

@@ -13,7 +13,7 @@ use crate::clock;
 use crate::core::time::Moment;
 use crate::url::Server;
 use etcd_client::{GetOptions, GetResponse, Txn, TxnResponse};
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{LocalBoxFuture, OptionFuture};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::{Rc, Weak};
@@ -189,8 +189,14 @@ impl Etcd {
     ///
     /// It goes on when the ask is withdrawn meanwhile, and the release waits for its end. Only if its answer is lost, the release must leave a
     /// tombstone.
-    pub async fn take(&self, (id, owner): (&Arc<str>, &Owner), lease: i64, txn: Txn) -> Result<Answer, Fault> {
-        let turn = self.taking.clone().acquire_owned().await;
+    pub async fn take(
+        &self,
+        (id, owner): (&Arc<str>, &Owner),
+        lease: i64,
+        txn: Txn,
+        is_urgent: bool,
+    ) -> Result<Answer, Fault> {
+        let turn = OptionFuture::from((!is_urgent).then(|| self.taking.clone().acquire_owned())).await;
         let is_first = !self.messages.borrow().contains_key(owner);
         let last = self.messages.borrow_mut().entry(owner.clone()).or_default().clone();
         let mut unsure = last.lock_owned().await;
