@@ -19,6 +19,7 @@ const LEASE = 8
 const sleep = (milliseconds) => new Promise((resolve) => setTimeout(resolve, milliseconds))
 
 const locks = async (server, granted) => (await server.admin.locks()).filter((lock) => lock.granted === granted).length
+const commitWaits = async (server) => (await server.admin.query("SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep'")).length > 0
 
 test("a token whose commit waits for a synchronous standby costs no hold, and is given when the standby is there", async (t) => {
     const config = [ "synchronous_standby_names = 'away'", "wal_level = replica", "max_wal_senders = 1" ]
@@ -79,7 +80,7 @@ test("calls that give up while a commit waits for a synchronous standby leave no
     const token = () => mutexes[0].withLock((lock) => lock.token)
     const before = await token()
     await server.configure("synchronous_standby_names", "away")
-    await waitFor(() => mutexes[0].withLock({ timeout: 500 }, () => false).catch(() => true), { what: "commits to wait" })
+    await waitFor(() => mutexes[0].withLock({ timeout: 500 }, () => false).catch(() => commitWaits(server)), { what: "commits to wait" })
     const stalled = BigInt((await server.admin.query("SELECT txid_snapshot_xmax(txid_current_snapshot())"))[0][0])
     const withdrawn = new AbortController()
     const calls = mutexes.map((mutex) => assert.rejects(mutex.lock({ signal: withdrawn.signal })))
@@ -207,7 +208,6 @@ test("a token waits for its commit even if synchronous_commit is switched off af
     await held.lock()
     await server.configure("synchronous_commit", "off")
     await server.configure("synchronous_standby_names", "away")
-    const waits = async () => (await server.admin.query("SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep'")).length > 0
-    await waitFor(() => mutex.withLock({ timeout: 500 }, () => false).catch(waits), { what: "a commit to wait for the standby" })
+    await waitFor(() => mutex.withLock({ timeout: 500 }, () => false).catch(() => commitWaits(server)), { what: "a commit to wait for the standby" })
     await server.configure("synchronous_standby_names", "")
 })

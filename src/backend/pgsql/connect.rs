@@ -8,6 +8,7 @@ use crate::clock;
 use crate::core::time::Moment;
 use crate::error::{Error, Kind, Result};
 use crate::url::Address;
+use futures_util::TryFutureExt;
 use futures_util::future::{BoxFuture, select_all};
 use std::future::{Ready, pending, ready};
 use std::io;
@@ -135,9 +136,10 @@ async fn meet(login: &Login, address: &Address, deadline: Instant, link: &mut Li
 
 /// Pgpool-II may send a lock to a replica, and takes a session that we end for the failure of the primary. Only it knows this setting.
 async fn refuse_pgpool(link: &mut Link) -> Result<()> {
+    let ask = |sql| link.client.simple_query(sql);
     let answer = tokio::select! {
         biased;
-        answer = link.client.simple_query("SHOW pool_version") => answer,
+        answer = ask("SET exit_on_error = off").and_then(|_| ask("SHOW pool_version")) => answer,
         Err(failure) = &mut link.pump => Err(failure),
     };
     let (kind, what) = match answer {
@@ -383,18 +385,4 @@ impl TlsConnect<Wire> for Pretence {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn a_silent_address_and_an_unreachable_one_leave_time_for_the_next() {
-        let attempt = |turn| async move {
-            match turn {
-                0 => pending().await,
-                1 => Err(Error::new(Kind::Connect, "refused")),
-                _ => Ok(turn),
-            }
-        };
-        assert_eq!(staggered(3, Duration::ZERO, attempt).await, Ok(2));
-    }
-}
+mod tests;

@@ -205,7 +205,7 @@ impl Control {
         Ok(())
     }
 
-    /// So many [tokens](Session::tokens), on a session that holds nothing: while a commit waits for a standby, the server does not notice that a client has died.
+    /// Draws `count` [tokens](Session::tokens) on a session that holds nothing: while a commit waits for a standby, the server does not notice that a client has died.
     /// Only where no further connection can be had, the control session stands in, or else that of a `holder`: who was granted the lock must
     /// not need another one to use it.
     pub async fn draw(&self, count: usize, holder: impl Fn() -> Option<Rc<Session>>) -> Result<Vec<u64>> {

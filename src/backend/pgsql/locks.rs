@@ -13,6 +13,7 @@ use super::tokens::Tokens;
 use super::waiting::{Waiting, until_next_look};
 use crate::backend::background::Lasting;
 use crate::backend::{Ask, Context, Owner, Refusal, Released, Taken};
+use crate::clock;
 use crate::core::mode::Mode;
 use crate::error::{Error, Result};
 use crate::url::Server;
@@ -142,12 +143,18 @@ impl Locks {
         let Some(session) = readers.session().filter(|_| readers.state() != State::Trying) else {
             return Ok(false);
         };
-        let main = self.main.session().await?;
+        // Each question scans the server's whole lock table, before the heartbeats. One that was sent after this reader came serves it too.
+        let came = clock::now();
+        let mut last = readers.last_look.lock().await;
+        if let Some((_, answer)) = last.filter(|(sent, _)| *sent > came) {
+            return Ok(answer);
+        }
+        let (main, sent) = (self.main.session().await?, clock::now());
         let is_awaited = async |_| {
             main.call(Verb::IsAwaited, Mode::Shared, readers.key, Some(session.id.pid))
                 .await
         };
-        Ok(uncancelled(is_awaited).await?)
+        Ok(last.insert((sent, uncancelled(is_awaited).await?)).1)
     }
 
     /// Sees a claim through until its requests have the lock, or know why not.

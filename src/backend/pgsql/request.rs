@@ -6,11 +6,12 @@ use super::session::{Session, until};
 use crate::backend::{Ask, Attempt, Refusal, Released, Taken};
 use crate::clock;
 use crate::core::mode::Mode;
+use crate::core::time::Moment;
 use crate::error::{Error, Kind};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
-use tokio::sync::Notify;
+use tokio::sync::{Mutex, Notify};
 
 /// The steps of a request.
 #[derive(Debug, Clone)]
@@ -123,6 +124,8 @@ pub struct Claim {
     pub steals: bool,
     /// Counts it among those that keep a session of their own.
     pub counted: Cell<Option<Rc<()>>>,
+    /// When it was last asked whether a writer waits behind it, and the answer. Locked while that is asked.
+    pub last_look: Mutex<Option<(Moment, bool)>>,
     state: Cell<State>,
     session: RefCell<Option<Rc<Session>>>,
     /// In the order of their coming. The last one stays until the end, to be told of it.
@@ -137,6 +140,7 @@ impl Claim {
             mode: first.ask.mode,
             steals: first.ask.attempt == Attempt::Steal,
             counted: Cell::new(None),
+            last_look: Mutex::default(),
             state: Cell::new(State::Trying),
             session: RefCell::default(),
             members: RefCell::default(),

@@ -225,7 +225,11 @@ impl Session {
                 .await
                 .map(i64::cast_unsigned)
         };
-        let mut tokens = try_join_all((1..count).map(|_| draw(Verb::Number))).await?;
+        let mut tokens = Vec::new();
+        // The first alone, which may have to prepare the statement.
+        for some in [1..count.min(2), 2..count] {
+            tokens.extend(try_join_all(some.map(|_| draw(Verb::Number))).await?);
+        }
         tokens.push(draw(Verb::Token).await?);
         tokens.sort_unstable();
         Ok(tokens)
@@ -376,7 +380,8 @@ impl Session {
             return Ok(statement);
         }
         // In a box of its own, so that those who find it prepared carry no room for this.
-        let statement = Box::pin(client.prepare(&call.sql())).await?;
+        // For a Pgpool-II that was not recognized, which might ask a replica.
+        let statement = Box::pin(client.prepare(&format!("/*NO LOAD BALANCE*/{}", call.sql()))).await?;
         self.statements.borrow_mut().push((call, statement.clone()));
         Ok(statement)
     }

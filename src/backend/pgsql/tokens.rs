@@ -57,7 +57,7 @@ impl Tokens {
         }
     }
 
-    /// Its callers, each with the number of those before it that have the same lock: readers get a token each.
+    /// Takes the waiting callers, and numbers them per lock: readers get a token each.
     fn next_round(&self) -> Vec<(usize, Caller)> {
         let mut counts = HashMap::<Key, usize>::new();
         let callers = self.waiting.take().into_iter().filter(|each| !each.answer.is_closed());
