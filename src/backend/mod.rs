@@ -294,7 +294,7 @@ pub trait Backend {
     /// Takes the lock, waits for it or steals it. Recognises an ask that is already queued or granted, and dates a grant anew then: a grant
     /// that came when its lease was over is asked for again. Must be safe to drop.
     /// [`Attempt::Try`] and every exchange that the server should answer at once are bounded by `connect_timeout`; so is [`Attempt::Steal`], unless
-    /// the server leaves it to the holder to let go.
+    /// the server leaves it to the holder to let go. Time in a queue of this process need not count.
     async fn acquire(&self, ask: Rc<Ask>) -> Result<Taken, Refusal>;
 
     /// Frees the lock, or withdraws the ask from the queue: afterwards the server has no trace of it, and the next waiter

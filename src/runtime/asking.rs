@@ -32,6 +32,9 @@ pub async fn ask(entry: Rc<Entry>, request: Rc<Request>) {
             }
             answer = acquire(&entry, &request, deadline) => answer,
         };
+        if matches!(answer, Ok(_) | Err(Refusal::Busy)) {
+            entry.served.set(Instant::now());
+        }
         match answer {
             Ok(taken) if entry.hold(&request, taken) => return,
             // While this process stood still, the lease has passed. What the server still has of it is found when it is asked again.
@@ -115,11 +118,7 @@ async fn acquire(entry: &Entry, request: &Request, deadline: Option<Instant>) ->
     };
     let late = || leftover().unwrap_or_else(|| no_answer(&entry.server));
     timeout_at(deadline, cleared).await.unwrap_or_else(|_| Err(late()))?;
-    let answer = leaving::confirmed(entry, deadline, acquire()).await.ok_or_else(late)?;
-    if matches!(answer, Ok(_) | Err(Refusal::Busy)) {
-        entry.served.set(Instant::now());
-    }
-    answer
+    leaving::confirmed(entry, deadline, acquire()).await.ok_or_else(late)?
 }
 
 async fn fail(entry: Rc<Entry>, request: Rc<Request>, error: Error) {

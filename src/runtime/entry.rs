@@ -50,7 +50,7 @@ pub struct Entry {
     pub moved: Notify,
     /// Why the server could not be reached the last time, while it has not answered since.
     pub outage: RefCell<Option<Error>>,
-    /// When the server last confirmed a release or answered a try.
+    /// When the server last granted, refused or released a lock.
     pub served: Cell<Instant>,
     /// Wakes the keeper when there is something new to keep.
     pub keeper: Notify,

@@ -29,7 +29,7 @@ pub async fn run(entry: Rc<Entry>, mut events: mpsc::UnboundedReceiver<Event>) {
         let sleep = time_to_sleep(&entry, now, renewals.next_due(&entry));
         tokio::select! {
             event = events.recv() => match event {
-                // With all that have come: each turn of the loop looks at every request.
+                // Drain the queue: each turn of the outer loop scans every request.
                 Some(first) => for event in once(first).chain(from_fn(|| events.try_recv().ok())) {
                     if matches!(event, Event::Reconnected) {
                         renewals.begin_anew(&entry);

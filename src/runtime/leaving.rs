@@ -89,7 +89,7 @@ pub async fn undo(entry: Rc<Entry>, request: Rc<Request>) {
                 () = entry.reconnected.notified() => {}
                 () = tokio::time::sleep(pause.next()) => {}
             }
-            // A hold is in somebody's way for certain. The others may be thousands, of which the server has never heard.
+            // Holds skip the limit, because they block others. The rest may be thousands that never reached the server.
             if request.ask.stage.get() != Stage::Held {
                 drop(turn.take());
                 turn = entry.leftovers.turn(kind).await;
@@ -166,7 +166,7 @@ async fn attempt(entry: &Entry, request: &Request, deadline: Instant, failure: O
         }))
     });
     // A backend says at once that it has nothing of an ask that never got to the server.
-    if answer == Ok(Released::Freed) || answer.is_ok() && request.ask.waited.get() {
+    if answer == Ok(Released::Freed) {
         entry.served.set(Instant::now());
     }
     answer

@@ -12,7 +12,7 @@ pub const AT_A_TIME: usize = 16;
 pub struct Leftovers {
     by_lock: RefCell<HashMap<Arc<str>, Leftover>>,
     turns: Semaphore,
-    /// Those that the server refuses may be refused for ever, and keep no others waiting.
+    /// Refused ones have their own limit: they may fail for ever, and must not block the rest.
     refused: Semaphore,
 }
 

@@ -27,7 +27,12 @@ pub async fn wait_for_turn(entry: Rc<Entry>, request: Rc<Request>) {
     let notice = match known {
         Ok(Ok(())) => Notice::Busy,
         Ok(Err(error)) => Notice::Failed(error),
-        Err(_) => Notice::Failed(no_answer(&entry.server)),
+        Err(_) => Notice::Failed(
+            entry
+                .leftovers
+                .of(&request.ask.id)
+                .unwrap_or_else(|| no_answer(&entry.server)),
+        ),
     };
     entry.notify(&request, notice);
     leaving::withdraw(&entry, &request);
