@@ -147,7 +147,9 @@ impl Peer {
                 let what = "the lock's id puts its keys into several slots of the Redis Cluster: leave out \"}\"";
                 (Kind::Server, what)
             }
-            _ if says("the user executing the script can't") => (Kind::Auth, "the user lacks a permission"),
+            _ if says("the user executing the script can't") || says("acl failure in script") => {
+                (Kind::Auth, "the user lacks a permission")
+            }
             _ if says("max number of clients") => (Kind::Connect, "the server has no connection left"),
             _ if says("auth") || says("invalid password") || says("user is disabled") => {
                 (Kind::Auth, "user or password refused")
