@@ -586,3 +586,11 @@ describe("what the original cannot do", () => {
         lockfile.lockSync(file)()
     })
 })
+
+test("unlock() with a lockfilePath that is not locked leaves the file's other lock alone", async (t) => {
+    const { file, folder } = place(t)
+    const { lock, unlock } = require(OURS)
+    const release = await lock(file)
+    await assert.rejects(unlock(file, { lockfilePath: `${folder}.other` }), { code: "ENOTACQUIRED" })
+    await release()
+})

@@ -53,7 +53,7 @@ declare namespace advisoryLock {
         lock (): Promise<void>
         /** Takes the exclusive lock if it is free. @returns whether it did */
         tryLock (): Promise<boolean>
-        /** Releases the exclusive lock. @returns false if the object did not hold it */
+        /** Ends the oldest hold of `lock()` or `tryLock()`. @returns false if there is none, or if it was lost */
         unlock (): Promise<boolean>
         /** As `withLock`, with a shared lock. */
         withLockShared<T = undefined> (fn?: () => T | Promise<T>): Promise<T>

@@ -65,7 +65,12 @@ function createMutex (pool) {
     let loss
     /** The holds that `unlock()` and `unlockShared()` give back, oldest first. A lost one stays: its holder must not give back the hold of the next. */
     const locked = [], lockedShared = []
-    const keep = (list, hold) => hold !== null && list.push(hold) > 0
+    async function keep (list, entering) {
+        const { ending } = pool
+        const hold = await entering
+        ending.throwIfAborted()
+        return hold !== null && list.push(hold) > 0
+    }
     const lost = (hold, error) => {
         loss = error
         hold.ontold = (told) => {
@@ -125,11 +130,11 @@ function createMutex (pool) {
     const functions = {
         async lock () {
             begin()
-            keep(locked, await exclusive.enter(true))
+            await keep(locked, exclusive.enter(true))
         },
         async tryLock () {
             begin()
-            return keep(locked, await exclusive.enter(false))
+            return keep(locked, exclusive.enter(false))
         },
         async unlock () {
             return unlock(locked)
@@ -141,11 +146,11 @@ function createMutex (pool) {
         },
         async lockShared () {
             begin()
-            keep(lockedShared, await enterShared(true))
+            await keep(lockedShared, enterShared(true))
         },
         async tryLockShared () {
             begin()
-            return keep(lockedShared, await enterShared(false))
+            return keep(lockedShared, enterShared(false))
         },
         async unlockShared () {
             return unlock(lockedShared)

@@ -106,7 +106,7 @@ function watchExit (isKept) {
     const giveBack = () => {
         for (const held of isKept ? [ ...locks.values() ].filter((each) => each.isKept) : unkept)
             try {
-                // A removal that waits in the thread pool is done before the process ends. After a second one, it would hit the next holder's folder.
+                // Do not remove twice: a removal that still waits in the thread pool would delete the next holder's folder.
                 if (!isKept && !held.isRemoved)
                     runSync(give(held), held.options.fs)
                 held.machine?.forget()
@@ -135,10 +135,11 @@ function afterExitListeners (callback) {
     }
 }
 
-/** The lock of a file: that which the options name, or else its latest. @throws `ENOTACQUIRED` */
+/** The lock of a file: that which `lockfilePath` names, or else its latest. @throws `ENOTACQUIRED` */
 function find (file, options) {
     const named = locks.get(folderOf(file, options))
-    const lock = named?.file === file ? named : [ ...locks.values() ].findLast((each) => each.file === file)
+    const latest = () => options.lockfilePath ? undefined : [ ...locks.values() ].findLast((each) => each.file === file)
+    const lock = named?.file === file ? named : latest()
     if (lock === undefined)
         throw failure("ENOTACQUIRED", "Lock is not acquired/owned by you")
     return lock
