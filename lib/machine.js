@@ -138,7 +138,7 @@ class MachineLock {
     /** What its users call it. */
     #name
     #table
-    /** The same, or the one in which a lock was opened with this one since. */
+    /** The newest table that this lock, or one opened from it, uses. */
     #latest
     #handle
     #word = NONE

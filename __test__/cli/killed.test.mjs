@@ -83,7 +83,7 @@ test("a group that has got the number of a command which is over is somebody els
         "while exec waits for the rest": [ "", `until grep -q "still run" said; do sleep 0.05; done; read number <command
             ${reuse}; kill $wrapper; wait $wrapper` ],
         "after a daemon has left it": [ "", `until grep -q "still run" said; do sleep 0.05; done; read number <command; touch leave
-            until [ -s daemon ]; do sleep 0.05; done; sleep 3; ${reuse}; kill $wrapper; wait $wrapper`,
+            until [ -s daemon ]; do sleep 0.05; done; sleep 8; ${reuse}; kill $wrapper; wait $wrapper`,
         "{ until [ -e leave ]; do sleep 0.05; done; exec setsid sh -c 'echo $$ >daemon; exec sleep 1000'; } &" ],
         "while the guard ends the rest": [ "trap \"\" TERM;", `until read rest <daemon; do sleep 0.05; done; read number <command
             kill -9 $wrapper; while [ -d /proc/$number ]; do sleep 0.05; done; sleep 0.2

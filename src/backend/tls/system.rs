@@ -1,7 +1,7 @@
 //! Where the system's roots are.
 //!
-//! The environment says so, and only a JavaScript thread may read that: glibc moves it while `process.env` is assigned to, and whoever reads it
-//! on another thread then crashes.
+//! The environment says so. glibc moves it when the main thread assigns to `process.env`, which crashes a reader on another thread. So it is read
+//! once, by the JavaScript thread that first needs TLS. If that is a worker, a small risk remains.
 
 use rustls_native_certs::{CertificateResult, load_certs_from_paths, load_native_certs};
 use rustls_pki_types::CertificateDer;
