@@ -223,7 +223,7 @@ class Flow {
             lost()
         // A hold that the server ended of itself is not excluded, but fenced.
         for (const message of use.faults)
-            say(REVOKED.test(lock.signal.reason?.message) ? "fenced" : "unexpected", { message, id: mutex.id, owner: this.owner })
+            say(REVOKED.test(lock.signal.reason?.message) ? "fenced" : "unexpected", { message, id: mutex.id, owner: this.owner, token: String(lock.token) })
         told = true
         await this.leave(mutex, lock, closing)
         // The release brought the news.

@@ -62,13 +62,15 @@ export function judge ({ histories, lines, accesses, calls, schedule, ttl, targe
         register.counts[what] = found.length
     for (const [ what, text ] of exclusion ? [] : Object.entries(DISTURBED))
         register.counts[what] = lines.filter(({ message }) => message?.startsWith(text)).length
+    // A holder whose lease was revoked by hand is fenced, also before it hears of that.
+    const revokedTokens = new Set(schedule.flatMap(({ revoked: tokens = [] }) => tokens.map(String)))
     const harmful = schedule.filter(({ name }) => !isHarmless(name))
     for (const { kind, at, late, file, ...details } of lines) {
         if (!timed && (late !== undefined || TIMES.has(kind)))
             continue
         if (kind === "lost" && !harmful.some((fault) => concerns(fault, details.owner) && overlaps(fault, BigInt(at), BigInt(at), grace)))
             violations.push(`lost while nothing was wrong (${file}): ${JSON.stringify(details)}`)
-        if (UNANNOUNCED.has(kind) && (exclusion || !isAboutOthers(details.message)))
+        if (UNANNOUNCED.has(kind) && (exclusion && !revokedTokens.has(details.token) || !isAboutOthers(details.message)))
             violations.push(`${kind} on ${target}: ${JSON.stringify(details)}`)
     }
     if (timed) {
