@@ -125,13 +125,11 @@ function watchExit (isKept) {
 function afterExitListeners (callback) {
     const { emit } = process
     process.emit = function (name, ...args) {
-        try {
-            return emit.call(this, name, ...args)
-        }
-        finally {
-            if (name === "exit")
-                callback()
-        }
+        // Not if a listener throws: the process may go on then.
+        const result = emit.call(this, name, ...args)
+        if (name === "exit")
+            callback()
+        return result
     }
 }
 
