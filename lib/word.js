@@ -34,7 +34,7 @@ class Word {
     take () {
         if (Atomics.compareExchange(this.#memory, this.#at, 0, this.#handle) !== 0)
             return false
-        if (!this.#isServed()) {
+        if (Atomics.load(this.#memory, this.#sign) !== this.#owner) {
             this.free()
             return false
         }
@@ -47,11 +47,7 @@ class Word {
     /** Gives back what `take` took. False: the table knows what has become of the hold. */
     free () {
         Atomics.store(this.#memory, this.#at + SINCE, 0)
-        return Atomics.compareExchange(this.#memory, this.#at, this.#handle, 0) === this.#handle && this.#isServed()
-    }
-
-    #isServed () {
-        return Atomics.load(this.#memory, this.#sign) === this.#owner
+        return Atomics.compareExchange(this.#memory, this.#at, this.#handle, 0) === this.#handle && Atomics.load(this.#memory, this.#sign) === this.#owner
     }
 }
 

@@ -68,8 +68,11 @@ function createMutex (pool) {
     async function keep (list, entering) {
         const { ending } = pool
         const hold = await entering
+        if (hold === null)
+            return false
         ending.throwIfAborted()
-        return hold !== null && list.push(hold) > 0
+        list.push(hold)
+        return true
     }
     const lost = (hold, error) => {
         loss = error

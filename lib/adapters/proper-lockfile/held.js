@@ -136,8 +136,9 @@ function afterExitListeners (callback) {
 /** The lock of a file: that which `lockfilePath` names, or else its latest. @throws `ENOTACQUIRED` */
 function find (file, options) {
     const named = locks.get(folderOf(file, options))
-    const latest = () => options.lockfilePath ? undefined : [ ...locks.values() ].findLast((each) => each.file === file)
-    const lock = named?.file === file ? named : latest()
+    // A relative path may have been given in another working directory.
+    const isMeant = (each) => each.file === file && (!options.lockfilePath || each.options.lockfilePath === options.lockfilePath)
+    const lock = named?.file === file ? named : [ ...locks.values() ].findLast(isMeant)
     if (lock === undefined)
         throw failure("ENOTACQUIRED", "Lock is not acquired/owned by you")
     return lock
