@@ -69,6 +69,8 @@ impl Etcd {
             let turn = OptionFuture::from(matches!(heir, Heir::Waiter(_)).then(|| self.handing.acquire())).await;
             let (answer, again) = self.send(&ask.id, leaving.txn(&heir, harmful)).await;
             drop(turn);
+            // Also if the last message was refused: one before it may have freed the lock.
+            repeated |= again;
             let answer = match answer {
                 // The waiter's, and its place goes with it; or that of the tombstone, and what it was to stop cannot succeed
                 // any more either.
@@ -87,7 +89,6 @@ impl Etcd {
                 Err(Fault::Forbidden(_)) if heir.spare_lease() => continue,
                 other => other?,
             };
-            repeated |= again;
             // The tombstone that a full server does not take is for the next try.
             let full = match &heir {
                 Heir::Whoever(error) => harmful.map(|_| error.clone()),
