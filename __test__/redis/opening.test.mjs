@@ -49,7 +49,9 @@ test("a connection that is made again while the server runs a long script gets i
     await mutex.lock()
     const { admin } = server
     await admin.command("CONFIG", "SET", "lua-time-limit", 10)
-    const long = "local function now () local t = redis.call('TIME') return t[1] + t[2] / 1e6 end local since = now() repeat until now() > since + 1"
-    await Promise.all([ admin.command("CLIENT", "KILL", "TYPE", "pubsub"), admin.command("EVAL", long, 0) ])
+    const long = "local function now () local t = redis.call('TIME') return t[1] + t[2] / 1e6 end local since = now() repeat until now() > since + 3"
+    // In one transaction, so that the new connection cannot come before the script.
+    for (const words of [ [ "MULTI" ], [ "CLIENT", "KILL", "TYPE", "pubsub" ], [ "EVAL", long, 0 ], [ "EXEC" ] ])
+        await admin.command(...words)
     await waitFor(async () => /name=ipc-mutex.* sub=1/.test(await admin.command("CLIENT", "LIST")), { what: "a connection that hears of thefts" })
 })
