@@ -79,20 +79,22 @@ impl<T: Clone> Default for SingleFlight<T> {
 }
 
 impl<T: Clone + 'static> SingleFlight<T> {
-    pub fn is_under_way(&self) -> bool {
+    fn under_way(&self) -> Option<Shared<LocalBoxFuture<'static, T>>> {
         let flight = self.0.borrow().as_ref().and_then(WeakShared::upgrade);
-        flight.is_some_and(|flight| flight.peek().is_none())
+        flight.filter(|flight| flight.peek().is_none())
+    }
+
+    pub fn is_under_way(&self) -> bool {
+        self.under_way().is_some()
     }
 
     /// Begins `work` now, unless there is some under way, and resolves with the outcome.
     pub fn join(&self, work: impl Future<Output = T> + 'static) -> Shared<LocalBoxFuture<'static, T>> {
-        let mut current = self.0.borrow_mut();
-        let under_way = current.as_ref().and_then(WeakShared::upgrade);
-        if let Some(flight) = under_way.filter(|flight| flight.peek().is_none()) {
+        if let Some(flight) = self.under_way() {
             return flight;
         }
         let flight = work.boxed_local().shared();
-        *current = flight.downgrade();
+        self.0.replace(flight.downgrade());
         spawn_local(flight.clone());
         flight
     }

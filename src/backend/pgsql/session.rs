@@ -13,8 +13,7 @@ use crate::core::mode::Mode;
 use crate::core::time::Moment;
 use crate::error::{Error, Kind, Result};
 use crate::url::Address;
-use futures_util::future::join_all;
-use futures_util::future::try_join_all;
+use futures_util::future::{join_all, try_join_all};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::future::poll_fn;
 use std::pin::pin;
@@ -216,7 +215,7 @@ impl Session {
         self.value(Call { verb, mode, shape }, &parameters).await
     }
 
-    /// So many fencing tokens, each larger than all before. The last is a commit, which takes as long as the server's disk and its synchronous standbys,
+    /// Draws `count` fencing tokens, each larger than all before. The last is a commit, which takes as long as the server's disk and its synchronous standbys,
     /// and stands for the others.
     pub async fn tokens(&self, count: usize) -> Result<Vec<u64>, Fault> {
         let draw = async |verb| {
