@@ -19,10 +19,10 @@ const pids = async (server, granted) => (await server.admin.locks()).filter((loc
 /** A proxy that does not tell the server when a client is gone. After `mute()`, the open connections get no replies; `cut()` closes their clients' side. */
 async function startRelay (t, server) {
     const links = []
-    let refused
+    let refusals = 0
     const relay = createServer((client) => {
-        if (refused !== undefined) {
-            refused++
+        if (refusals > 0) {
+            refusals--
             return client.destroy()
         }
         const upstream = connect(server.port, "127.0.0.1")
@@ -43,12 +43,12 @@ async function startRelay (t, server) {
             client.unpipe().once("data", () => client.destroy()).resume()
             upstream.unpipe().destroy()
         },
-        /** Refuses new connections until a few have come and `work` is done. */
-        async refuse (work) {
-            refused = 0
+        /** Refuses new connections until `work` is done, and `count` more. */
+        async refuse (work, count = 5) {
+            refusals = Infinity
             await work()
-            await waitFor(() => refused > 4, { what: "connections to be refused" })
-            refused = undefined
+            refusals = count
+            await waitFor(() => refusals === 0, { what: "connections to be refused" })
         },
         cut: () => links.forEach(([ client ]) => client.destroy()),
     }
@@ -175,18 +175,22 @@ test("no token is given for a lock whose session has ended unnoticed", async (t)
     await reader.close()
 })
 
-test("a reader that is granted the lock beside its former session ends that session", async (t) => {
+test("a reader that is granted the lock beside its former session ends that session, at whichever step the server comes back", async (t) => {
     const server = await postgres(t)
-    const relay = await startRelay(t, server)
-    const [ writer, reader ] = [ await opened(t, server.url("foo")), await opened(t, server.url("foo", { ttl: 600 }, relay.port)) ]
-    await writer.acquire()
-    const reading = reader.acquire({ shared: true })
-    await waitFor(async () => (await pids(server, false)).length === 1, { what: "the reader to wait" })
-    await relay.refuse(() => {
-        relay.cut()
-        return writer.release()
-    })
-    await reading
-    await reader.release()
-    assert.equal(await writer.tryAcquire(), true)
+    const writer = await opened(t, server.url("foo"))
+    for (const refusals of [ 1, 2, 3, 4 ]) {
+        const relay = await startRelay(t, server)
+        const reader = await opened(t, server.url("foo", { ttl: 600 }, relay.port))
+        await writer.acquire()
+        const reading = reader.acquire({ shared: true })
+        await waitFor(async () => (await pids(server, false)).length === 1, { what: "the reader to wait" })
+        await relay.refuse(() => {
+            relay.cut()
+            return writer.release()
+        }, refusals)
+        await reading
+        await reader.release()
+        assert.equal(await writer.tryAcquire(), true, `after ${refusals} refused connections`)
+        await Promise.all([ writer.release(), reader.close() ])
+    }
 })

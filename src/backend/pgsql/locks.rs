@@ -162,7 +162,12 @@ impl Locks {
         let refusal = match self.obtain(claim).await {
             Ok(()) if claim.state() != State::Ending => {
                 claim.granted();
-                for member in claim.members() {
+                let members = claim.members();
+                if claim.mode == Mode::Shared {
+                    // A former session of ours may share the lock, and would keep it. Only now is the server known to be there.
+                    let _ = Box::pin(self.control.end_left_behind()).await;
+                }
+                for member in members {
                     self.complete(member).await;
                 }
                 return;
@@ -194,10 +199,6 @@ impl Locks {
         }
         let slots = &self.waiting.slots;
         let (mut slot, mut turn, mut has_tidied) = (None, None, false);
-        if claim.mode == Mode::Shared {
-            // It would be granted beside a former session of ours, and leave that one there.
-            let _ = Box::pin(self.control.end_left_behind()).await;
-        }
         loop {
             if self.try_on_main(claim).await? {
                 return Ok(());
