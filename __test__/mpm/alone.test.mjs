@@ -5,6 +5,7 @@ import { createRequire } from "node:module"
 import { cpSync, mkdtempSync, readdirSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
+import { fileURLToPath } from "node:url"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startChild } from "../support/children.mjs"
 import { actor } from "./programs/actor.mjs"
@@ -104,5 +105,21 @@ test("a process with a cluster keeps its locks when its workers have gone, and e
         process.channel.unref()
     `)
     await child.message("acquired")
+    await child.success()
+})
+
+test("a worker that runs no script file is no primary", async (t) => {
+    const attempt = `
+        const mutex = new (require(${JSON.stringify(fileURLToPath(new URL("../..", import.meta.url)))}))("mpm:lock")
+        mutex.open().then(() => mutex.tryAcquire()).then((taken) => process.exit(taken ? 1 : 0))
+    `
+    const child = await run(t, `
+        const { default: cluster } = await import("node:cluster")
+        const mutex = new Mutex("mpm:lock")
+        await mutex.open()
+        await mutex.acquire()
+        cluster.setupPrimary({ execArgv: [ "-e" ], exec: ${JSON.stringify(attempt)}, args: [] })
+        cluster.fork().on("exit", (code) => process.exit(code))
+    `)
     await child.success()
 })

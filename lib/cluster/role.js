@@ -19,13 +19,16 @@ const isSeen = process.versions.bun === undefined && process.versions.deno === u
  */
 const clusterIsLoaded = () => !isSeen || process.moduleLoadList?.includes("NativeModule cluster") !== false
 
+/** Node.js loads node:cluster for each worker that runs a script file, and leaves the variable to the others. */
+const mayBeWorker = () => clusterIsLoaded() || process.env.NODE_UNIQUE_ID !== undefined
+
 /** At the load of the package: finds out the role of the process, and begins to serve those who depend on it. */
 function join () {
     // The other version serves them. If both did, each would grant what the other one has granted.
     if (native.conflict !== undefined || !isMainThread)
         return
     // The addon has a role if its JavaScript was loaded before, by a test runner with module registries of its own, or as another copy.
-    if (native.clusterRole(UNKNOWN) === UNKNOWN && clusterIsLoaded() && require("node:cluster").isWorker) {
+    if (native.clusterRole(UNKNOWN) === UNKNOWN && mayBeWorker() && require("node:cluster").isWorker) {
         native.clusterRole(WORKER)
         require("./relay.js").serve()
     }
