@@ -14,19 +14,15 @@ watchLeaks()
 
 const params = { ttl: 20, connect_timeout: 30 }
 /** What a balancer says instead of Consul, or in front of one that cannot serve. */
-const PAGE = "<html><body>maintenance</body></html>"
+const PAGE = "<html><body>maintenance</body></html>", OBJECT = "{\"message\":\"no route\"}"
 
 test("whatever comes in place of an answer while a lock is given back, it is given back, and who waits goes on waiting", async (t) => {
     const server = await consul(t, { params })
     let broken
-    const port = await startFront(t, server, (asked, reply) => {
-        if (broken !== undefined && !asked.url.includes("index=")) {
-            reply.status = broken
-            reply.headers = { "content-type": "text/html" }
-            reply.body = PAGE
-        }
-    })
-    for (const status of [ 200, 404, 403, 500, 503 ])
+    const instead = (url) => url.includes("index=") ? undefined : broken
+    // With status 500, Consul has done what it was asked.
+    const port = await startFront(t, server, ({ url }, reply) => Object.assign(reply, instead(url)), (_, url) => broken?.status === 500 || instead(url))
+    for (const [ status, body ] of [ [ 200, PAGE ], [ 404, OBJECT ], [ 403, PAGE ], [ 500, OBJECT ], [ 503, PAGE ] ])
         for (const shared of [ false, true ]) {
             const what = `${status}, ${shared ? "shared" : "exclusive"}`
             const mutex = await opened(t, server.url("foo", { connect_timeout: 1 }, port))
@@ -34,7 +30,7 @@ test("whatever comes in place of an answer while a lock is given back, it is giv
             const lock = await mutex.lock({ shared })
             const next = other.lock()
             await pending(other, 1)
-            broken = status
+            broken = { status, body, headers: {} }
             const released = lock.release().catch((error) => error)
             await sleep(1500)
             broken = undefined
@@ -45,7 +41,7 @@ test("whatever comes in place of an answer while a lock is given back, it is giv
             const first = await other.lock()
             const waiting = mutex.lock({ shared }).catch((error) => error)
             await pending(other, 1)
-            broken = status === 403 ? undefined : status // rights that are gone are told
+            broken = status === 403 ? undefined : { status, body, headers: {} } // rights that are gone are told
             await first.release()
             await sleep(500)
             broken = undefined

@@ -6,14 +6,18 @@ import { createServer, request } from "node:http"
  *
  * @param {(asked: { method: string, url: string }, reply: { status: number, headers: object, body: Buffer | string }) => unknown} change may change
  *   what the server has answered before the client gets it, or hold it back; with `false` the connection is cut instead
- * @param {(body: string, url: string) => unknown} [admit] may hold a request back before the server gets it; with `false` the connection is cut instead
+ * @param {(body: string, url: string) => unknown} [admit] may hold a request back before the server gets it; with `false` the connection is cut instead,
+ *   and `{ status, body }` is answered in place of the server
  * @returns {Promise<number>} the port
  */
 export async function startFront (t, server, change, admit) {
     const front = createServer(async (asked, answer) => {
         const body = await asked.toArray().then(Buffer.concat, () => undefined)
-        if (body === undefined || await admit?.(String(body), asked.url) === false || answer.destroyed)
+        const admitted = body !== undefined && await admit?.(String(body), asked.url)
+        if (admitted === false || answer.destroyed)
             return answer.destroy()
+        if (admitted?.status !== undefined)
+            return answer.writeHead(admitted.status).end(admitted.body)
         const { method, url, headers } = asked
         const onward = request({ host: "127.0.0.1", port: server.port, method, path: url, headers, agent: false }, (got) => {
             const parts = []

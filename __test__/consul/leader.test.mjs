@@ -108,3 +108,15 @@ test("a hold lasts while a leader that was only just elected does not know its s
     assert.equal(lock.signal.aborted, false)
     await lock.release()
 })
+
+test("a page that names the session is no renewal", async (t) => {
+    const server = await consul(t)
+    let isBroken = false
+    const page = (url) => ({ status: 200, body: `<p>${url} is closed</p>` })
+    const port = await startFront(t, server, () => {}, (_, url) => !isBroken || !url.includes("/renew/") || page(url))
+    const mutex = await opened(t, server.url("foo", {}, port))
+    const lock = await mutex.lock()
+    isBroken = true
+    await waitFor(() => lock.signal.aborted, { what: "the loss", timeout: 120_000 })
+    assert.match(lock.signal.reason.message, /could not be renewed in time/)
+})

@@ -194,13 +194,15 @@ async fn insist<T, F: Future<Output = Result<T, Fault>>>(link: &Link, request: i
     }
 }
 
+/// What Consul says of a session that it has made or renewed.
+#[derive(Deserialize)]
+struct Named {
+    #[serde(rename = "ID")]
+    id: String,
+}
+
 /// Makes a session. `behavior` is what becomes of its keys when it ends: `delete` or `release`.
 async fn create(link: &Link, identity: &Identity, options: &RemoteOptions, behavior: &str) -> Result<String, Fault> {
-    #[derive(Deserialize)]
-    struct Created {
-        #[serde(rename = "ID")]
-        id: String,
-    }
     // The delay is for leader keys. A place that went with its session must not keep its owner from taking another.
     let lock_delay = match behavior {
         "delete" => Duration::ZERO,
@@ -218,7 +220,7 @@ async fn create(link: &Link, identity: &Identity, options: &RemoteOptions, behav
     let reply = link
         .request(Lane::Call, Method::PUT, "/v1/session/create", body)
         .await?;
-    let created: Created = serde_json::from_slice(&reply.body).map_err(|error| link.peer.nonsense(error))?;
+    let created: Named = serde_json::from_slice(&reply.body).map_err(|error| link.peer.nonsense(error))?;
     Ok(created.id)
 }
 
@@ -232,14 +234,14 @@ pub fn path(session: &str) -> String {
 pub async fn renew(link: &Link, lane: Lane, session: &str) -> Result<bool, Fault> {
     let renewal = format!("/v1/session/renew/{session}");
     let reply = link.request(lane, Method::PUT, &renewal, Vec::new()).await?;
-    // Both answers name the session; a page of something else does not.
-    if !String::from_utf8_lossy(&reply.body).contains(session) {
-        return Err(link.peer.nonsense("not the reply to a renewal"));
-    }
     if reply.status != StatusCode::NOT_FOUND {
-        return Ok(true);
+        // A page of something else may name the session too: it is in the path.
+        return match serde_json::from_slice::<[Named; 1]>(&reply.body) {
+            Ok([renewed]) if renewed.id == session => Ok(true),
+            _ => Err(link.peer.nonsense("not the reply to a renewal")),
+        };
     }
-    // A leader that was only just elected says so as well, of what it does not know yet.
+    // A proxy says so as well, and a leader that was only just elected, of what it does not know yet.
     let path = format!("{}consistent", path(session));
     let reply = link.request(lane, Method::GET, &path, Vec::new()).await?;
     let found: Vec<IgnoredAny> = serde_json::from_slice(&reply.body).map_err(|error| link.peer.nonsense(error))?;
@@ -247,7 +249,7 @@ pub async fn renew(link: &Link, lane: Lane, session: &str) -> Result<bool, Fault
         return Ok(false);
     }
     let peer = &link.peer.name;
-    let message = format!("the leader of the Consul cluster of {peer} was only just elected");
+    let message = format!("Consul at {peer} did not renew a session that it has (a new leader, or a proxy?)");
     Err(Fault::without_effect(Kind::Connect, message))
 }
 

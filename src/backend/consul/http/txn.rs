@@ -116,6 +116,8 @@ impl Outcome {
         #[derive(Deserialize)]
         #[serde(rename_all = "PascalCase")]
         struct Reply {
+            /// Null, but there: any other object would pass for a transaction that was done.
+            #[serde(deserialize_with = "Option::deserialize")]
             results: Option<Vec<Entry>>,
             errors: Option<Vec<Objection>>,
         }
@@ -164,6 +166,8 @@ mod tests {
         assert_eq!(written_at(&pairs), 27);
         let refused = br#"{"Results":null,"Errors":[{"OpIndex":1,"What":"no"}],"Index":0}"#;
         assert!(matches!(Outcome::parse(refused), Some(Outcome::Refused(why)) if why[0].op_index == 1));
-        assert!(Outcome::parse(b"<html>").is_none());
+        for foreign in ["<html>", "{}", r#"{"message":"no route"}"#] {
+            assert!(Outcome::parse(foreign.as_bytes()).is_none(), "{foreign}");
+        }
     }
 }

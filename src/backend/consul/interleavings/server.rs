@@ -103,7 +103,7 @@ impl Server for Memory {
                 reply(200, self.index, json!({ "ID": id }))
             }
             ("session", "list") => reply(200, self.index, json!([])),
-            ("session/renew", _) => reply(if is_there { 200 } else { 404 }, self.index, json!(session)),
+            ("session/renew", _) => reply(if is_there { 200 } else { 404 }, self.index, json!([{ "ID": session }])),
             ("session/info", _) => reply(200, self.index, json!(if is_there { vec![session] } else { vec![] })),
             ("session/destroy", _) => {
                 self.end(session);
