@@ -594,3 +594,27 @@ test("unlock() with a lockfilePath that is not locked leaves the file's other lo
     await assert.rejects(unlock(file, { lockfilePath: `${folder}.other` }), { code: "ENOTACQUIRED" })
     await release()
 })
+
+test("release() removes no folder that another holder made while the answer of its stat() was under way", async (t) => {
+    for (const isDeleted of [ false, true ]) {
+        const { file, folder } = place(t)
+        let meanwhile
+        const stat = (path, callback) => fs.stat(path, (...answer) => {
+            meanwhile?.()
+            callback(...answer)
+        })
+        const release = await lockfile.lock(file, { fs: { ...fs, stat }, stale: 2000 })
+        if (isDeleted)
+            rmdirSync(folder)
+        meanwhile = () => {
+            meanwhile = undefined
+            if (!isDeleted) {
+                Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2100)
+                rmdirSync(folder)
+            }
+            mkdirSync(folder)
+        }
+        assert.equal(await release().catch(({ code }) => code), isDeleted ? undefined : "ECOMPROMISED")
+        assert.ok(existsSync(folder))
+    }
+})

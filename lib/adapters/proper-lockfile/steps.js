@@ -21,6 +21,19 @@ function* canonical (file, options) {
 /** The time stamps of folders are compared with the clock on the wall. */
 const wallClock = () => Date.now() // eslint-disable-line no-restricted-properties
 
+/** An answer that took longer than this (milliseconds) may have waited for a blocked event loop, while the folder went stale and changed hands. */
+const FRESH = 500, LOOKS = 3
+
+/** For whoever changes the folder because of what it says. */
+function* freshStat (folder) {
+    for (let looks = 1; ; looks++) {
+        const began = performance.now()
+        const found = yield [ "stat", folder ]
+        if (performance.now() - began < FRESH || looks === LOOKS)
+            return found
+    }
+}
+
 /**
  * What the folder of a lock says.
  * @param {import("../../lock-file.js").FolderLock} [machine]
@@ -28,7 +41,7 @@ const wallClock = () => Date.now() // eslint-disable-line no-restricted-properti
  */
 function* look (folder, { stale }, machine) {
     try {
-        const found = yield [ "stat", folder ]
+        const found = yield* freshStat(folder)
         return found.mtime.getTime() < wallClock() - stale || machine?.wasAbandoned() ? found : "taken"
     }
     catch (error) {
@@ -105,10 +118,12 @@ function* give (lock) {
     const { folder, ino, times, isKept } = lock
     let found
     try {
-        found = yield [ "stat", folder ]
+        found = yield* freshStat(folder)
     }
-    catch {
-        // It has gone, or the next call says what is wrong.
+    catch (error) {
+        // Whatever is there by now is another's. Of other errors, the next call tells.
+        if (error.code === "ENOENT")
+            return
     }
     // The next folder often gets the same number, and some overlays give the same folder another one, but not while the addon has it open.
     if (found !== undefined && (isKept ? found.ino !== ino : !isOneOf(found.mtime, times)))
@@ -119,7 +134,7 @@ function* give (lock) {
 
 /** Sets the time of the folder again. Throws if somebody else did. */
 function* refresh (lock) {
-    const { mtime } = yield [ "stat", lock.folder ]
+    const { mtime } = yield* freshStat(lock.folder)
     if (lock.isOver)
         return
     if (!isOneOf(mtime, lock.times))
