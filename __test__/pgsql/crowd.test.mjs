@@ -289,3 +289,20 @@ test("readers that come together share a few commits, and have a token each", as
     const commits = (await readFile(join(server.folder, "log"), "utf8")).match(/execute .*pg_logical_emit_message/g).length
     assert.ok(commits < 100, `${commits} commits`)
 })
+
+test("readers that come together behind a writer ask about it a few times, and wait on one connection", async (t) => {
+    const server = await postgres(t, { password: true, config: [ "log_statement = 'all'" ] })
+    const id = freshId()
+    const [ readers, writer ] = [ await opened(t, server.url(id)), await opened(t, server.url(id, { connect_timeout: 31 })) ]
+    const first = await readers.lock({ shared: true })
+    const writing = writer.withLock(() => {})
+    await waitFor(async () => (await server.admin.locks()).some((lock) => !lock.granted), { what: "the writer to wait" })
+    const asked = Array.from({ length: 20 }, () => readers.lock({ shared: true }))
+    await waitFor(async () => (await server.admin.locks()).length > 2, { what: "a reader to wait" })
+    await first.release()
+    await Promise.all([ writing, ...asked ])
+    assert.equal((await server.admin.locks()).length, 1)
+    const looks = (await readFile(join(server.folder, "log"), "utf8")).match(/execute .*pg_blocking_pids/g).length
+    assert.ok(looks < 15, `${looks} looks`)
+    await readers.close()
+})

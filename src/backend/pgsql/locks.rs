@@ -115,20 +115,20 @@ impl Locks {
     /// Lets a reader join those of this process that have the lock or wait for it, if that passes no writer. All others get their own claim.
     async fn claim(self: &Rc<Self>, request: &Rc<Request>) -> Result<Option<Rc<Claim>>> {
         loop {
-            let others = self.claims.readers_before(request);
-            let is_awaited = match &others {
-                Some(others) => self.is_awaited(others).await?,
-                None => false,
+            let Some(others) = self.claims.readers_before(request) else {
+                return Ok(Some(self.claims.begin(request)));
             };
+            let is_awaited = self.is_awaited(&others).await?;
             if request.is_withdrawn() {
                 return Err(withdrawn());
             }
-            let others = match others {
-                Some(others) if !is_awaited => others,
-                _ => return Ok(Some(self.claims.begin(request))),
-            };
-            if others.state() == State::Ending {
+            // Meanwhile they may have left, or another reader with the same answer may have gone behind the writer.
+            let are_last = (self.claims.readers_before(request)).is_some_and(|last| Rc::ptr_eq(&last, &others));
+            if !are_last {
                 continue;
+            }
+            if is_awaited {
+                return Ok(Some(self.claims.begin(request)));
             }
             others.join(request);
             if others.state() == State::Held {
