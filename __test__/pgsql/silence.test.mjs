@@ -202,6 +202,19 @@ test("a silent connection for tokens is replaced although each call gives up ear
     await mutex.close()
 })
 
+test("a silent connection for tokens is replaced although it is a former user's, whose state the server does not show", async (t) => {
+    const server = await postgres(t, { database: "postgres" })
+    await server.admin.query("CREATE ROLE former LOGIN; CREATE ROLE present LOGIN")
+    const { port, forget } = await startBalancer(t, server)
+    let user = "former"
+    const mutex = await opened(t, server.url(freshId(), { ttl: LEASE }, port), { credentials: () => ({ user, password: "any" }) })
+    await mutex.withLock(() => {})
+    user = "present"
+    forget(1)
+    await mutex.withLock({ timeout: 120_000 }, () => {}).catch((error) => assert.equal(error.code, "ERR_LOCK_LOST"))
+    await mutex.close()
+})
+
 test("a token waits for its commit even if synchronous_commit is switched off after the login", async (t) => {
     const server = await postgres(t, { password: true, config: [ "wal_level = replica", "max_wal_senders = 1" ] })
     const [ held, mutex ] = [ await opened(t, server.url(freshId(), { ttl: 60 })), await opened(t, server.url(freshId(), { ttl: 60 })) ]

@@ -199,9 +199,13 @@ const SESSIONS: &str = "ROWS FROM (pg_catalog.unnest($1), pg_catalog.unnest($2),
      JOIN pg_catalog.pg_stat_activity a ON a.pid = s.pid AND COALESCE((EXTRACT(epoch FROM a.backend_start) * 1000000)::bigint = s.started, true) \
      AND (EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time()) * 1000000)::bigint = s.server";
 
-/// Those of the [`SESSIONS`] that execute something. One of another user passes for busy.
+/// Those of the [`SESSIONS`] that execute something, and do not wait for their client in the middle of it. The state of another user's session is not
+/// shown, but the lock that each transaction has on itself is.
 pub fn at_work() -> String {
-    format!("SELECT a.pid FROM {SESSIONS} WHERE COALESCE(a.state <> 'idle', true)")
+    format!(
+        "SELECT a.pid FROM {SESSIONS} WHERE a.wait_event_type IS DISTINCT FROM 'Client' \
+         AND (a.state = 'active' OR a.pid IN (SELECT l.pid FROM pg_catalog.pg_locks l WHERE l.locktype = 'virtualxid'))"
+    )
 }
 
 const DATABASE: &str = "l.database = (SELECT datid FROM pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid()))";
