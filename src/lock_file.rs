@@ -97,8 +97,11 @@ pub fn is_kept(path: &Path) -> bool {
 pub fn clear(path: &Path, modified: u64) -> bool {
     match clear_found(path, modified) {
         Ok(()) => true,
-        // Somebody else was quicker, and may have made a new one by now.
-        Err(error) => error.kind() == io::ErrorKind::NotFound,
+        // Somebody else was quicker, and may have made a new one by now. Or this process cannot look just now, and must not guess.
+        Err(error) => matches!(
+            error.raw_os_error(),
+            Some(libc::ENOENT | libc::EMFILE | libc::ENFILE | libc::ENOMEM)
+        ),
     }
 }
 

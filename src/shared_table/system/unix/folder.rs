@@ -93,12 +93,13 @@ impl Folder {
     fn give_rights(&self, file: &File) -> io::Result<()> {
         #[cfg(test)]
         crate::shared_table::tests::step();
-        // Only root gives a file away, and only a member of a group gives it to the group.
-        if fchown(file, Some(self.status.uid()), Some(self.status.gid())).is_err() {
-            let _ = fchown(file, None, Some(self.status.gid()));
-        }
+        // Only a member of a group gives a file to the group.
+        let _ = fchown(file, None, Some(self.status.gid()));
         // Who may only read the folder gets nothing: a lock on a byte of the gate, for which that is enough, keeps everybody out.
-        file.set_permissions(Permissions::from_mode((self.status.mode() & 0o222) * 3))
+        file.set_permissions(Permissions::from_mode((self.status.mode() & 0o222) * 3))?;
+        // Only root gives it away, and last: in a container, root may have no right to change the file of another.
+        let _ = fchown(file, Some(self.status.uid()), None);
+        Ok(())
     }
 }
 
