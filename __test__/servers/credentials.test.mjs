@@ -1,6 +1,7 @@
 // The option `credentials`: a function of the program that says user and password for each new connection.
 // time limit: 900 s
 import assert from "node:assert/strict"
+import { execFileSync } from "node:child_process"
 import { copyFile, mkdtemp, rm } from "node:fs/promises"
 import { createServer as createWeb } from "node:http"
 import { createServer as createTcp } from "node:net"
@@ -196,3 +197,16 @@ test("what says back all that it hears is quoted without the password", async (t
 test("credentials are for locks on servers", () => {
     assert.throws(() => new Mutex("spm:foo", { credentials () {} }), { code: "ERR_INVALID_ARG_TYPE" })
 })
+
+for (const name of Object.keys(KINDS))
+    test(`${name}: a certificate file that hangs stops no other lock`, { skip: process.platform === "win32" }, async (t) => {
+        const server = await servers[name](t, { tls: true })
+        const { files } = await replaceable(t)
+        await rm(files.ca)
+        execFileSync("mkfifo", [ files.ca ])
+        const [ hanging, other ] = [ new Mutex(server.url("foo", { ca: files.ca, connect_timeout: 1 })), new Mutex(server.url("foo")) ]
+        await assert.rejects(hanging.open(), { code: "ERR_CONNECT" })
+        await other.open()
+        await other.withLock(() => {})
+        await other.close()
+    })

@@ -4,20 +4,21 @@
 //! those that `NODE_EXTRA_CA_CERTS` names where no `ca` is given. [`Tls::Insecure`] checks only the handshake's signatures, if it can read the key. Files are read
 //! anew by each call, so that a reconnect sees a rotated certificate.
 
+mod files;
+mod lasting;
 pub mod system;
 
 use crate::error::{Error, Kind, Result};
 use crate::options::{RemoteOptions, Tls};
+use files::{aside, identity, roots, unusable};
+pub use lasting::Lasting;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{ResolvesClientCert, Resumption, WebPkiServerVerifier};
+use rustls::client::{WantsClientCert, WebPkiServerVerifier};
 use rustls::crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_signature};
-use rustls::sign::CertifiedKey;
-use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, OtherError, RootCertStore, SignatureScheme};
-use rustls_pki_types::pem::PemObject;
-use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::{CertificateError, ClientConfig, ConfigBuilder, DigitallySignedStruct, SignatureScheme};
+use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 use std::error::Error as StdError;
 use std::fmt::Display;
-use std::path::Path;
 use std::sync::Arc;
 
 /// Reasons for which rustls has no variant, by the names that it prints.
@@ -34,13 +35,29 @@ fn provider() -> CryptoProvider {
 
 /// The configuration of a TLS client after `options`, without ALPN.
 ///
-/// `Kind::Tls` names the file that cannot be read or used, and why.
-pub fn client_config(options: &RemoteOptions) -> Result<Arc<ClientConfig>> {
-    let builder = ClientConfig::builder_with_provider(Arc::new(provider()))
-        .with_safe_default_protocol_versions()
+/// `Kind::Tls` names the file that cannot be read or used, and why. `Kind::Connect`: the files hang.
+pub async fn client_config(options: &RemoteOptions) -> Result<ClientConfig> {
+    Ok(aside(options, load).await?.config)
+}
+
+/// What the files said at one time.
+#[derive(Debug)]
+struct Loaded {
+    config: ClientConfig,
+    verifier: Arc<dyn ServerCertVerifier>,
+}
+
+fn builder(verifier: Arc<dyn ServerCertVerifier>) -> Result<ConfigBuilder<ClientConfig, WantsClientCert>> {
+    let builder = ClientConfig::builder_with_provider(Arc::new(provider())).with_safe_default_protocol_versions();
+    Ok(builder
         .map_err(no_setup)?
         .dangerous()
-        .with_custom_certificate_verifier(verifier(options)?);
+        .with_custom_certificate_verifier(verifier))
+}
+
+fn load(options: &RemoteOptions) -> Result<Loaded> {
+    let verifier = verifier(options)?;
+    let builder = builder(verifier.clone())?;
     let config = match (options.crt.as_deref(), options.key.as_deref()) {
         (None, None) => builder.with_no_client_auth(),
         (None, Some(key)) => return Err(unusable("key", key, "was given without a certificate (`crt`)")),
@@ -55,20 +72,7 @@ pub fn client_config(options: &RemoteOptions) -> Result<Arc<ClientConfig>> {
             })?
         }
     };
-    Ok(Arc::new(config))
-}
-
-/// The same for a client that makes its connections by itself: each handshake reads the files anew.
-pub fn lasting_config(options: &RemoteOptions) -> Result<ClientConfig> {
-    let mut config = ClientConfig::clone(&*client_config(options)?);
-    // Who resumes a session looks at no certificate.
-    config.resumption = Resumption::disabled();
-    config.client_auth_cert_resolver = Arc::new(Identity(options.clone()));
-    let rule = Rule::Files(Box::new(options.clone()));
-    config
-        .dangerous()
-        .set_certificate_verifier(Arc::new(Verifier::new(rule)));
-    Ok(config)
+    Ok(Loaded { config, verifier })
 }
 
 /// How the server's certificate is judged.
@@ -88,22 +92,12 @@ fn no_setup(error: impl Display) -> Error {
     Error::new(Kind::Tls, "TLS cannot be set up").because(error)
 }
 
-/// A client's certificate chain and private key; without `key`, both come from the file `crt`.
-fn identity(crt: &Path, key: Option<&Path>) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)> {
-    let pem = read("crt", crt)?;
-    let chain = certificates(&pem, "crt", crt)?;
-    let pem = key.map_or(Ok(pem), |key| read("key", key))?;
-    // The parser's own message may quote a line of the key.
-    let key = PrivateKeyDer::from_pem_slice(&pem)
-        .map_err(|_| unusable("key", key.unwrap_or(crt), "contains no private key in PEM format"))?;
-    Ok((chain, key))
-}
-
 /// If a TLS failure is anywhere in the chain of causes of `error`, an error of `Kind::Tls` that says in plain words what is
 /// wrong with the connection to `peer` (`host:port`).
 pub fn describe(error: &(dyn StdError + 'static), peer: &str) -> Option<Error> {
     let cause = find(error)?;
     let what = match cause {
+        rustls::Error::Other(other) if other.0.is::<Error>() => return other.0.downcast_ref().cloned(),
         rustls::Error::InvalidCertificate(reason) => reject(reason),
         rustls::Error::InvalidMessage(_) => "the server does not speak TLS there".to_owned(),
         rustls::Error::AlertReceived(alert) => format!("the server ended the handshake (alert {alert:?})"),
@@ -162,64 +156,6 @@ fn find<'a>(error: &'a (dyn StdError + 'static)) -> Option<&'a rustls::Error> {
     None
 }
 
-fn roots(options: &RemoteOptions) -> Result<RootCertStore> {
-    let mut store = RootCertStore::empty();
-    if let Some(path) = options.ca.as_deref() {
-        for certificate in certificates(&read("ca", path)?, "ca", path)? {
-            store
-                .add(certificate)
-                .map_err(|error| unusable("ca", path, "contains an invalid certificate").because(error))?;
-        }
-        return Ok(store);
-    }
-    let found = system::load();
-    // Some systems carry roots that no parser likes; the others are enough.
-    store.add_parsable_certificates(found.certs);
-    if let Some(path) = &system::places().extra {
-        // As in Node.js, which warns at its start of a file that it cannot use.
-        let extra = read("ca", path).and_then(|pem| certificates(&pem, "ca", path));
-        store.add_parsable_certificates(extra.unwrap_or_default());
-    }
-    if store.is_empty() {
-        let error = Error::new(
-            Kind::Tls,
-            "the system has no CA certificates: name a file by option `ca`",
-        );
-        return Err(match found.errors.first() {
-            Some(cause) => error.because(cause),
-            None => error,
-        });
-    }
-    Ok(store)
-}
-
-fn certificates(pem: &[u8], option: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>> {
-    let found: Vec<_> = CertificateDer::pem_slice_iter(pem)
-        .collect::<Result<_, _>>()
-        // The parser's own message may quote the file, which may hold a key as well.
-        .map_err(|_| unusable(option, path, "is not a PEM file"))?;
-    if found.is_empty() {
-        return Err(unusable(option, path, "contains no certificate in PEM format"));
-    }
-    Ok(found)
-}
-
-fn read(option: &str, path: &Path) -> Result<Vec<u8>> {
-    std::fs::read(path).map_err(|error| unusable(option, path, "cannot be read").because(error))
-}
-
-fn unusable(option: &str, path: &Path, why: &str) -> Error {
-    let path = path.display().to_string();
-    // Whoever gives a private key in the place of its path, as PEM or that in base64, does not want it in a log.
-    let is_content = path.contains("-----BEGIN") || path.starts_with("LS0tLS1");
-    let message = if is_content {
-        format!("TLS: option `{option}` takes the path of a PEM file, not its content")
-    } else {
-        format!("TLS: the file {path} (option `{option}`) {why}")
-    };
-    Error::new(Kind::Tls, message)
-}
-
 /// Judges certificates in ways that rustls does not offer.
 #[derive(Debug)]
 struct Verifier {
@@ -233,8 +169,8 @@ enum Rule {
     Anything,
     /// Certificates that are in order, for whatever host name; only on explicit request.
     AnyName(Arc<WebPkiServerVerifier>),
-    /// What the options ask for, with what is in the files now.
-    Files(Box<RemoteOptions>),
+    /// What the options ask for, with what was in the files last.
+    Files(Arc<Lasting>),
 }
 
 impl Verifier {
@@ -250,7 +186,7 @@ impl Verifier {
         let accepts_any = match &self.rule {
             Rule::Anything => true,
             Rule::AnyName(_) => false,
-            Rule::Files(options) => options.tls == Tls::Insecure,
+            Rule::Files(files) => files.options.tls == Tls::Insecure,
         };
         match accepts_any && error.to_string().contains(VERSION_1) {
             true => Ok(HandshakeSignatureValid::assertion()),
@@ -280,10 +216,10 @@ impl ServerCertVerifier for Verifier {
                 )) => Ok(ServerCertVerified::assertion()),
                 verdict => verdict,
             },
-            Rule::Files(options) => {
-                let current = verifier(options).map_err(|error| rustls::Error::Other(OtherError(Arc::new(error))))?;
-                verify(&*current)
-            }
+            Rule::Files(files) => match files.last() {
+                Some(loaded) => verify(&*loaded.verifier),
+                None => Err(CertificateError::UnknownIssuer.into()),
+            },
         }
     }
 
@@ -312,25 +248,6 @@ impl ServerCertVerifier for Verifier {
     }
 }
 
-/// The client's certificate that is in the files now.
-#[derive(Debug)]
-struct Identity(RemoteOptions);
-
-impl ResolvesClientCert for Identity {
-    fn resolve(&self, issuers: &[&[u8]], schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
-        // Without a look at the server's side.
-        let config = client_config(&RemoteOptions {
-            tls: Tls::Insecure,
-            ..self.0.clone()
-        });
-        config.ok()?.client_auth_cert_resolver.resolve(issuers, schemes)
-    }
-
-    fn has_certs(&self) -> bool {
-        self.0.crt.is_some()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -344,7 +261,7 @@ mod tests {
 
     #[test]
     fn an_unreadable_ca_file_is_named() {
-        let error = client_config(&RemoteOptions {
+        let error = load(&RemoteOptions {
             ca: Some("/nowhere/ca.pem".into()),
             ..options()
         })
@@ -355,16 +272,8 @@ mod tests {
     }
 
     #[test]
-    fn a_key_in_the_place_of_its_path_is_not_told() {
-        for key in ["-----BEGIN PRIVATE KEY-----\nhunter2", "LS0tLS1CRUdJTihunter2"] {
-            let error = read("key", Path::new(key)).unwrap_err();
-            assert!(!format!("{error:?}").contains("hunter2"), "{error:?}");
-        }
-    }
-
-    #[test]
     fn a_key_without_a_certificate_is_refused() {
-        let error = client_config(&RemoteOptions {
+        let error = load(&RemoteOptions {
             tls: Tls::Insecure,
             key: Some("/nowhere/key.pem".into()),
             ..options()
@@ -375,7 +284,7 @@ mod tests {
 
     #[test]
     fn insecure_needs_no_roots_and_no_files() {
-        let config = client_config(&RemoteOptions {
+        let config = load(&RemoteOptions {
             tls: Tls::Insecure,
             ..options()
         });

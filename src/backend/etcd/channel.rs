@@ -8,7 +8,6 @@ use crate::url::Address;
 use etcd_client::Channel;
 use futures_util::future::TryFutureExt;
 use hyper_util::rt::TokioIo;
-use rustls::ClientConfig;
 use rustls_pki_types::ServerName;
 use std::io;
 use std::sync::Arc;
@@ -32,13 +31,13 @@ const SETTINGS: u8 = 4;
 
 /// A channel that connects with the first message and again whenever the connection was cut. Each `turn` begins with another
 /// address of a name that has several.
-pub fn lazy(address: &Address, options: &RemoteOptions, turn: u64) -> Result<Channel> {
+pub async fn lazy(address: &Address, options: &RemoteOptions, turn: u64) -> Result<Channel> {
     #[cfg(test)]
     if let Some(channel) = SIMULATED.with_borrow(|simulated| simulated.get(&address.port).cloned()) {
         return Ok(Channel::Custom(channel));
     }
     let authority = address.to_string();
-    let connector = connector(address, options, turn)?;
+    let connector = connector(address, options, turn).await?;
     let unusable = || Error::new(Kind::InvalidUrl, format!("etcd cannot be addressed as {authority}"));
     // The endpoint itself must not know of TLS, or it insists on a connector of its own; the origin is what the server sees.
     let origin = if connector.secure.is_some() { "https" } else { "http" };
@@ -72,11 +71,11 @@ thread_local! {
     pub static SIMULATED: std::cell::RefCell<std::collections::HashMap<u16, super::interleavings::Wire>> = std::cell::RefCell::default();
 }
 
-fn connector(address: &Address, options: &RemoteOptions, turn: u64) -> Result<Connector> {
+async fn connector(address: &Address, options: &RemoteOptions, turn: u64) -> Result<Connector> {
     let secure = match options.tls {
         Tls::Off => None,
         Tls::Verify | Tls::Insecure | Tls::Chain | Tls::Prefer => {
-            let mut config = ClientConfig::clone(&*tls::client_config(options)?);
+            let mut config = tls::client_config(options).await?;
             config.alpn_protocols = vec![b"h2".to_vec()];
             let name = tls::server_name(&address.host)?;
             Some((TlsConnector::from(Arc::new(config)), name))
@@ -127,7 +126,7 @@ async fn talk(address: &Address, options: &RemoteOptions) -> Option<Error> {
         let message = format!("etcd at {peer} hung up at the first words; perhaps it {does} (see option `tls`)");
         Some(Error::new(Kind::Connect, message).because(error))
     };
-    let mut stream = match connector(address, options, 0).ok()?.dial().await {
+    let mut stream = match connector(address, options, 0).await.ok()?.dial().await {
         Ok(stream) => stream,
         Err(error) => return hung_up(error),
     };

@@ -170,6 +170,11 @@ impl Link {
         Err(worst.unwrap_or_else(|| fault::silent(&self.peer(), self.limit)))
     }
 
+    /// Whether the server has refused an exchange for its token.
+    pub fn is_old_token(&self, error: &etcd_client::Error) -> bool {
+        matches!(fault::sort(error, "", &self.server.credentials), Fault::OldToken(_))
+    }
+
     /// How many new tokens are worth a try: the program may have another password by now.
     fn new_tokens(&self, fault: &Fault) -> u32 {
         match fault {
@@ -241,7 +246,7 @@ impl Link {
 async fn log_in(server: Server, at: usize, turn: u64, limit: Duration) -> Result<Arc<Connection>, Fault> {
     let (address, credentials) = (&server.addresses[at], &server.credentials);
     let peer = address.to_string();
-    let channel = lazy(address, &server.options, turn).map_err(Fault::Unusable)?;
+    let channel = lazy(address, &server.options, turn).await.map_err(Fault::Unusable)?;
     let given = credentials
         .current(server.options.connect_timeout)
         .await

@@ -298,7 +298,7 @@ async fn log_in(
     deadline: Instant,
 ) -> Result<Link> {
     let peer = address.to_string();
-    let tls = connector(login, address)?;
+    let tls = connector(login, address).await?;
     let limit = deadline - Instant::now();
     let wire = wire::open(address, found, limit, login.terms.ttl).await;
     let (wire, reached) = wire.map_err(|error| unreachable(address).because(error))?;
@@ -333,11 +333,11 @@ async fn log_in(
 type Connector = <tokio_postgres_rustls::MakeRustlsConnect as MakeTlsConnect<Wire>>::TlsConnect;
 
 /// A socket in the file system needs no encryption, as everywhere with PostgreSQL.
-fn connector(login: &Login, address: &Address) -> Result<Option<Connector>> {
+async fn connector(login: &Login, address: &Address) -> Result<Option<Connector>> {
     if address.host.starts_with('/') {
         return Ok(None);
     }
-    Ok(login.tls()?.map(|mut make| {
+    Ok(login.tls().await?.map(|mut make| {
         let Ok(connector) = MakeTlsConnect::<Wire>::make_tls_connect(&mut make, &address.host);
         connector
     }))

@@ -121,24 +121,26 @@ impl Login {
         }
         if config.get_user().is_none() {
             // As the driver does, which would not tell what is wrong: in a container, the user of the process may have no name.
-            let nameless = |_| {
+            let nameless = || {
                 Error::new(
                     Kind::Auth,
                     "no user for PostgreSQL: the user of this process has no name; write one into the URL, or set PGUSER",
                 )
             };
-            config.user(whoami::username().map_err(nameless)?);
+            // It may come from a directory server, for which this thread must not wait.
+            let name = tokio::task::spawn_blocking(|| whoami::username().ok()).await;
+            config.user(name.ok().flatten().ok_or_else(nameless)?);
         }
         Ok(config)
     }
 
     /// What encrypts a connection that is made now: the certificate files may have been replaced since the last one.
-    pub fn tls(&self) -> Result<Option<MakeRustlsConnect>> {
+    pub async fn tls(&self) -> Result<Option<MakeRustlsConnect>> {
         if self.options.tls == Tls::Off {
             return Ok(None);
         }
-        let config = tls::client_config(&self.options)?;
-        Ok(Some(MakeRustlsConnect::new((*config).clone())))
+        let config = tls::client_config(&self.options).await?;
+        Ok(Some(MakeRustlsConnect::new(config)))
     }
 
     /// The error of a server that has not answered within `connect_timeout`.

@@ -15,6 +15,7 @@ use std::cell::Cell;
 use std::cmp::Ordering;
 use std::collections::HashMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_rustls::TlsConnector;
@@ -146,7 +147,8 @@ async fn dial(peer: &Peer, address: Option<SocketAddr>, step: &Cell<&'static str
     if peer.server.options.tls == Tls::Off {
         return Ok(Box::new(stream));
     }
-    let connector = TlsConnector::from(tls::client_config(&peer.server.options)?);
+    step.set("the certificate files were not read in time");
+    let connector = TlsConnector::from(Arc::new(tls::client_config(&peer.server.options).await?));
     let name = tls::server_name(host)?;
     step.set("no answer to TLS in time (does the server speak TLS there?)");
     let stream = connector.connect(name, stream).await.map_err(|error| {

@@ -3,13 +3,15 @@
 use crate::backend::dial::resolve;
 use crate::backend::tls;
 use crate::error::{Error, Kind, Result};
-use crate::options::{RemoteOptions, Tls};
+use crate::options::Tls;
 use crate::url::Server;
 use reqwest::Client;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use tower::BoxError;
+use tower::util::MapFutureLayer;
 
 /// The addresses of the server's name, the one that answered last before the others: where one of them swallows what it is sent, only
 /// the first connection pays for finding out. After a silence, the next one begins.
@@ -49,6 +51,17 @@ pub fn socket(server: &Server) -> Option<&str> {
     (address.port == 0).then_some(address.host.as_str())
 }
 
+/// Makes a connection with the certificates that are in the files now.
+async fn with_files<T>(
+    files: Option<Arc<tls::Lasting>>,
+    connecting: impl Future<Output = Result<T, BoxError>>,
+) -> Result<T, BoxError> {
+    if let Some(files) = files {
+        files.read().await?;
+    }
+    connecting.await
+}
+
 /// `limit` is for connecting; each of several addresses has its share of it.
 pub fn client(
     server: &Server,
@@ -57,22 +70,18 @@ pub fn client(
     idle: Option<Duration>,
     limit: Duration,
 ) -> Result<Client> {
-    // Without TLS nobody asks for the configuration, and no root certificate needs to be there.
-    let config = match server.options.tls {
-        Tls::Off => tls::lasting_config(&RemoteOptions {
-            tls: Tls::Insecure,
-            ..RemoteOptions::default()
-        })?,
-        _ => tls::lasting_config(&server.options)?,
-    };
-    let builder = Client::builder();
+    let files = tls::Lasting::new(&server.options);
+    let builder = Client::builder().tls_backend_preconfigured(files.config()?);
+    let files = (server.options.tls != Tls::Off).then_some(files);
     #[cfg(unix)]
     let builder = match socket(server) {
         Some(path) => builder.unix_socket(path.to_owned()),
         None => builder,
     };
     builder
-        .tls_backend_preconfigured(config)
+        .connector_layer(MapFutureLayer::new(move |connecting| {
+            with_files(files.clone(), connecting)
+        }))
         .dns_resolver(Arc::new(Resolver(addresses.clone())))
         .connect_timeout(limit)
         .pool_max_idle_per_host(keep)

@@ -1,0 +1,131 @@
+//! The files of TLS. They may lie on a network file system that hangs, so they are never read on the runtime's thread, which keeps the leases.
+
+use super::system;
+use crate::error::{Error, Kind, Result};
+use crate::options::RemoteOptions;
+use parking_lot::Mutex;
+use rustls::RootCertStore;
+use rustls_pki_types::pem::PemObject;
+use rustls_pki_types::{CertificateDer, PrivateKeyDer};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Weak};
+use std::thread;
+use tokio::sync::{Mutex as Turn, oneshot};
+use tokio::time::timeout;
+
+/// One thread at a time reads the same files: where they hang, each attempt to connect would leave another one behind.
+static TURNS: Mutex<BTreeMap<[Option<PathBuf>; 3], Weak<Turn<()>>>> = Mutex::new(BTreeMap::new());
+
+fn turn_for(options: &RemoteOptions) -> Arc<Turn<()>> {
+    let mut turns = TURNS.lock();
+    turns.retain(|_, turn| turn.strong_count() > 0);
+    let known = turns
+        .entry([&options.ca, &options.crt, &options.key].map(Clone::clone))
+        .or_default();
+    let turn = known.upgrade().unwrap_or_default();
+    *known = Arc::downgrade(&turn);
+    turn
+}
+
+/// Lets another thread `read` the files that `options` name.
+pub async fn aside<T: Send + 'static>(options: &RemoteOptions, read: fn(&RemoteOptions) -> Result<T>) -> Result<T> {
+    let limit = options.patience();
+    let unread = || {
+        Error::new(
+            Kind::Connect,
+            format!("TLS: the certificate files could not be read in {limit:?}"),
+        )
+    };
+    let reading = async {
+        let (turn, options) = (turn_for(options).lock_owned().await, options.clone());
+        let (answer, answered) = oneshot::channel();
+        let work = move || drop((answer.send(read(&options)), turn));
+        let thread = thread::Builder::new().name("ipc-mutex tls".into()).spawn(work);
+        thread.map_err(|error| unread().because(error))?;
+        answered.await.map_err(|_| unread())?
+    };
+    timeout(limit, reading).await.map_err(|_| unread())?
+}
+
+/// A client's certificate chain and private key; without `key`, both come from the file `crt`.
+pub fn identity(crt: &Path, key: Option<&Path>) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)> {
+    let pem = read("crt", crt)?;
+    let chain = certificates(&pem, "crt", crt)?;
+    let pem = key.map_or(Ok(pem), |key| read("key", key))?;
+    // The parser's own message may quote a line of the key.
+    let key = PrivateKeyDer::from_pem_slice(&pem)
+        .map_err(|_| unusable("key", key.unwrap_or(crt), "contains no private key in PEM format"))?;
+    Ok((chain, key))
+}
+
+pub fn roots(options: &RemoteOptions) -> Result<RootCertStore> {
+    let mut store = RootCertStore::empty();
+    if let Some(path) = options.ca.as_deref() {
+        for certificate in certificates(&read("ca", path)?, "ca", path)? {
+            store
+                .add(certificate)
+                .map_err(|error| unusable("ca", path, "contains an invalid certificate").because(error))?;
+        }
+        return Ok(store);
+    }
+    let found = system::load();
+    // Some systems carry roots that no parser likes; the others are enough.
+    store.add_parsable_certificates(found.certs);
+    if let Some(path) = &system::places().extra {
+        // As in Node.js, which warns at its start of a file that it cannot use.
+        let extra = read("ca", path).and_then(|pem| certificates(&pem, "ca", path));
+        store.add_parsable_certificates(extra.unwrap_or_default());
+    }
+    if store.is_empty() {
+        let error = Error::new(
+            Kind::Tls,
+            "the system has no CA certificates: name a file by option `ca`",
+        );
+        return Err(match found.errors.first() {
+            Some(cause) => error.because(cause),
+            None => error,
+        });
+    }
+    Ok(store)
+}
+
+fn certificates(pem: &[u8], option: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>> {
+    let found: Vec<_> = CertificateDer::pem_slice_iter(pem)
+        .collect::<Result<_, _>>()
+        // The parser's own message may quote the file, which may hold a key as well.
+        .map_err(|_| unusable(option, path, "is not a PEM file"))?;
+    if found.is_empty() {
+        return Err(unusable(option, path, "contains no certificate in PEM format"));
+    }
+    Ok(found)
+}
+
+fn read(option: &str, path: &Path) -> Result<Vec<u8>> {
+    std::fs::read(path).map_err(|error| unusable(option, path, "cannot be read").because(error))
+}
+
+pub fn unusable(option: &str, path: &Path, why: &str) -> Error {
+    let path = path.display().to_string();
+    // Whoever gives a private key in the place of its path, as PEM or that in base64, does not want it in a log.
+    let is_content = path.contains("-----BEGIN") || path.starts_with("LS0tLS1");
+    let message = if is_content {
+        format!("TLS: option `{option}` takes the path of a PEM file, not its content")
+    } else {
+        format!("TLS: the file {path} (option `{option}`) {why}")
+    };
+    Error::new(Kind::Tls, message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_in_the_place_of_its_path_is_not_told() {
+        for key in ["-----BEGIN PRIVATE KEY-----\nhunter2", "LS0tLS1CRUdJTihunter2"] {
+            let error = read("key", Path::new(key)).unwrap_err();
+            assert!(!format!("{error:?}").contains("hunter2"), "{error:?}");
+        }
+    }
+}
