@@ -256,16 +256,13 @@ describe("a module that NODE_OPTIONS loads, such as tracing, and that ends progr
         assert.equal((await job.end()).code, 3)
     })
 
-    test("frees no lock under which the command still works, even if it listens late", { skip: process.platform !== "linux" }, async (t) => {
-        const url = server.url("traced", { ...PATIENT, ttl: 2 })
-        const alone = [ "--", "flock", "-n", join(place(t).folder, "alone") ]
-        const work = [ ...alone, "sh", "-c", "trap '' TERM; echo works; exec sleep 1000" ]
-        // The program listens for uncaught exceptions in the same step in which it removes the listeners of signals.
-        const late = `process.on('newListener',(name)=>name==='uncaughtException'&&setImmediate(()=>${LISTEN}))`
-        const job = start(t, "ipc-mutex", [ "exec", url, ...work ], loading(late))
-        await job.says("works")
-        job.signal("SIGTERM")
-        assert.equal((await run(t, "ipc-mutex", [ "exec", url, ...alone, "echo", "alone" ])).stdout, "alone\n")
+    test("runs in the command, and not beside it", { skip: process.platform === "win32" }, async (t) => {
+        const preload = join(place(t).folder, "with space.cjs")
+        writeFileSync(preload, "process.env.SET = 'set'; setImmediate(() => console.log(process.argv.length > 1 ? 'beside' : 'in'))")
+        const NODE_OPTIONS = `--no-deprecation -r "${preload}" --require=${JSON.stringify(preload)}`
+        const print = "console.log(process.env.NODE_OPTIONS, process.env.SET, process.env.IPC_MUTEX_NODE_OPTIONS)"
+        const { stdout } = await run(t, "ipc-mutex", [ "exec", freshUrl(), "--", process.execPath, "-e", print ], { env: { NODE_OPTIONS } })
+        assert.equal(stdout, `${NODE_OPTIONS} set undefined\nin\n`)
     })
 })
 

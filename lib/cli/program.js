@@ -3,6 +3,7 @@
 // First, before anything is opened.
 require("./inherited.js")
 const { EXIT, Exit, unwritten, verdict } = require("./exit.js")
+const { shedPreloads } = require("./preloads.js")
 const { Speaker } = require("./say.js")
 const { version } = require("../../package.json")
 
@@ -18,10 +19,11 @@ const { version } = require("../../package.json")
  * @param {string[]} args
  */
 async function main ({ name, help, read }, args) {
+    shedPreloads()
     const speaker = new Speaker(name, isWritable)
     speaker.takeOverStderr()
     process.on("uncaughtException", (error) => leave(error, speaker))
-    // What NODE_OPTIONS loads, such as tracing, often ends the process at a signal, while the command still works.
+    // A module that is loaded all the same, as on Windows, often ends the process at a signal, while the command still works.
     for (const event of process.eventNames().filter((each) => /^SIG/.test(String(each))))
         process.removeAllListeners(event)
     process.removeAllListeners("warning")

@@ -57,7 +57,7 @@ class Speaker {
         this.#write(`${this.program}: ${oneLine(text)}\n`)
     }
 
-    /** From now on, what NODE_DEBUG and preloaded modules write to a pipe goes the same way, and cannot stop this program either. */
+    /** From now on, what NODE_DEBUG writes to a pipe goes the same way, and cannot stop this program either. */
     takeOverStderr () {
         if (this.#terminal)
             return

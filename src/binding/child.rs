@@ -43,6 +43,7 @@ pub const FUNCTIONS: &[Function] = &[
     ("dieOfSignal", die_of_signal),
     ("exitNow", exit_now),
     ("isWritable", is_writable),
+    ("startOver", start_over),
 ];
 
 /// The first byte of what the pipe says.
@@ -101,6 +102,17 @@ entry! {
             }
             Err(error) => js.int(-error.raw_os_error().unwrap_or(libc::EINVAL)),
         }
+    }
+}
+
+entry! {
+    /// `startOver(start, words, descriptors)`: replaces this process. `start` is Node.js, its options and the script, `words` the script's arguments,
+    /// each separated by NUL; `descriptors` as above. Returns if that is not possible.
+    start_over(3) |js, args| {
+        let [start, words] = [args[0], args[1]].map(|text| js.string(text).unwrap_or_default());
+        // SAFETY: JavaScript passes an Int32Array, and nobody else uses it meanwhile.
+        start::start_over(&start, &words, unsafe { js.slice::<i32>(args[2]) });
+        js.undefined()
     }
 }
 

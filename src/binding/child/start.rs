@@ -96,6 +96,18 @@ pub fn start(
     Ok(listening.into_raw_fd())
 }
 
+/// Replaces this process by the program that `start` names, with `words` as its last arguments and these descriptors open. Returns only if that fails.
+pub fn start_over(start: &str, words: &str, descriptors: &[RawFd]) {
+    let mut options = start.split('\0');
+    let program = options.next().unwrap_or_default();
+    block_streams();
+    for descriptor in (0..=2).chain(descriptors.iter().copied()) {
+        // SAFETY: numbers only.
+        unsafe { libc::fcntl(descriptor, libc::F_SETFD, 0) };
+    }
+    let _ = Command::new(program).args(options).args(as_given(words)).exec();
+}
+
 /// The words, separated by NUL, as this process was given them: JavaScript has lost what is not UTF-8.
 fn as_given(words: &str) -> Vec<OsString> {
     let words: Vec<&str> = words.split('\0').collect();
