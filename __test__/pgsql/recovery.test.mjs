@@ -194,3 +194,16 @@ test("a reader that is granted the lock beside its former session ends that sess
         await Promise.all([ writer.release(), reader.close() ])
     }
 })
+
+test("after a cut, the session that has ended the former ones does not keep the next one out of a small pool", async (t) => {
+    const server = await postgres(t, { database: "postgres" })
+    const relay = await startRelay(t, await pgbouncer(t, server, { mode: "session", config: [ "default_pool_size = 2" ] }))
+    const mutex = await opened(t, server.url("foo", { connect_timeout: 10 }, relay.port))
+    await mutex.acquire()
+    const lost = once(mutex, "lost")
+    relay.cut()
+    await lost
+    await waitFor(async () => (await pids(server, true)).length === 0, { what: "the former session to be ended" })
+    await mutex.acquire({ timeout: 120_000 })
+    await mutex.close()
+})

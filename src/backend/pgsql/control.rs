@@ -80,6 +80,7 @@ pub struct Control {
     standing: Rc<Standing>,
     pub tokens: Rc<Standing>,
     patients: RefCell<Vec<Weak<Patient>>>,
+    ending: SingleFlight<Result<()>>,
 }
 
 impl Control {
@@ -89,6 +90,7 @@ impl Control {
             standing: Standing::new(login, Purpose::Service),
             tokens: Standing::new(login, Purpose::Service),
             patients: RefCell::default(),
+            ending: SingleFlight::default(),
         }
     }
 
@@ -128,7 +130,17 @@ impl Control {
     ///
     /// # Errors
     /// The server has not confirmed it for all.
-    pub async fn end_left_behind(&self) -> Result<()> {
+    pub async fn end_left_behind(self: &Rc<Self>) -> Result<()> {
+        if self.login.left_behind.borrow().is_empty() {
+            return Ok(());
+        }
+        // A cut leaves every request of its session with the same wish.
+        let this = self.clone();
+        self.ending.join(async move { this.end_all().await }).await
+    }
+
+    /// Ends only when the list is empty, so it also serves whoever has added to the list meanwhile.
+    async fn end_all(&self) -> Result<()> {
         let deadline = Instant::now() + END;
         loop {
             let former = self.login.left_behind.borrow().clone();

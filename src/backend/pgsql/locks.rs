@@ -239,7 +239,7 @@ impl Locks {
     /// Takes the lock on the main session if it is free. To PostgreSQL a session is one owner, which would be granted its own locks again: so it is
     /// asked only for what no claim has there.
     async fn try_on_main(&self, claim: &Rc<Claim>) -> Result<bool> {
-        let main = self.main.session().await?;
+        let main = self.main.session().await.inspect_err(|_| self.make_room())?;
         while let Some(other) = self.claims.other_at(&main, claim) {
             if other.state() != State::Ending {
                 return Ok(false);

@@ -246,10 +246,11 @@ pub fn mark(marker: i32) -> String {
 /// One behind a pooler is ours only while it has its marker. One of another user is not ours to end, nor can it be
 /// told from a later one without a marker: while it has to do with a lock, it passes for the one it was.
 pub fn terminate() -> String {
+    let may_end = "a.backend_start IS NOT NULL AND (pg_catalog.pg_has_role(a.usesysid, 'USAGE') OR pg_catalog.pg_has_role('pg_signal_backend', 'USAGE'))";
     format!(
-        "SELECT s.pid, CASE WHEN a.backend_start IS NOT NULL THEN pg_catalog.pg_terminate_backend(s.pid) END \
+        "SELECT s.pid, CASE WHEN {may_end} THEN pg_catalog.pg_terminate_backend(s.pid) END \
          FROM {SESSIONS} \
-         WHERE s.marker IS NULL AND a.backend_start IS NOT NULL OR EXISTS (SELECT FROM pg_catalog.pg_locks l WHERE l.pid = s.pid AND l.locktype = 'advisory' \
+         WHERE s.marker IS NULL AND {may_end} OR EXISTS (SELECT FROM pg_catalog.pg_locks l WHERE l.pid = s.pid AND l.locktype = 'advisory' \
          AND (s.marker IS NULL OR (l.classid::bigint, l.objid::bigint, l.objsubid) = ({MARKERS}, s.marker, 2)))"
     )
 }

@@ -1,6 +1,7 @@
 //! Connections that nobody needs go back to the server.
 
 use super::Locks;
+use crate::backend::pgsql::request::Claim;
 use crate::url::Server;
 use std::cell::Cell;
 use std::rc::Rc;
@@ -41,6 +42,14 @@ impl Locks {
             self.main.close();
             let _ = self.control.close();
             self.login.home.set(None);
+        }
+    }
+
+    /// The main session could not be opened. In a pool that is nearly full, sessions that look after nothing may be what keeps it out.
+    pub fn make_room(&self) {
+        let is_at_server = |claim: &Claim| claim.session().is_some();
+        if self.claims.all(is_at_server).is_empty() {
+            let _ = self.control.close();
         }
     }
 
