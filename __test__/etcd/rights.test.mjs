@@ -213,3 +213,13 @@ test("a user hands a lock to, and shares one with, a process that has locks on w
     for (const lock of [ kept, ...readers ])
         await lock.release()
 })
+
+test("a message that is refused for its old token leaves nothing behind", async (t) => {
+    const { server } = await withBob(t, "foo")
+    const mutex = await opened(t, server.url("foo", {}, AS_BOB))
+    await mutex.withLock(() => {})
+    // That ends his tokens.
+    await server.admin.call("/v3/auth/user/changepw", { name: "bob", password: SECRET })
+    await mutex.withLock(() => {})
+    assert.deepEqual((await server.admin.keys()).map(({ key }) => key), [])
+})

@@ -10,6 +10,7 @@
 
 use super::fault::Fault;
 use super::link::{Connection, Link};
+use super::store::probe;
 use crate::clock;
 use crate::core::time::Moment;
 use crate::error::{Error, Kind};
@@ -52,9 +53,12 @@ impl Renewal {
 /// Keeps a lease alive once, which is still to be proven. [`Fault::LeaseGone`] if it has ended.
 pub async fn keep_alive(link: &Link, lease: i64) -> Result<Renewal, Fault> {
     let sent = clock::now();
-    let answer = link
-        .call(async |to: Arc<Connection>| Ok(ask_to_keep_alive(&to, lease).await?))
-        .await?;
+    let ask = || link.call(async |to: Arc<Connection>| Ok(ask_to_keep_alive(&to, lease).await?));
+    let mut answer = ask().await?;
+    // A leader that was paused says so of a lease that its successor has granted, until it has caught up. In doubt the lease has ended.
+    if answer.ttl <= 0 && probe(link).await.is_ok() {
+        answer = ask().await.unwrap_or(answer);
+    }
     let ttl = duration(answer.ttl).ok_or(Fault::LeaseGone)?;
     let term = Some(answer.header.map_or(0, |header| header.raft_term));
     Ok(Renewal { lease, sent, ttl, term })

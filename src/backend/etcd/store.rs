@@ -50,7 +50,7 @@ pub struct Etcd {
     /// So many holds begin to be watched at a time: renewals must not queue behind thousands.
     pub beginning: Rc<Semaphore>,
     taking: Arc<Semaphore>,
-    /// The same for releases that put a key under a waiter's lease.
+    /// The same for releases that put a key under a lease: a waiter's, or a tombstone under our own.
     pub handing: Semaphore,
     pub gaps: Arc<Semaphore>,
     pub messages: RefCell<HashMap<Owner, LastMessage>>,
@@ -174,11 +174,16 @@ impl Etcd {
                 .link
                 .call(async |to: Arc<Connection>| {
                     messages.set(messages.get() + 1);
-                    match self.bundles.send(&to, id, txn.clone()).await {
+                    let result = match self.bundles.send(&to, id, txn.clone()).await {
                         Some(result) => result,
                         // Refused in company, which has done nothing.
-                        None => Ok(bundle::send_alone(to, txn.clone()).await?.into()),
-                    }
+                        None => bundle::send_alone(to, txn.clone()).await.map(Answer::from),
+                    };
+                    // Nor has one with an old token, and it cannot arrive any more.
+                    messages.set(
+                        messages.get() - u32::from(result.as_ref().is_err_and(|error| self.link.is_old_token(error))),
+                    );
+                    result
                 })
                 .await;
             (result, messages.get() > 1)
