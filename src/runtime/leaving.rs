@@ -80,7 +80,8 @@ pub async fn undo(entry: Rc<Entry>, request: Rc<Request>) {
     let limit = entry.server.options.connect_timeout;
     let first = attempt(&entry, &request, Instant::now() + limit, None).await;
     if let Err(error) = first {
-        let mut kind = error.kind;
+        let counted = |before, error: &Error| if error.kind == Kind::Connect { 0 } else { before + 1 };
+        let mut refusals = counted(0, &error);
         entry.leftovers.add(&request.ask.id, error);
         finish(&entry, &request);
         let (mut pause, mut patience, mut turn) = (Pause::new(), limit, None);
@@ -92,7 +93,7 @@ pub async fn undo(entry: Rc<Entry>, request: Rc<Request>) {
             // Holds skip the limit, because they block others. The rest may be thousands that never reached the server.
             if request.ask.stage.get() != Stage::Held {
                 drop(turn.take());
-                turn = entry.leftovers.turn(kind).await;
+                turn = entry.leftovers.turn(refusals).await;
             }
             // One try may need several answers, each of which may take nearly `limit`: cut off too soon every time, it would never get to the last.
             patience = (patience * 2).min(limit * LONGEST_TRY);
@@ -101,7 +102,7 @@ pub async fn undo(entry: Rc<Entry>, request: Rc<Request>) {
             }
             match attempt(&entry, &request, Instant::now() + patience, None).await {
                 Ok(_) => break,
-                Err(error) => kind = error.kind,
+                Err(error) => refusals = counted(refusals, &error),
             }
         }
         entry.leftovers.remove(&request.ask.id);
