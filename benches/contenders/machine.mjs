@@ -1,7 +1,7 @@
 // Locks between unrelated processes of one machine.
 import { spawn } from "node:child_process"
 import { once } from "node:events"
-import { writeFileSync } from "node:fs"
+import { openSync, writeFileSync } from "node:fs"
 import { createRequire } from "node:module"
 import { connect, createServer } from "node:net"
 import { join } from "node:path"
@@ -58,6 +58,7 @@ export function tokenBySocket ({ folder }) {
 
 class Token {
     #isMine = false
+    #isThrown = false
     #socket
     #come
 
@@ -65,6 +66,9 @@ class Token {
         this.#socket = socket
         socket.on("data", () => this.come())
         socket.on("error", () => {})
+        // The first release may come before the connection is accepted.
+        if (this.#isThrown)
+            socket.write("t")
     }
 
     come () {
@@ -80,6 +84,7 @@ class Token {
 
     release () {
         this.#isMine = false
+        this.#isThrown = true
         this.#socket?.write("t")
     }
 }
@@ -131,5 +136,26 @@ export function flock ({ folder }) {
                 await ended
             }
         }
+    } }
+}
+
+/** flock(2). The form that waits does so on a thread of libuv's pool. */
+export function fsExt ({ folder }) {
+    const { flock: lock, flockSync } = require("fs-ext")
+    return { lock (id) {
+        const file = openSync(fileOf(folder, id))
+        return {
+            acquire: () => new Promise((resolve, reject) => lock(file, "ex", (error) => error ? reject(error) : resolve())),
+            release: () => flockSync(file, "un")
+        }
+    } }
+}
+
+/** The same with a blocked event loop while it waits. */
+export function fsExtSync ({ folder }) {
+    const { flockSync } = require("fs-ext")
+    return { lock (id) {
+        const file = openSync(fileOf(folder, id))
+        return { acquire: () => flockSync(file, "ex"), release: () => flockSync(file, "un") }
     } }
 }

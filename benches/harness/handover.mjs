@@ -1,5 +1,5 @@
 // Measurements in which several processes of one contender take part.
-import { withAgents } from "./agents.mjs"
+import { Agent, withAgents } from "./agents.mjs"
 import { now, sleep } from "./clock.mjs"
 import { Overlap, checkHolds } from "./exclusion.mjs"
 import { added, counting } from "./profile.mjs"
@@ -43,6 +43,25 @@ export function handOver (contender, target, { milliseconds, least = 7, profile 
         const measured = times.slice(times.length > 50 ? 10 : 1)
         return { p50: percentile(measured, 0.5), p99: percentile(measured, 0.99), usage }
     })
+}
+
+/** @returns nanoseconds from the SIGKILL of a holder to the end of acquire() in the process that waited; the median of several */
+export async function killed (contender, target, { quick }) {
+    const times = []
+    while (times.length < (quick ? 3 : 9))
+        await withAgents(1, contender, target, async (waiter) => {
+            const id = freshId("killed"), holder = new Agent(contender, target)
+            await holder.call("open")
+            await holder.call("acquire", { id })
+            await waiter.call("prime", { id })
+            const granted = waiter.call("acquire", { id })
+            await sleep(50)
+            const left = now()
+            process.kill(holder.pid, "SIGKILL")
+            times.push(await granted - left)
+            await holder.exited
+        })
+    return { p50: percentile(times, 0.5) }
 }
 
 /** So many processes on one lock for a while. @returns pairs per second times Jain's index, and both apart */

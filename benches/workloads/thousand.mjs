@@ -1,5 +1,6 @@
-// Many mutexes of one process on one server.
+// Many mutexes of one process.
 import { now } from "../harness/clock.mjs"
+import { percentile } from "../harness/statistics.mjs"
 
 function memory () {
     globalThis.gc()
@@ -49,4 +50,15 @@ export async function thousand ({ client, count }) {
     const bytes = (idle - before) / MEASURED / count
     await Promise.all(locks.map((lock) => lock.acquire()))
     return { open: time, all: opened.length, bytes, heldBytes: bytes + (memory() - idle) / count }
+}
+
+/** Opens so many, one after the other. @returns nanoseconds for each but the first */
+export async function opens ({ client, count }) {
+    const times = []
+    for (let at = 0; at < count; at++) {
+        const begun = now()
+        await client.lock(`bench-${at}`)
+        times.push(now() - begun)
+    }
+    return { open: percentile(times.slice(1), 0.5) }
 }
