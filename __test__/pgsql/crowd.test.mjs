@@ -306,3 +306,14 @@ test("readers that come together behind a writer ask about it a few times, and w
     assert.ok(looks < 15, `${looks} looks`)
     await readers.close()
 })
+
+test("a try that a waiting reader has joined is answered at once", async (t) => {
+    const server = await postgres(t)
+    const id = freshId()
+    const [ readers, writer ] = [ await opened(t, server.url(id)), await opened(t, server.url(id, { connect_timeout: 31 })) ]
+    await writer.acquire()
+    const [ tried, waiting ] = [ readers.tryLock({ shared: true }), readers.withLock({ shared: true }, () => {}) ]
+    assert.equal(await tried, null)
+    await writer.release()
+    await waiting
+})

@@ -1,6 +1,7 @@
 //! What this process has at one server: the requests, and how each gets its lock, keeps it and gives it back.
 
 mod idle;
+mod readers;
 
 use super::control::{Control, Standing};
 use super::key::Keys;
@@ -13,7 +14,6 @@ use super::tokens::Tokens;
 use super::waiting::{Waiting, until_next_look};
 use crate::backend::background::Lasting;
 use crate::backend::{Ask, Context, Owner, Refusal, Released, Taken};
-use crate::clock;
 use crate::core::mode::Mode;
 use crate::error::{Error, Result};
 use crate::url::Server;
@@ -96,7 +96,12 @@ impl Locks {
                 self.requests
                     .borrow_mut()
                     .insert(request.ask.owner.clone(), request.clone());
-                Lasting::new(self.clone().serve(request.clone())).await;
+                tokio::select! {
+                    biased;
+                    () = Lasting::new(self.clone().serve(request.clone())) => {}
+                    // A try that waiting readers have joined is answered before they are.
+                    _ = request.leaves(|phase| matches!(phase, Phase::Asking)), if request.ask.mode == Mode::Shared => {}
+                }
                 request
             }
         };
@@ -110,51 +115,6 @@ impl Locks {
             Ok(None) => {}
             Err(error) => request.enters(Phase::Refused(error.into())),
         }
-    }
-
-    /// Lets a reader join those of this process that have the lock or wait for it, if that passes no writer. All others get their own claim.
-    async fn claim(self: &Rc<Self>, request: &Rc<Request>) -> Result<Option<Rc<Claim>>> {
-        loop {
-            let Some(others) = self.claims.readers_before(request) else {
-                return Ok(Some(self.claims.begin(request)));
-            };
-            let is_awaited = self.is_awaited(&others).await?;
-            if request.is_withdrawn() {
-                return Err(withdrawn());
-            }
-            // Meanwhile they may have left, or another reader with the same answer may have gone behind the writer.
-            let are_last = (self.claims.readers_before(request)).is_some_and(|last| Rc::ptr_eq(&last, &others));
-            if !are_last {
-                continue;
-            }
-            if is_awaited {
-                return Ok(Some(self.claims.begin(request)));
-            }
-            others.join(request);
-            if others.state() == State::Held {
-                self.complete(request.clone()).await;
-            }
-            return Ok(None);
-        }
-    }
-
-    /// Whether a writer stands behind these readers in the server's queue. As long as they are not in the queue themselves, nobody does.
-    async fn is_awaited(&self, readers: &Claim) -> Result<bool> {
-        let Some(session) = readers.session().filter(|_| readers.state() != State::Trying) else {
-            return Ok(false);
-        };
-        // Each question scans the server's whole lock table, before the heartbeats. One that was sent after this reader came serves it too.
-        let came = clock::now();
-        let mut last = readers.last_look.lock().await;
-        if let Some((_, answer)) = last.filter(|(sent, _)| *sent > came) {
-            return Ok(answer);
-        }
-        let (main, sent) = (self.main.session().await?, clock::now());
-        let is_awaited = async |_| {
-            main.call(Verb::IsAwaited, Mode::Shared, readers.key, Some(session.id.pid))
-                .await
-        };
-        Ok(last.insert((sent, uncancelled(is_awaited).await?)).1)
     }
 
     /// Sees a claim through until its requests have the lock, or know why not.
