@@ -226,7 +226,8 @@ impl Consul {
             if matches!(&answer, Err(fault) if fault.unanswered) {
                 doubted.doubtful.set(true);
             }
-            if doubted.doubtful.get() || matches!(answer, Ok(Outcome::Done(_))) {
+            // Also if it was refused: a balancer may have sent it twice.
+            if doubted.doubtful.get() || answer.is_ok() {
                 doubted.is_known.set(true);
             }
             answer
