@@ -25,6 +25,8 @@ if queued and attempt == 'wait' then
     wait()
 end
 local may_enter = settle()
+-- A place that was overdue is gone now.
+queued = queued and call('ZSCORE', QUEUE, owner)
 local answer = extend(owner, ttl)
 if not answer and not queued and may_enter and (state == 'free' or mode == 's') then
     answer = take(owner, mint(fenced), mode, fenced, ttl, channel, info)

@@ -15,6 +15,10 @@ for at = 2, #ARGV do
         keep(tonumber(ttl), QUEUE, BEATS, INFO)
     end
 end
+-- Those that died behind a waiter who lives never come to the head of the queue.
+for _, owner in ipairs(call('ZRANGEBYSCORE', BEATS, '-inf', text(now), 'LIMIT', 0, 100)) do
+    forget_waiter(owner)
+end
 settle()
 for at = 2, #ARGV do
     local owner = ARGV[at]
