@@ -7,24 +7,26 @@ use parking_lot::Mutex;
 use rustls::RootCertStore;
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::thread;
 use tokio::sync::{Mutex as Turn, oneshot};
 use tokio::time::timeout;
 
-/// One thread at a time reads the same files: where they hang, each attempt to connect would leave another one behind.
-static TURNS: Mutex<BTreeMap<[Option<PathBuf>; 3], Weak<Turn<()>>>> = Mutex::new(BTreeMap::new());
+/// The paths of `ca`, `crt` and `key`.
+type Paths = [Option<PathBuf>; 3];
 
+/// One thread at a time reads the same files: where they hang, each attempt to connect would leave another one behind.
 fn turn_for(options: &RemoteOptions) -> Arc<Turn<()>> {
+    static TURNS: Mutex<Vec<(Paths, Arc<Turn<()>>)>> = Mutex::new(Vec::new());
+    let paths = [&options.ca, &options.crt, &options.key].map(Clone::clone);
     let mut turns = TURNS.lock();
-    turns.retain(|_, turn| turn.strong_count() > 0);
-    let known = turns
-        .entry([&options.ca, &options.crt, &options.key].map(Clone::clone))
-        .or_default();
-    let turn = known.upgrade().unwrap_or_default();
-    *known = Arc::downgrade(&turn);
+    turns.retain(|(_, turn)| Arc::strong_count(turn) > 1);
+    if let Some((_, turn)) = turns.iter().find(|(known, _)| *known == paths) {
+        return turn.clone();
+    }
+    let turn = Arc::<Turn<()>>::default();
+    turns.push((paths, turn.clone()));
     turn
 }
 
