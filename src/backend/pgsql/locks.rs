@@ -22,6 +22,7 @@ use idle::Idle;
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::rc::{Rc, Weak};
+use tokio::sync::Semaphore;
 
 /// What this process has at one server.
 pub struct Locks {
@@ -34,6 +35,8 @@ pub struct Locks {
     tokens: Rc<Tokens>,
     keys: Keys,
     idle: Idle,
+    /// Questions whether a writer waits, at a time. Each scans the server's whole lock table, before the heartbeats.
+    looking: Semaphore,
 }
 
 impl Locks {
@@ -64,6 +67,7 @@ impl Locks {
                 tokens: Rc::default(),
                 keys: Keys::default(),
                 idle,
+                looking: Semaphore::new(4),
             }
         })
     }

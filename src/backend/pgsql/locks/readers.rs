@@ -41,12 +41,13 @@ impl Locks {
         let Some(session) = readers.session().filter(|_| readers.state() != State::Trying) else {
             return Ok(false);
         };
-        // Each question scans the server's whole lock table, before the heartbeats. One that was sent after this reader came serves it too.
+        // A question that was sent after this reader came serves it too.
         let (came, main) = (clock::now(), self.main.session().await?);
         let mut last = readers.last_look.lock().await;
         if let Some((_, answer)) = last.filter(|(sent, _)| *sent > came) {
             return Ok(answer);
         }
+        let _turn = self.looking.acquire().await;
         let sent = clock::now();
         let is_awaited = async |_| {
             main.call(Verb::IsAwaited, Mode::Shared, readers.key, Some(session.id.pid))
