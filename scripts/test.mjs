@@ -6,7 +6,6 @@
 // A failing step does not stop the others. At the end each failed test stands once more with its reason, and the last
 // line counts the tests of all steps: "N passed, N failed".
 import { existsSync, readdirSync } from "node:fs"
-import { setPriority } from "node:os"
 import { join } from "node:path"
 import { parseArgs } from "node:util"
 import { spawn } from "node:child_process"
@@ -21,37 +20,36 @@ process.env.PROPTEST_RNG_SEED ??= "1"
 // Many tests in Rust wait for a lease to end.
 process.env.RUST_TEST_THREADS ??= "4"
 
-/** A third of the processor's time when the tests want it too: with less, other work on the machine would keep it back for ever. */
-const BEHIND = 5
+// Clippy compiles the crates of this repository, and so lints them on the way: `cargo clippy` would go through all dependencies once more.
+process.env.RUSTC_WORKSPACE_WRAPPER = "clippy-driver"
 
 const node = process.execPath
 const tool = (path) => [ node, join(root, "node_modules", path) ]
 
 /**
- * Phases one after another; the lanes of a phase run side by side, the steps of a lane in order. Compiling fills every core,
- * while the tests mostly wait, so that what needs no clock goes on beside them, with less priority.
+ * Phases one after another; the lanes of a phase run side by side, the steps of a lane in order. Each phase has a lane that fills the cores
+ * when the other one leaves them idle: while the last crate compiles, and while tests wait for leases to end.
  * Each step gives what it counted; a step that is one command counts as one test unless its output says better.
  */
 const phases = [
     [
-        [ { name: "servers for the tests", run: () => command(node, "__test__/support/install.mjs") } ],
         [
             { name: "versions and platform packages", run: () => command(node, "scripts/platforms.mjs", "--check") },
             { name: "rust: format", run: () => command("cargo", "fmt", "--all", "--check") },
-            { name: "rust: build", run: () => cargo("test", "--no-default-features", "--no-run") },
+            { name: "rust: build and lint", run: () => cargo("test", "--no-default-features", "--no-run") },
+            { name: "rust: build and lint the addon", run: () => cargo("build", "--lib") },
             { name: "addon", run: () => command(node, "scripts/build.mjs", "--dev", "--if-needed") }
+        ],
+        [
+            { name: "servers for the tests", run: () => beside(node, "__test__/support/install.mjs") },
+            { name: "javascript: lint", run: () => beside(...tool("eslint/bin/eslint.js"), "--max-warnings", "0", ".") },
+            { name: "typescript: typings", run: () => beside(...tool("typescript/bin/tsc"), "--project", "__test__/types/tsconfig.json") }
         ]
     ],
     [
+        [ { name: "javascript: tests", run: () => runFiles(testFiles()) } ],
         [
-            { name: "rust: tests", run: () => cargo("test", "--no-default-features", "--no-fail-fast") },
-            { name: "javascript: tests", run: () => runFiles(testFiles()) }
-        ],
-        [
-            { name: "javascript: lint", run: () => beside(...tool("eslint/bin/eslint.js"), "--max-warnings", "0", ".") },
-            { name: "typescript: typings", run: () => beside(...tool("typescript/bin/tsc"), "--project", "__test__/types/tsconfig.json") },
-            { name: "rust: lint", run: () => clippy() },
-            { name: "rust: lint without addon", run: () => clippy("--no-default-features") },
+            { name: "rust: tests", run: () => beside("cargo", "test", "--no-default-features", "--no-fail-fast") },
             { name: "rust: every interleaving (loom)", run: () => beside("cargo", "test", "--package", "ipc-mutex-loom") }
         ]
     ]
@@ -70,9 +68,11 @@ function filesBelow (folder, ending) {
         .sort()
 }
 
-/** From the last to the first: what runs at the end, with no other file left to run beside it, should be short, and torture/ is not. */
+/** Those that mostly wait come first, beside the tests in Rust. What runs at the end, with no other file left to run beside it, should be short. */
 function testFiles () {
-    return filesBelow("__test__", ".test.mjs").reverse()
+    const first = [ "consul", "torture", "servers", "etcd", "pgsql", "conformance", "cli", "model", "manager", "redis" ]
+    const all = filesBelow("__test__", ".test.mjs")
+    return [ ...new Set([ ...first.flatMap((folder) => all.filter((path) => path.startsWith(`__test__/${folder}/`))), ...all ]) ]
 }
 
 function cargo (...args) {
@@ -83,21 +83,16 @@ function command (program, ...args) {
     return run(program, args)
 }
 
-/** With less priority than the tests; the output comes in one piece, at the end. */
+/** The output comes in one piece, at the end. */
 function beside (program, ...args) {
     return run(program, args, true)
 }
 
-/** For the whole workspace each time, so that the second one need not look at the dependencies again. */
-function clippy (...args) {
-    return beside("cargo", "clippy", "--workspace", "--all-targets", ...args, "--", "-D", "warnings")
-}
-
-/** Runs a command with its output passed on. cargo's own counts are read from the output. */
+/** Runs a command with its output passed on. cargo's own counts are read from the output, and its warnings are failures. */
 function run (program, args, behind = false) {
     return new Promise((resolve) => {
-        const env = program === "cargo" ? cargoEnvironment() : process.env
-        const child = spawn(program, args, { cwd: root, env, stdio: [ "ignore", "pipe", behind ? "pipe" : "inherit" ] })
+        const env = program === "cargo" ? { ...cargoEnvironment(), CARGO_TERM_COLOR: "never" } : process.env
+        const child = spawn(program, args, { cwd: root, env, stdio: [ "ignore", "pipe", "pipe" ] })
         let output = ""
         const take = (chunk) => {
             output += chunk
@@ -105,9 +100,7 @@ function run (program, args, behind = false) {
                 process.stdout.write(chunk)
         }
         child.stdout.on("data", take)
-        child.stderr?.on("data", take)
-        if (behind && child.pid)
-            setPriority(child.pid, BEHIND)
+        child.stderr.on("data", take)
         child.on("error", (error) => {
             console.error(error.message)
             resolve({ passed: 0, failed: 1, failures: [ { name: program, reason: error.message } ] })
@@ -115,7 +108,8 @@ function run (program, args, behind = false) {
         child.on("close", (code) => {
             if (behind)
                 process.stdout.write(`\n${[ program, ...args ].join(" ")}\n${output}`)
-            resolve(counted(output, code === 0))
+            const hasWarned = program === "cargo" && /^warning: .* generated \d+ warning/m.test(output)
+            resolve(counted(output, code === 0 && !hasWarned))
         })
     })
 }

@@ -14,7 +14,7 @@ import { Worker } from "node:worker_threads"
 import lockfile from "ipc-mutex/proper-lockfile"
 import { startChild } from "../support/children.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
-import { waitFor } from "../support/waiting.mjs"
+import { standStill, waitFor } from "../support/waiting.mjs"
 
 watchLeaks()
 
@@ -609,7 +609,7 @@ test("release() removes no folder that another holder made while the answer of i
         meanwhile = () => {
             meanwhile = undefined
             if (!isDeleted) {
-                Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2100)
+                standStill(2100)
                 rmdirSync(folder)
             }
             mkdirSync(folder)

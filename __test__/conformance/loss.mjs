@@ -3,7 +3,7 @@
 import { test } from "node:test"
 import assert from "node:assert/strict"
 import { once } from "node:events"
-import { waitFor } from "../support/waiting.mjs"
+import { standStill, waitFor } from "../support/waiting.mjs"
 import { freshId, idle, opened, rejection } from "./world.mjs"
 
 /** How long a hold lasts in these tests, in milliseconds. A machine may stand still for longer than that at any moment. */
@@ -105,7 +105,6 @@ export function loss (world) {
         const lock = await one.lock()
         assert.ok(!lock.signal.aborted || performance.now() - begun >= LIMIT)
         // Nothing is heard while the thread stands still; the addon's own thread goes on, and may be a little late itself.
-        const standStill = (milliseconds) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, milliseconds)
         standStill(LIMIT + 300)
         while (!lock.signal.aborted && performance.now() - begun < 60_000)
             standStill(20)

@@ -1,5 +1,6 @@
 // What the conformance suite needs to know of a model, and what its tests do again and again.
 import { createRequire } from "node:module"
+import { atEnd } from "../support/ending.mjs"
 import { waitFor } from "../support/waiting.mjs"
 
 const require = createRequire(import.meta.url)
@@ -63,7 +64,7 @@ export function freshId (prefix = "c") {
 export async function opened (t, url, options) {
     const mutex = new Mutex(url, options)
     await mutex.open()
-    t.after(() => mutex[Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose")]())
+    atEnd(t, () => mutex[Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose")]())
     return mutex
 }
 

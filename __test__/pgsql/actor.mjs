@@ -1,6 +1,7 @@
 // A child program that does with one mutex what its parent says: messages `{ say, do, options }`, answered by `{ name: say, ... }`.
 // Arguments: the package's main file, the lock's URL.
 import { createRequire } from "node:module"
+import { standStill } from "../support/waiting.mjs"
 
 const [ main, url ] = process.argv.slice(2)
 const Mutex = createRequire(import.meta.url)(main)
@@ -22,7 +23,7 @@ const deeds = {
     aborted: async () => ({ aborted: lock.signal.aborted }),
     /** Stops the event loop for so long, and tells at once whether the hold is still there. */
     async block (milliseconds) {
-        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, milliseconds)
+        standStill(milliseconds)
         return { aborted: lock.signal.aborted }
     },
     exit: async (code) => process.exit(code),

@@ -3,16 +3,12 @@
 import { parentPort, workerData } from "node:worker_threads"
 import { Mutex } from "../../index.mjs"
 import { warm, ways } from "./lane.mjs"
+import { standStill } from "../support/waiting.mjs"
 
 const { url, act, ms, isTold } = workerData ?? { url: process.argv[2], act: process.argv[3] }
 const say = parentPort === null ? (message) => process.send(message) : (message) => parentPort.postMessage(message)
 const heard = () => new Promise((resolve) => (parentPort ?? process).once("message", resolve))
 const mutex = new Mutex(url)
-
-function spin (milliseconds) {
-    const end = performance.now() + milliseconds
-    while (performance.now() < end) ;
-}
 
 const ACTS = {
     /** Holds until it is ended. */
@@ -38,7 +34,7 @@ const ACTS = {
     asking () {
         mutex.acquire()
         say({ name: "ready", ways })
-        spin(Infinity)
+        standStill(Infinity)
     },
     /** Asks, computes, and looks then. With `isTold` it waits for a word before it asks. */
     async blocked () {
@@ -48,7 +44,7 @@ const ACTS = {
         }
         const asked = mutex.lock()
         say({ name: "ready", ways: [ ...ways ] })
-        spin(ms)
+        standStill(ms)
         const lock = await asked
         say({ name: "spun", aborted: lock.signal.aborted })
         await heard()

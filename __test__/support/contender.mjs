@@ -4,6 +4,7 @@
 // frees the lock until it is told to stop, and answers with its history.
 import { Mutex } from "../../index.mjs"
 import { History } from "./history.mjs"
+import { standStill } from "./waiting.mjs"
 
 const [ url, mode ] = process.argv.slice(2)
 const mutex = new Mutex(url, { label: `contender ${process.pid}` })
@@ -27,12 +28,11 @@ const actions = {
         lock = undefined
         process.send({ name: "released", at })
     },
-    /** Computes without yielding. */
+    /** Blocks the event loop. */
     async spin ({ ms }) {
         process.send("spinning")
         await new Promise((resolve) => setImmediate(resolve))
-        const end = performance.now() + ms
-        while (performance.now() < end) ;
+        standStill(ms)
         process.send({ name: "spun", aborted: lock?.signal.aborted })
     },
     async exit () { process.exit(0) },

@@ -1,12 +1,13 @@
 // Processes that contend for the locks of a server, and what the tests of each server wait for.
 import { Mutex } from "../../index.mjs"
 import { startChild } from "./children.mjs"
+import { atEnd } from "./ending.mjs"
 import { waitFor } from "./waiting.mjs"
 
 /** A mutex that is open, and closed at the end of the test unless the test has done that. */
 export async function opened (t, url) {
     const mutex = new Mutex(url)
-    t.after(() => mutex.close().catch((error) => {
+    atEnd(t, () => mutex.close().catch((error) => {
         if (error.code !== "ERR_NOT_OPEN")
             throw error
     }))

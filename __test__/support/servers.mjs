@@ -41,6 +41,7 @@ import { startPostgres } from "./servers/postgres.mjs"
 import { startEtcd } from "./servers/etcd.mjs"
 import { startConsul } from "./servers/consul.mjs"
 import { startPgBouncer } from "./servers/pgbouncer.mjs"
+import { atEnd } from "./ending.mjs"
 import { waitFor } from "./waiting.mjs"
 
 export { startRedis, startPostgres, startEtcd, startConsul, startPgBouncer }
@@ -71,8 +72,11 @@ export const servers = Object.freeze({ redis, pgsql: postgres, consul, etcd })
 function ending (start) {
     return async (t, options) => {
         const server = await start(options)
-        const after = t?.after ?? t // the context of a test, or the function `after` of node:test for a whole file
-        after.call(t, () => server.close())
+        // The function `after` of node:test for a whole file, or the context of a test.
+        if (typeof t === "function")
+            t(() => server.close())
+        else
+            atEnd(t, () => server.close())
         return server
     }
 }

@@ -36,3 +36,8 @@ export async function waitFor (condition, { timeout = 30_000, every = 20, what =
         await sleep(every)
     }
 }
+
+/** Blocks the event loop, as a computation would, but without using a processor. */
+export function standStill (milliseconds) {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, milliseconds)
+}

@@ -1,7 +1,7 @@
 // A client of the torture: several flows that ask, hold, release, cancel, close and reopen at random, and record what they believe.
 //   node client.mjs <settings as JSON>
 // Settings: { target, urls, flows, seed, history, register, ttl, threads, isCalm, timed, long, held }. Says "listening" once it hears its parent, who sends
-// "stop" (finish what is under way and leave) and { block: ms } (compute for so long without yielding). Without a parent it goes on for a moment,
+// "stop" (finish what is under way and leave) and { block: ms } (block the event loop for so long). Without a parent it goes on for a moment,
 // and leaves.
 import { parentPort, Worker, workerData, isMainThread } from "node:worker_threads"
 import { writeSync, openSync } from "node:fs"
@@ -11,6 +11,7 @@ import { History, now } from "../support/history.mjs"
 import { randomness } from "../model/reference.mjs"
 import { Register, Use } from "./guarded.mjs"
 import { Named } from "./named.mjs"
+import { standStill } from "../support/waiting.mjs"
 
 const settings = isMainThread ? JSON.parse(process.argv[2]) : workerData
 /** In half an hour, more processes come and go than there are numbers for them. */
@@ -240,16 +241,11 @@ class Flow {
     }
 }
 
-function block (ms) {
-    const end = performance.now() + ms
-    while (performance.now() < end) ;
-}
-
 const onmessage = (message) => {
     if (message === "stop")
         stopping = true
     else if (message?.block)
-        block(message.block)
+        standStill(message.block)
 }
 
 process.on("unhandledRejection", (error) => say("unhandled", { message: error?.message, stack: error?.stack }))

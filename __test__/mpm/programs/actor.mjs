@@ -4,6 +4,7 @@ import { createRequire } from "node:module"
 import { monitorEventLoopDelay } from "node:perf_hooks"
 import { Worker } from "node:worker_threads"
 import { History } from "../../support/history.mjs"
+import { standStill } from "../../support/waiting.mjs"
 
 /** @param {() => Promise<Function>} load gives the package's class */
 export function actor (load) {
@@ -215,7 +216,7 @@ export function actor (load) {
         terminate: async (name) => void await threads.get(name).terminate(),
 
         block (milliseconds) {
-            Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, milliseconds)
+            standStill(milliseconds)
         },
         disconnect: () => process.disconnect(),
         exit: (code) => process.exit(code)
