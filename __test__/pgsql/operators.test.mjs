@@ -107,7 +107,7 @@ test("sessions of different users of one program look after each other", async (
     const wait = waiter.lock()
     await waitFor(async () => (await waiting(server)).length === 1, { what: "the waiter to wait" })
     const [ { pid } ] = await waiting(server)
-    const looks = async () => (await readFile(join(server.folder, "log"), "utf8")).split("\n").filter((line) => /execute .*a\.state <> 'idle'/.test(line)).length
+    const looks = async () => (await readFile(join(server.folder, "log"), "utf8")).split("\n").filter((line) => /execute .*a\.wait_event_type/.test(line)).length
     const before = await looks()
     await waitFor(async () => await looks() >= before + 8, { what: "the wait to be looked at" })
     assert.deepEqual((await waiting(server)).map((lock) => lock.pid), [ pid ])

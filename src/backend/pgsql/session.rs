@@ -165,7 +165,7 @@ impl Session {
             return Err(Error::new(Kind::Connect, message));
         }
         let mut settings = sql::settings(login.terms.ttl, keeps_locks);
-        settings.extend(self.id.marker.filter(|_| keeps_locks).map(sql::mark));
+        settings.extend(self.id.marker.map(sql::mark));
         uncancelled(async |_| self.execute(&settings).await).await?;
         if login.is_closed.get() {
             return Err(Error::new(Kind::Closed, "the server's last mutex was closed"));

@@ -243,15 +243,17 @@ pub fn mark(marker: i32) -> String {
 }
 
 /// Ends the [`SESSIONS`], and tells which of them there still were.
-/// One behind a pooler is ours only while it has its marker. One of another user is not ours to end, nor can it be
-/// told from a later one without a marker: while it has to do with a lock, it passes for the one it was.
+///
+/// One behind a pooler is ours only while it has its marker. The pooler may have seen the same cut and lend it out any moment, so that is asked of the
+/// lock itself, right before the signal: `pg_locks` is older. One of another user is not ours to end, nor can it be told from a later one without a
+/// marker: while it has to do with a lock, it passes for the one it was.
 pub fn terminate() -> String {
     let may_end = "a.backend_start IS NOT NULL AND (pg_catalog.pg_has_role(a.usesysid, 'USAGE') OR pg_catalog.pg_has_role('pg_signal_backend', 'USAGE'))";
+    let is_ours = format!("(s.marker IS NULL OR NOT pg_catalog.pg_try_advisory_xact_lock({MARKERS}, s.marker))");
     format!(
-        "SELECT s.pid, CASE WHEN {may_end} THEN pg_catalog.pg_terminate_backend(s.pid) END \
-         FROM {SESSIONS} \
-         WHERE s.marker IS NULL AND {may_end} OR EXISTS (SELECT FROM pg_catalog.pg_locks l WHERE l.pid = s.pid AND l.locktype = 'advisory' \
-         AND (s.marker IS NULL OR (l.classid::bigint, l.objid::bigint, l.objsubid) = ({MARKERS}, s.marker, 2)))"
+        "SELECT s.pid, CASE WHEN {may_end} AND {is_ours} THEN pg_catalog.pg_terminate_backend(s.pid) END FROM {SESSIONS} \
+         WHERE {is_ours} AND ({may_end} OR s.pid IN (SELECT l.pid FROM pg_catalog.pg_locks l \
+         WHERE l.locktype = 'advisory' AND (l.classid::bigint, l.objsubid) <> ({MARKERS}, 2)))"
     )
 }
 
