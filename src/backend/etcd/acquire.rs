@@ -236,7 +236,8 @@ impl Asking<'_> {
 
     /// Waits until `key` has changed or gone, and gives the lock as it is then, as far as that is known.
     async fn change(&self, key: &str, mut view: View) -> Result<View, Fault> {
-        let mut watcher = self.etcd.hub.watch(&self.etcd.link, key).await?;
+        let mut watcher = self.in_turn(self.etcd.hub.watch(&self.etcd.link, key)).await?;
+        let look = |place| Box::pin(self.in_turn(self.look(place)));
         // The death of readers does not always change the main key.
         let longest = if key == self.who.keys.main {
             SAFETY_NET.min(self.etcd.ttl)
@@ -259,14 +260,14 @@ impl Asking<'_> {
                         let (revision, main, header) = (change.revision, change.now, None);
                         return Ok(View { revision, main, header, ..view });
                     }
-                    Some(_) => return self.look(place).await,
+                    Some(_) => return look(place).await,
                     None => {
                         clock::sleep(MENDING).await;
-                        return self.look(place).await;
+                        return look(place).await;
                     }
                 },
                 () = pause(patience) => {
-                    view = self.look(place).await?;
+                    view = look(place).await?;
                     if !matches!(self.who.next(&view), Next::Await(obstacle) if obstacle.key == key) {
                         return Ok(view);
                     }
@@ -274,6 +275,12 @@ impl Asking<'_> {
                 }
             }
         }
+    }
+
+    /// After a cut, all waiters want to look at once. Behind so many, an answer would seem not to come, and the next cut would be ours.
+    async fn in_turn<T>(&self, exchange: impl Future<Output = T>) -> T {
+        let _turn = self.etcd.looking.acquire().await;
+        exchange.await
     }
 
     /// Reads the lock. Our place, if it has one, was taken at revision `place`.

@@ -8,7 +8,7 @@ use super::fault::Fault;
 use super::lease::{self, Purpose, Renewal, granted_ttl, keep_alive, keys_under};
 use super::store::Etcd;
 use crate::clock;
-use futures_util::future::join_all;
+use futures_util::{StreamExt, stream};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,6 +20,8 @@ const HANDED_ROUND: Duration = Duration::from_secs(1);
 const FRESH: Duration = Duration::from_millis(500);
 /// Leases of more processes than this are not remembered.
 const MANY: usize = 1000;
+/// Leases that are ended at a time.
+const ENDING: usize = 16;
 
 /// What a process knows of common leases, and of those that they took the place of.
 #[derive(Default)]
@@ -92,7 +94,8 @@ impl Etcd {
                 lease::revoke(&self.link, own).await;
             }
         };
-        join_all(own.into_values().map(end)).await;
+        // The end of each costs newer servers a write to their disk, and they serve nobody meanwhile.
+        stream::iter(own.into_values()).for_each_concurrent(ENDING, end).await;
     }
 }
 

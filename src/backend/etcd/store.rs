@@ -26,6 +26,8 @@ use tokio::task::JoinSet;
 const HOLDS_PER_READ: usize = 60;
 /// Holds that begin to be watched at a time.
 const BEGINNING: usize = 20;
+/// Waiters that read, or begin to watch, at a time.
+const LOOKING: usize = 256;
 /// Transactions of a user that may take something, at a time. For each, newer servers check the rights on all keys of the lease, and serve nobody meanwhile.
 const TAKING: usize = 16;
 /// Gaps for 1.1.2 at a time. Each has a lease, whose end costs newer servers a write to their disk, and they serve nobody meanwhile.
@@ -49,6 +51,8 @@ pub struct Etcd {
     pub holds: RefCell<HashMap<Owner, Hold>>,
     /// So many holds begin to be watched at a time: renewals must not queue behind thousands.
     pub beginning: Rc<Semaphore>,
+    /// The same for what waiters read and watch.
+    pub looking: Semaphore,
     taking: Arc<Semaphore>,
     /// The same for releases that put a key under a lease: a waiter's, or a tombstone under our own.
     pub handing: Semaphore,
@@ -142,6 +146,7 @@ impl Etcd {
             opening: Mutex::new(()),
             holds: RefCell::default(),
             beginning: Rc::new(Semaphore::new(BEGINNING)),
+            looking: Semaphore::new(LOOKING),
             taking: Arc::new(Semaphore::new(puts)),
             handing: Semaphore::new(puts),
             gaps: Arc::new(Semaphore::new(GAPS)),
