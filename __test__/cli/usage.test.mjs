@@ -53,6 +53,10 @@ test("a command is refused where nobody would hear of its end, as with Bun", asy
     refused(await run(t, "ipc-mutex", [ "exec", "lpm:x", "--", "echo", "in" ], { env }), 64, /Node\.js/)
 })
 
+test("a line of NODE_DEBUG causes no further one", async (t) => {
+    assert.equal((await run(t, "ipc-mutex", [ "exec" ], { env: { NODE_DEBUG: "module" } })).code, 64)
+})
+
 test("--version names the program and its version", async (t) => {
     for (const [ name, ...args ] of [ [ "ipc-mutex", "--version" ], [ "ipc-mutex", "-v" ], [ "ipc-mutex", "exec", "-V" ],
         [ "ipc-mutex", "status", "-v" ], [ "withlock", "--version" ], [ "withlock", "-v" ], [ "pgmutex", "-V" ] ])

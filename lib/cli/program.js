@@ -65,14 +65,21 @@ function leave (error, speaker) {
     process.exit(code)
 }
 
+/** Loaded once: with NODE_DEBUG=module, each require() writes a line. */
+let addon
+
 /** Whether a write would return at once; without the addon, nobody knows. */
 function isWritable (descriptor) {
-    try {
-        return require("../native.js").isWritable?.(descriptor) ?? true
+    if (addon === undefined) {
+        addon = {}
+        try {
+            addon = require("../native.js")
+        }
+        catch {
+            // Whoever needs it says that it is missing.
+        }
     }
-    catch {
-        return true
-    }
+    return addon.isWritable?.(descriptor) ?? true
 }
 
 /** Writes to standard output, all of it. */

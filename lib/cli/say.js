@@ -19,6 +19,9 @@ function isInBackground () {
     }
 }
 
+/** Gives the stream of Node.js, which knows how wide the terminal is. */
+const { get: stderr } = Object.getOwnPropertyDescriptor(process, "stderr")
+
 /** As much as a pipe that can be written to takes at once. */
 const PAGE = 4096
 /** How often words that could not be written are tried again, and for how long at the end, in milliseconds. */
@@ -57,10 +60,8 @@ class Speaker {
         this.#write(`${this.program}: ${oneLine(text)}\n`)
     }
 
-    /** From now on, what NODE_DEBUG writes to a pipe goes the same way, and cannot stop this program either. */
+    /** From now on, what NODE_DEBUG writes goes the same way, and cannot stop this program either. */
     takeOverStderr () {
-        if (this.#terminal)
-            return
         const write = (bytes, _encoding, done) => done(this.#write(bytes))
         Object.defineProperty(process, "stderr", { value: Object.assign(new Writable({ write }), { fd: 2 }), configurable: true, enumerable: true })
     }
@@ -69,7 +70,7 @@ class Speaker {
     status (text) {
         if (!this.#terminal || this.#left.length > 0 || isInBackground())
             return
-        const width = (process.stderr.columns ?? 80) - 1
+        const width = (stderr?.call(process).columns ?? 80) - 1
         const line = `${this.program}: ${oneLine(text)}`
         this.#write(`\r\x1b[K${line.length > width ? `${line.slice(0, width - 1)}…` : line}`)
         this.#status = true
