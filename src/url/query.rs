@@ -90,14 +90,20 @@ fn shown(name: &str) -> String {
 
 /// Whether parameters about TLS or passwords stand in a path or a value, where they would be ignored: `foo&tls=true`.
 pub(super) fn is_hidden_in(text: &str) -> bool {
-    text.to_ascii_lowercase()
-        .split(['&', ';', '?'])
-        .skip(1)
-        .filter_map(|part| part.split_once('='))
-        .any(|(name, _)| {
-            ["tls", "ssl", "password"].iter().any(|word| name.contains(word))
-                || matches!(name, "ca" | "crt" | "pass" | "pwd" | "token" | "secret" | "auth")
-        })
+    let text = text.to_ascii_lowercase();
+    // As in the connection strings of Azure. Names may have commas for other reasons, so only these.
+    let is_listed = [",ssl=true", ",tls=true", ",password="]
+        .iter()
+        .any(|sign| text.contains(sign));
+    is_listed
+        || text
+            .split(['&', ';', '?'])
+            .skip(1)
+            .filter_map(|part| part.split_once('='))
+            .any(|(name, _)| {
+                ["tls", "ssl", "password"].iter().any(|word| name.contains(word))
+                    || matches!(name, "ca" | "crt" | "pass" | "pwd" | "token" | "secret" | "auth")
+            })
 }
 
 fn is_known(scheme: Scheme, name: &str) -> bool {

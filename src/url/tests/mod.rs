@@ -189,6 +189,7 @@ fn what_asks_for_protection_is_never_among_what_is_ignored() {
         "build#1?tls=true",
         "build?ttl=5#&tls=true",
         "build&tls=true",
+        "build,ssl=True,abortConnect=False",
         "build&ca=ca.pem",
         "build/&tls=true",
         "build?application_name=app?tls=true",
