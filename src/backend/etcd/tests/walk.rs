@@ -148,6 +148,11 @@ async fn ask_on(of: &Process, ask: &Rc<Ask>) -> Option<Taken> {
             }
             Err(Refusal::Busy) => return None,
             Err(Refusal::Away(_)) => sleep(Duration::from_millis(2)).await,
+            // A try that found the lock taken, and could not make sure that no message of it is still on its way.
+            Err(Refusal::Failed(error)) if ask.attempt == Attempt::Try && error.kind == crate::error::Kind::Connect => {
+                release(of, ask).await;
+                return None;
+            }
             Err(Refusal::Failed(error)) => panic!("{error:?}"),
         }
     }

@@ -169,7 +169,8 @@ impl Server {
                         .collect(),
                 })
             }
-            ("ZRANGEBYSCORE", [_, from, to]) => {
+            // No model has so many members that a limit matters.
+            ("ZRANGEBYSCORE", [_, from, to, ..]) => {
                 let above = from
                     .strip_prefix('(')
                     .map_or(0, |from| from.parse::<u64>().unwrap() + 1);

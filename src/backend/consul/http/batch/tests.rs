@@ -38,7 +38,7 @@ fn answers(count: usize, refused: &str) -> (Vec<bool>, usize) {
                 let _ = call.answer.send(Some(Reply {
                     status: StatusCode::OK,
                     index: 0,
-                    body: json!({ "Errors": errors }).to_string().into_bytes(),
+                    body: json!({ "Results": null, "Errors": errors }).to_string().into_bytes(),
                 }));
             }
         };
