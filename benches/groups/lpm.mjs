@@ -16,7 +16,9 @@ const peers = [
 ]
 const filelock = peer("Python filelock")
 /** Those that cannot wait without blocking, or only by polling. */
-const uncontended = [ peer("Redis, bare socket", "floor", "redis"), ...hasFsExt() ? [ peer("fs-ext, sync", "fsExtSync") ] : [], ...hasFilelock() ? [ filelock ] : [] ]
+const uncontended = [
+    peer("Redis, bare socket", "floor", "redis"), ...hasFsExt() ? [ peer("fs-ext, sync", "fsExtSync") ] : [], ...hasFilelock() ? [ filelock ] : []
+]
 
 const PYTHON_PAIRS = `
 import sys, time, filelock
