@@ -2,6 +2,7 @@
 // time limit: 600 s
 import { test } from "node:test"
 import assert from "node:assert/strict"
+import { once } from "node:events"
 import { readFile } from "node:fs/promises"
 import { connect, createServer } from "node:net"
 import { createServer as createWebServer } from "node:http"
@@ -245,6 +246,27 @@ test("a PgBouncer that shares sessions is refused and finds them unchanged, one 
     await a.release()
     assert.equal(await b.tryAcquire(), true)
     await b.release()
+})
+
+test("poolers that hide behind one address that they share sessions give no lock to two", async (t) => {
+    const server = await postgres(t)
+    const options = { mode: "transaction", config: [ "default_pool_size = 1" ] }
+    const poolers = [ await pgbouncer(t, server, options), await pgbouncer(t, server, options) ]
+    let connections = 0
+    // The connection that a process compares with its first one gets to the other pooler.
+    const balancer = createServer((client) => {
+        const link = connect(poolers[connections++ % 2].port, "127.0.0.1")
+        client.pipe(link).pipe(client)
+        for (const [ end, other ] of [ [ client, link ], [ link, client ] ])
+            end.on("error", () => {}).on("close", () => other.destroy())
+    }).listen(0, "127.0.0.1")
+    await once(balancer, "listening")
+    t.after(() => balancer.close())
+    const { port } = balancer.address()
+    const holder = await opened(t, poolers[0].url("foo", { ttl: 600 }, port))
+    await holder.acquire()
+    await assert.rejects(opened(t, poolers[0].url("foo", { ttl: 601 }, port)), { code: "ERR_SERVER", message: /shares server sessions/ })
+    await holder.release()
 })
 
 test("a role's own time limits do not end waits or holds", async (t) => {

@@ -224,12 +224,7 @@ async fn refuse_shared_sessions(
     for _ in 0..COMPARISONS {
         let others = introduce(login, &mut other).await?.id;
         if others == id || introduce(login, ours).await?.id != id || introduce(login, ours).await?.id != id {
-            let message = format!(
-                "a connection pooler at {} shares server sessions between clients: locks need one session each \
-                 (pool_mode = session), or a direct connection",
-                ours.peer
-            );
-            return Err(Error::new(Kind::Server, message));
+            return Err(login::shares_sessions(&ours.peer));
         }
     }
     Ok(())

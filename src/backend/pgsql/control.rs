@@ -136,7 +136,16 @@ impl Control {
         }
         // A cut leaves every request of its session with the same wish.
         let this = self.clone();
-        self.ending.join(async move { this.end_all().await }).await
+        let ending = async move {
+            let was_open = this.standing.current().is_some();
+            this.end_all().await?;
+            // After a restart, every process that only holds would keep one more connection.
+            if !was_open && this.patients.borrow().iter().all(|patient| patient.strong_count() == 0) {
+                this.standing.close();
+            }
+            Ok(())
+        };
+        self.ending.join(ending).await
     }
 
     /// Ends only when the list is empty, so it also serves whoever has added to the list meanwhile.

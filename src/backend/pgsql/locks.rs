@@ -67,7 +67,7 @@ impl Locks {
                 tokens: Rc::default(),
                 keys: Keys::default(),
                 idle,
-                looking: Semaphore::new(4),
+                looking: Semaphore::new(16),
             }
         })
     }

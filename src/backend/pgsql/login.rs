@@ -193,6 +193,7 @@ pub fn fault_of(login: &Login, peer: &str, failure: &Failure) -> Fault {
     let error = describe(login, peer, failure);
     match failure.code() {
         Some(code) if *code == SqlState::QUERY_CANCELED => Fault::Cancelled(error),
+        Some(_) if is_shared(failure) => Fault::Gone(error),
         // The server itself closes the connection then.
         Some(_) if error.kind == Kind::Connect => Fault::Gone(error),
         Some(_) => Fault::Refused(error),
@@ -203,6 +204,9 @@ pub fn fault_of(login: &Login, peer: &str, failure: &Failure) -> Fault {
 
 /// What the end of a connection, or of an attempt to make one, means.
 pub fn describe(login: &Login, peer: &str, failure: &Failure) -> Error {
+    if is_shared(failure) {
+        return shares_sessions(peer);
+    }
     if let Some(error) = failure.as_db_error() {
         let kind = kind_of(error.code().code());
         let what = match kind {
@@ -247,6 +251,18 @@ pub fn silent(peer: impl Display, limit: Duration) -> Error {
 /// Whatever answers there, it is something else.
 pub fn not_postgresql(peer: &str) -> Error {
     Error::new(Kind::Server, format!("the server at {peer} is not PostgreSQL"))
+}
+
+pub fn shares_sessions(peer: &str) -> Error {
+    let message = format!(
+        "a connection pooler at {peer} shares server sessions between clients: locks need one session each \
+         (pool_mode = session, with a reset in between), or a direct connection"
+    );
+    Error::new(Kind::Server, message)
+}
+
+fn is_shared(failure: &Failure) -> bool {
+    (failure.as_db_error()).is_some_and(|error| error.message().contains(super::sql::SHARED_SESSION))
 }
 
 fn is_misunderstanding(failure: &Failure) -> bool {

@@ -165,7 +165,7 @@ impl Session {
             return Err(Error::new(Kind::Connect, message));
         }
         let mut settings = sql::settings(login.terms.ttl, keeps_locks);
-        settings.extend(self.id.marker.map(sql::mark));
+        settings.extend(self.id.marker.map(|marker| sql::mark(self.id.pid, marker)));
         uncancelled(async |_| self.execute(&settings).await).await?;
         if login.is_closed.get() {
             return Err(Error::new(Kind::Closed, "the server's last mutex was closed"));
@@ -277,9 +277,10 @@ impl Session {
         outcome
     }
 
-    /// The smallest question there is; any answer is good news.
+    /// The smallest question there is; any answer of this session is good news.
     pub async fn ping(&self) -> Result<(), Fault> {
-        match self.execute("").await {
+        let question = self.id.marker.map(|_| format!("SELECT{}", sql::guard(self.id.marker)));
+        match self.execute(&question.unwrap_or_default()).await {
             Ok(()) | Err(Fault::Cancelled(_) | Fault::Refused(_)) => Ok(()),
             gone => gone,
         }
@@ -380,7 +381,8 @@ impl Session {
         }
         // In a box of its own, so that those who find it prepared carry no room for this.
         // For a Pgpool-II that was not recognized, which might ask a replica.
-        let statement = Box::pin(client.prepare(&format!("/*NO LOAD BALANCE*/{}", call.sql()))).await?;
+        let sql = format!("/*NO LOAD BALANCE*/{}{}", call.sql(), sql::guard(self.id.marker));
+        let statement = Box::pin(client.prepare(&sql)).await?;
         self.statements.borrow_mut().push((call, statement.clone()));
         Ok(statement)
     }

@@ -97,7 +97,7 @@ const RESTART: (i32, i32) = (1_768_973_101, 1_970_632_053);
 /// wait can be interrupted, by [`begin_anew`] or `lock_timeout`, and begins anew behind a commit, which drops the snapshot. The lock may
 /// have been granted in the moment of the interruption, hence the look, which comes first if an interruption went by the net (`again`).
 /// An interrupted reader stays out of the queue until [`begin_anew`] interrupts it once more, or has ended.
-pub fn wait(mode: Mode, key: Key, steals: bool, again: bool) -> String {
+pub fn wait(mode: Mode, key: Key, steals: bool, again: bool, guard: &str) -> String {
     let suffix = suffix(mode);
     let what = if steals { STEALS } else { "" };
     let number = match key {
@@ -107,7 +107,7 @@ pub fn wait(mode: Mode, key: Key, steals: bool, again: bool) -> String {
     let (class, object, sub) = key.locator();
     let look = format!(
         "IF EXISTS (SELECT FROM pg_catalog.pg_locks WHERE pid = pg_catalog.pg_backend_pid() AND locktype = 'advisory' \
-         AND granted AND classid::bigint = {class} AND objid::bigint = {object} AND objsubid = {sub}) THEN RETURN; END IF; "
+         AND granted AND classid::bigint = {class} AND objid::bigint = {object} AND objsubid = {sub}) THEN PERFORM true{guard}; RETURN; END IF; "
     );
     let first = if again { &*look } else { "" };
     let interrupted = "EXCEPTION WHEN lock_not_available OR deadlock_detected OR query_canceled THEN";
@@ -118,7 +118,7 @@ pub fn wait(mode: Mode, key: Key, steals: bool, again: bool) -> String {
         }
     };
     format!(
-        "{WAIT}{what}*/BEGIN {first}LOOP BEGIN PERFORM pg_catalog.pg_advisory_lock{suffix}({number}); RETURN; \
+        "{WAIT}{what}*/BEGIN {first}LOOP BEGIN PERFORM pg_catalog.pg_advisory_lock{suffix}({number}){guard}; RETURN; \
          {interrupted} {look}END; COMMIT; {aside}END LOOP; END$$"
     )
 }
@@ -236,10 +236,30 @@ pub const RENAME: &str = "SELECT pg_catalog.set_config('application_name', $1, f
 /// The first half of the key of each [marker](mark).
 const MARKERS: i32 = 1_768_973_102;
 
-/// Follows the [`settings`] behind a pooler, and marks the session as ours. The marker is a lock, so other sessions see it, and the pooler
-/// releases it with our other locks before the next client gets the session.
-pub fn mark(marker: i32) -> String {
-    format!("; SELECT pg_catalog.pg_advisory_lock_shared({MARKERS}, {marker})")
+/// What the error of a [`guard`] quotes.
+pub const SHARED_SESSION: &str = "ipc-mutex: a shared session";
+const MARKER: &str = "pg_catalog.current_setting('ipc_mutex.marker', true)";
+
+/// A clause that makes its statement fail unless `condition` holds.
+fn unless(condition: &str) -> String {
+    format!(" WHERE CAST(CASE WHEN {condition} THEN 't' ELSE '{SHARED_SESSION}' END AS boolean)")
+}
+
+/// Follows the [`settings`] behind a pooler, and marks the session as ours, unless it is another client's. The marker is a lock, so other sessions
+/// see it, and the pooler releases it with our other locks before the next client gets the session. It is a setting as well, for the [`guard`].
+pub fn mark(pid: i32, marker: i32) -> String {
+    let is_free = unless(&format!(
+        "pg_catalog.pg_backend_pid() = {pid} AND COALESCE({MARKER}, '') IN ('', '{marker}')"
+    ));
+    format!(
+        "; SELECT{is_free}; SET ipc_mutex.marker = '{marker}'; SELECT pg_catalog.pg_advisory_lock_shared({MARKERS}, {marker})"
+    )
+}
+
+/// Ends a statement that is only good in the session with this marker. Several poolers behind one address can hide that they share sessions, and a
+/// session grants its own locks again to whoever asks there.
+pub fn guard(marker: Option<i32>) -> String {
+    marker.map_or_else(String::new, |marker| unless(&format!("{MARKER} = '{marker}'")))
 }
 
 /// Ends the [`SESSIONS`], and tells which of them there still were.

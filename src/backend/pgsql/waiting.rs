@@ -151,7 +151,13 @@ impl Waiting {
         let patience = Instant::now() + 2 * ttl + self.login.options.connect_timeout;
         let granted = async {
             uncancelled(async |again| {
-                let wait = sql::wait(claim.mode, claim.key, claim.steals, again);
+                let wait = sql::wait(
+                    claim.mode,
+                    claim.key,
+                    claim.steals,
+                    again,
+                    &sql::guard(session.id.marker),
+                );
                 session.execute(&wait).await
             })
             .await?;

@@ -16,7 +16,7 @@ impl Locks {
             let Some(others) = self.claims.readers_before(request) else {
                 return Ok(Some(self.claims.begin(request)));
             };
-            let is_awaited = self.is_awaited(&others).await?;
+            let is_awaited = self.is_awaited(&others, request).await?;
             if request.is_withdrawn() {
                 return Err(withdrawn());
             }
@@ -37,7 +37,7 @@ impl Locks {
     }
 
     /// Whether a writer stands behind these readers in the server's queue. As long as they are not in the queue themselves, nobody does.
-    async fn is_awaited(&self, readers: &Claim) -> Result<bool> {
+    async fn is_awaited(&self, readers: &Claim, request: &Request) -> Result<bool> {
         let Some(session) = readers.session().filter(|_| readers.state() != State::Trying) else {
             return Ok(false);
         };
@@ -48,6 +48,9 @@ impl Locks {
             return Ok(answer);
         }
         let _turn = self.looking.acquire().await;
+        if request.is_withdrawn() {
+            return Err(withdrawn());
+        }
         let sent = clock::now();
         let is_awaited = async |_| {
             main.call(Verb::IsAwaited, Mode::Shared, readers.key, Some(session.id.pid))
