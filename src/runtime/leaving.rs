@@ -80,8 +80,7 @@ pub async fn undo(entry: Rc<Entry>, request: Rc<Request>) {
     let limit = entry.server.options.connect_timeout;
     let first = attempt(&entry, &request, Instant::now() + limit, None).await;
     if let Err(error) = first {
-        let counted = |before, error: &Error| if error.kind == Kind::Connect { 0 } else { before + 1 };
-        let mut refusals = counted(0, &error);
+        let mut kind = error.kind;
         entry.leftovers.add(&request.ask.id, error);
         finish(&entry, &request);
         let (mut pause, mut patience, mut turn) = (Pause::new(), limit, None);
@@ -93,7 +92,7 @@ pub async fn undo(entry: Rc<Entry>, request: Rc<Request>) {
             // Holds skip the limit, because they block others. The rest may be thousands that never reached the server.
             if request.ask.stage.get() != Stage::Held {
                 drop(turn.take());
-                turn = entry.leftovers.turn(refusals).await;
+                turn = entry.leftovers.turn(kind).await;
             }
             // One try may need several answers, each of which may take nearly `limit`: cut off too soon every time, it would never get to the last.
             patience = (patience * 2).min(limit * LONGEST_TRY);
@@ -102,7 +101,7 @@ pub async fn undo(entry: Rc<Entry>, request: Rc<Request>) {
             }
             match attempt(&entry, &request, Instant::now() + patience, None).await {
                 Ok(_) => break,
-                Err(error) => refusals = counted(refusals, &error),
+                Err(error) => kind = error.kind,
             }
         }
         entry.leftovers.remove(&request.ask.id);

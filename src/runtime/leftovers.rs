@@ -1,6 +1,6 @@
 //! What withdrawn requests may still have at the server, because clearing away has failed so far.
 
-use crate::error::Error;
+use crate::error::{Error, Kind};
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -8,13 +8,10 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// How many are tried again at a time. One that fails keeps its turn during its pause, so a server that refuses them all is asked about ten times a second.
 pub const AT_A_TIME: usize = 16;
-/// So many refusals in a row may be a passing trouble of the server.
-const PASSING: usize = 8;
 
 pub struct Leftovers {
     by_lock: RefCell<HashMap<Arc<str>, Leftover>>,
-    /// For those that got no answer, those that were refused, and those that are refused again and again: these may fail for ever, and must not
-    /// block the rest.
+    /// For those that got no answer, those that the server refused, and those that lack rights: these may fail for ever, and must not block the rest.
     turns: [Semaphore; 3],
 }
 
@@ -33,9 +30,15 @@ impl Leftovers {
         }
     }
 
-    /// Resolves when one more may be tried again, first come first served. `refusals`: how many tries in a row the server has refused.
-    pub async fn turn(&self, refusals: usize) -> Option<SemaphorePermit<'_>> {
-        self.turns[refusals.div_ceil(PASSING).min(2)].acquire().await.ok()
+    /// Resolves when one more may be tried again after this `failure`, first come first served.
+    pub async fn turn(&self, failure: Kind) -> Option<SemaphorePermit<'_>> {
+        let [unanswered, refused, denied] = &self.turns;
+        let turns = match failure {
+            Kind::Connect => unanswered,
+            Kind::Auth => denied,
+            _ => refused,
+        };
+        turns.acquire().await.ok()
     }
 
     /// Why the server may still have something of this lock; `None` if it has nothing.

@@ -37,10 +37,14 @@ use crate::url::Server;
 pub use commands::{Call, Command, EnvId, MutexId, Notice, Sink, Wanted};
 
 use express::Express;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tokio::sync::mpsc;
+
+/// How many threads look up names and read certificates, at most. They stay.
+const MOST_ASIDE: usize = 32;
 
 /// The way from any thread of the process to the runtime's thread.
 pub struct Runtime {
@@ -62,7 +66,15 @@ impl Runtime {
         let express = Arc::new(Express::new(commands.clone(), identity.clone()));
         // Weak, so that the thread ends with the last sender of commands.
         let lane = Arc::downgrade(&express);
-        let tokio = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let tokio = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .thread_name("ipc-mutex aside")
+            .max_blocking_threads(MOST_ASIDE)
+            .thread_keep_alive(Duration::from_secs(u32::MAX.into()))
+            .build()?;
+        // A new connection needs a second thread, for names and certificates, also when the system has none to give any more. Without any, tokio panics.
+        catch_unwind(AssertUnwindSafe(|| drop(tokio.spawn_blocking(|| ()))))
+            .map_err(|_| std::io::ErrorKind::WouldBlock)?;
         std::thread::Builder::new().name("ipc-mutex".into()).spawn(move || {
             let tasks = tokio::task::LocalSet::new();
             tokio.block_on(tasks.run_until(registry::run(inbox, identity, sink, lane)));

@@ -9,8 +9,8 @@ use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::thread;
-use tokio::sync::{Mutex as Turn, oneshot};
+use tokio::sync::Mutex as Turn;
+use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 /// The paths of `ca`, `crt` and `key`.
@@ -41,11 +41,11 @@ pub async fn aside<T: Send + 'static>(options: &RemoteOptions, read: fn(&RemoteO
     };
     let reading = async {
         let (turn, options) = (turn_for(options).lock_owned().await, options.clone());
-        let (answer, answered) = oneshot::channel();
-        let work = move || drop((answer.send(read(&options)), turn));
-        let thread = thread::Builder::new().name("ipc-mutex tls".into()).spawn(work);
-        thread.map_err(|error| unread().because(error))?;
-        answered.await.map_err(|_| unread())?
+        let work = spawn_blocking(move || {
+            let _turn = turn;
+            read(&options)
+        });
+        work.await.map_err(|_| unread())?
     };
     timeout(limit, reading).await.map_err(|_| unread())?
 }
@@ -104,7 +104,15 @@ fn certificates(pem: &[u8], option: &str, path: &Path) -> Result<Vec<Certificate
 }
 
 fn read(option: &str, path: &Path) -> Result<Vec<u8>> {
-    std::fs::read(path).map_err(|error| unusable(option, path, "cannot be read").because(error))
+    std::fs::read(path).map_err(|error| {
+        // That passes, and no socket could be had either.
+        let lacks_descriptors = cfg!(unix) && matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE));
+        let kind = if lacks_descriptors { Kind::Connect } else { Kind::Tls };
+        Error {
+            kind,
+            ..unusable(option, path, "cannot be read").because(error)
+        }
+    })
 }
 
 pub fn unusable(option: &str, path: &Path, why: &str) -> Error {
