@@ -123,8 +123,12 @@ impl Peer {
     /// What the HTTP client says.
     pub fn failure(&self, error: reqwest::Error, limit: Duration) -> Fault {
         let (peer, error) = (&self.name, error.without_url());
-        if let Some(error) = tls::describe(&error, peer) {
-            return Fault::unanswered(error);
+        if let Some(described) = tls::describe(&error, peer) {
+            // Files and handshake come before the request.
+            return Fault {
+                unanswered: !error.is_connect(),
+                ..Fault::unanswered(described)
+            };
         }
         let cause = root(&error);
         // The HTTP client's words for an answer it cannot read, and for one that comes before the request.

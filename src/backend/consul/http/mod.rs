@@ -162,7 +162,10 @@ impl Link {
         let answer = self.exchange(first, method.clone(), path, body.clone(), limit).await;
         match answer {
             // It never left, for want of a connection: another one may be open. What a renewal asks may be asked twice.
-            Err(fault) if fault.error.kind == Kind::Connect && (!fault.unanswered || lane == Lane::Renewal) => {
+            Err(fault)
+                if matches!(fault.error.kind, Kind::Connect | Kind::Tls)
+                    && (!fault.unanswered || lane == Lane::Renewal) =>
+            {
                 let _lasting = match lasting {
                     Some(turn) => Some(turn),
                     None => self.lasting_turn.acquire().await.ok(),
