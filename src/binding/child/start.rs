@@ -101,6 +101,8 @@ pub fn start_over(start: &str, words: &str, descriptors: &[RawFd]) {
     let mut options = start.split('\0');
     let program = options.next().unwrap_or_default();
     block_streams();
+    // A profiler's sample that comes in this moment would end the new program. Node.js takes this back when it starts.
+    set_signal(libc::SIGPROF, libc::SIG_IGN);
     for descriptor in (0..=2).chain(descriptors.iter().copied()) {
         // SAFETY: numbers only.
         unsafe { libc::fcntl(descriptor, libc::F_SETFD, 0) };
