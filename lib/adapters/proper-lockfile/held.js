@@ -1,5 +1,6 @@
 "use strict"
 
+const { AsyncResource } = require("node:async_hooks")
 const nodeFs = require("node:fs")
 const { FolderLock, keepFresh } = require("../../lock-file.js")
 const { failure, folderOf, give, refresh, runSync } = require("./steps.js")
@@ -36,7 +37,8 @@ class Held {
     begin () {
         locks.set(this.folder, this)
         const { options, folder } = this
-        const stop = options.fs === nodeFs ? keepFresh(folder, options, (message) => this.#compromised(new Error(message))) : undefined
+        const lost = AsyncResource.bind((message) => this.#compromised(new Error(message)))
+        const stop = options.fs === nodeFs ? keepFresh(folder, options, lost) : undefined
         this.isKept = stop !== undefined
         if (this.isKept) {
             this.#stop = stop

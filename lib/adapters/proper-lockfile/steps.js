@@ -24,12 +24,12 @@ const wallClock = () => Date.now() // eslint-disable-line no-restricted-properti
 /** An answer that took longer than this (milliseconds) may have waited for a blocked event loop, while the folder went stale and changed hands. */
 const FRESH = 500, LOOKS = 3
 
-/** For whoever changes the folder because of what it says. */
-function* freshStat (folder) {
+/** For whoever changes the folder because of what it says. Looks again only if it is stale by now: each look delays an update or a release. */
+function* freshStat (folder, { stale }) {
     for (let looks = 1; ; looks++) {
         const began = performance.now()
         const found = yield [ "stat", folder ]
-        if (performance.now() - began < FRESH || looks === LOOKS)
+        if (found.mtime.getTime() >= wallClock() - stale || performance.now() - began < FRESH || looks === LOOKS)
             return found
     }
 }
@@ -41,7 +41,7 @@ function* freshStat (folder) {
  */
 function* look (folder, { stale }, machine) {
     try {
-        const found = yield* freshStat(folder)
+        const found = yield* freshStat(folder, { stale })
         return found.mtime.getTime() < wallClock() - stale || machine?.wasAbandoned() ? found : "taken"
     }
     catch (error) {
@@ -118,7 +118,7 @@ function* give (lock) {
     const { folder, ino, times, isKept } = lock
     let found
     try {
-        found = yield* freshStat(folder)
+        found = yield* freshStat(folder, lock.options)
     }
     catch (error) {
         // Whatever is there by now is another's. Of other errors, the next call tells.
@@ -134,7 +134,7 @@ function* give (lock) {
 
 /** Sets the time of the folder again. Throws if somebody else did. */
 function* refresh (lock) {
-    const { mtime } = yield* freshStat(lock.folder)
+    const { mtime } = yield* freshStat(lock.folder, lock.options)
     if (lock.isOver)
         return
     if (!isOneOf(mtime, lock.times))
@@ -149,10 +149,10 @@ function* touch (lock, before) {
     yield [ "utimes", lock.folder, now, now ]
 }
 
-/** Whether a time is one of those that were set, as far as the file system keeps them: some keep whole seconds. */
+/** Whether a time is one of those that were set, as far as the file system keeps them: some keep hundredths, or whole seconds. */
 function isOneOf (found, times) {
     const a = found.getTime()
-    return times.map(Number).some((b) => a === b || a === Math.floor(b / 1000) * 1000 || a === Math.ceil(b / 1000) * 1000)
+    return times.map(Number).some((b) => [ 1, 10, 1000 ].some((step) => a === b - b % step) || a === Math.ceil(b / 1000) * 1000)
 }
 
 const SYNC = { realpath: "realpathSync", mkdir: "mkdirSync", stat: "statSync", rmdir: "rmdirSync", utimes: "utimesSync" }
