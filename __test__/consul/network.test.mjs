@@ -1,10 +1,33 @@
 // What a cut, silent or lying network does to locks on Consul, whose shortest time to live is 10 seconds. A little longer
 // than that, because a machine that stands still for half of it loses holds rightly.
+import assert from "node:assert/strict"
+import { test } from "node:test"
+import { setTimeout as sleep } from "node:timers/promises"
 import { testGoodbye, testNetwork } from "../servers/network.mjs"
+import { opened } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
+import { startProxy } from "../support/proxy.mjs"
 import { consul } from "../support/servers.mjs"
 
 watchLeaks()
 
 testNetwork(consul, { ttl: 12 })
 testGoodbye(consul, 600)
+
+test("a hold outlasts connections that go silent, also while a call waits on one of them", async (t) => {
+    const server = await consul(t)
+    const proxy = await startProxy(server, t)
+    const open = (id) => opened(t, server.url(id, { ttl: 10, connect_timeout: 60 }, proxy.port))
+    const [ mutex, other ] = [ await open("foo"), await opened(t, server.url("foo")) ]
+    const more = await Promise.all([ ..."abcdefgh" ].map(open))
+    const lock = await mutex.lock()
+    // Several connections are idle afterwards.
+    await Promise.all(more.map((each) => each.withLock(() => each.query())))
+    proxy.forget()
+    const hanging = more[0].withLock(() => {})
+    await sleep(11_000) // the time itself is what is tested
+    assert.equal(lock.signal.aborted, false)
+    assert.equal(await other.tryLock(), null)
+    proxy.reset()
+    await hanging
+})

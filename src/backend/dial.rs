@@ -34,6 +34,10 @@ pub async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
 /// The addresses of a name. Each `turn` begins with another one: one that accepts a connection and says nothing is used only once.
 pub async fn resolve(host: &str, port: u16, turn: usize) -> io::Result<Vec<SocketAddr>> {
     let mut found: Vec<_> = lookup_host((host, port)).await?.collect();
+    // Name servers rotate their answers too.
+    if turn > 0 {
+        found.sort_unstable();
+    }
     let count = found.len().max(1);
     found.rotate_left(turn % count);
     Ok(found)

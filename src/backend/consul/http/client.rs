@@ -1,6 +1,6 @@
 //! The HTTP client: how it finds the server's addresses, and what it does before the first request.
 
-use crate::backend::dial::resolve;
+use crate::backend::dial::{race, resolve};
 use crate::backend::tls;
 use crate::error::{Error, Kind, Result};
 use crate::options::Tls;
@@ -32,13 +32,18 @@ impl Addresses {
     }
 }
 
-struct Resolver(Arc<Addresses>);
+/// With the server's port.
+struct Resolver(Arc<Addresses>, u16);
 
 impl Resolve for Resolver {
     fn resolve(&self, name: Name) -> Resolving {
-        let (preferred, turn) = *self.0.0.lock();
+        let ((mut preferred, turn), port) = (*self.0.0.lock(), self.1);
         Box::pin(async move {
-            let mut found = resolve(name.as_str(), 0, turn).await?;
+            let mut found = resolve(name.as_str(), port, turn).await?;
+            // After a silence: the client would give a dead address more time than a renewal has.
+            if preferred.is_none() && turn > 0 && found.len() > 1 {
+                preferred = Some(race(found.clone()).await?.peer_addr()?.ip());
+            }
             found.sort_by_key(|address| Some(address.ip()) != preferred);
             Ok(Box::new(found.into_iter()) as Addrs)
         })
@@ -82,7 +87,7 @@ pub fn client(
         .connector_layer(MapFutureLayer::new(move |connecting| {
             with_files(files.clone(), connecting)
         }))
-        .dns_resolver(Arc::new(Resolver(addresses.clone())))
+        .dns_resolver(Arc::new(Resolver(addresses.clone(), server.addresses[0].port)))
         .connect_timeout(limit)
         .pool_max_idle_per_host(keep)
         .pool_idle_timeout(idle)

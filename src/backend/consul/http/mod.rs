@@ -69,7 +69,7 @@ pub struct Link {
     lasting: Client,
     lasting_turn: Semaphore,
     /// Those beside it while that one is busy, and for blocking queries.
-    brief: Client,
+    brief: RefCell<Client>,
     calls: Rc<Turns>,
     waits: Rc<Turns>,
     /// Tries that have begun. Each needs several requests within its time, so the others wait here, before that time begins.
@@ -112,7 +112,7 @@ impl Link {
         Ok(Self {
             lasting: client(1, None, patience)?,
             lasting_turn: Semaphore::new(1),
-            brief: client(CALLS, Some(IDLE), patience)?,
+            brief: RefCell::new(client(CALLS, Some(IDLE), patience)?),
             calls: Turns::new(CALLS),
             waits: Turns::new(WAITS),
             tries: Semaphore::new(2 * CALLS),
@@ -155,22 +155,28 @@ impl Link {
             Lane::Renewal => (None, self.renewal_patience),
         };
         let lasting = self.lasting_turn.try_acquire().ok();
-        let (first, second) = match lasting {
-            Some(_) => (&self.lasting, &self.brief),
-            None => (&self.brief, &self.lasting),
+        let (brief, begun) = (|| self.brief.borrow().clone(), Instant::now());
+        let first = if lasting.is_some() {
+            self.lasting.clone()
+        } else {
+            brief()
         };
-        let answer = self.exchange(first, method.clone(), path, body.clone(), limit).await;
+        let answer = self.exchange(&first, method.clone(), path, body.clone(), limit).await;
         match answer {
+            // Silence. A call may have the lasting connection, and wait there for all of connect_timeout.
+            Err(_) if lane == Lane::Renewal && begun.elapsed() >= limit => {
+                self.exchange(&brief(), method, path, body, limit).await
+            }
             // It never left, for want of a connection: another one may be open. What a renewal asks may be asked twice.
             Err(fault)
                 if matches!(fault.error.kind, Kind::Connect | Kind::Tls)
                     && (!fault.unanswered || lane == Lane::Renewal) =>
             {
-                let _lasting = match lasting {
-                    Some(turn) => Some(turn),
-                    None => self.lasting_turn.acquire().await.ok(),
+                let (second, _lasting) = match lasting {
+                    Some(turn) => (brief(), Some(turn)),
+                    None => (self.lasting.clone(), self.lasting_turn.acquire().await.ok()),
                 };
-                self.exchange(second, method, path, body, limit).await
+                self.exchange(&second, method, path, body, limit).await
             }
             answer => answer,
         }
@@ -234,7 +240,8 @@ impl Link {
         let path = format!("{path}&index={}&wait={}ms", index.max(1), wait.as_millis().max(1));
         // The server adds up to a sixteenth, so that not all clients come back at once.
         let limit = wait + wait / 16 + self.patience;
-        self.exchange(&self.brief, Method::GET, &path, Vec::new(), limit).await
+        let brief = self.brief.borrow().clone();
+        self.exchange(&brief, Method::GET, &path, Vec::new(), limit).await
     }
 
     async fn exchange(
@@ -287,7 +294,7 @@ impl Link {
                 self.narrow();
             }
             if error.is_timeout() {
-                self.addresses.go_on();
+                self.leave_silence();
             }
             self.peer.failure(error, limit)
         })?;
@@ -338,6 +345,14 @@ impl Link {
                 }
                 Err(self.peer.refusal(status, &body, token.as_ref()))
             }
+        }
+    }
+
+    /// A connection has gone silent, and those that are idle may have gone the same way: the next requests get new ones.
+    fn leave_silence(&self) {
+        self.addresses.go_on();
+        if let Ok(new) = client(&self.server, &self.addresses, CALLS, Some(IDLE), self.patience) {
+            self.brief.replace(new);
         }
     }
 
