@@ -119,13 +119,7 @@ async fn meet(login: &Login, address: &Address, deadline: Instant, link: &mut Li
     }
     if !login.is_pooled.get() {
         refuse_pgpool(link).await?;
-        let peer = link.peer.clone();
-        // A pool of one lets a second connection wait until the first is closed.
-        let half = Instant::now() + (deadline - Instant::now()) / 2;
-        let compared = refuse_shared_sessions(login, address, half, link, introduction.id);
-        timeout_at(half, compared)
-            .await
-            .unwrap_or_else(|_| Err(no_session(&peer)))?;
+        refuse_shared_sessions(login, address, deadline, link, introduction.id).await?;
         login.is_pooled.set(true);
     }
     let random = getrandom::u32().unwrap_or_else(|_| std::process::id());
@@ -212,7 +206,8 @@ fn read(message: &SimpleQueryMessage, sent: Moment) -> Option<Introduction> {
 /// ours while we are idle; otherwise another client would be handed the session with our locks, and enter at once.
 ///
 /// A pooler that shares sessions gives away the one just used first, or takes turns: either our own session changes
-/// from one statement to the next, or a second connection finds itself in ours.
+/// from one statement to the next, or a second connection finds itself in ours. This is for a clear answer to `open()`; from then on, [`sql::guard`]
+/// keeps the locks safe.
 async fn refuse_shared_sessions(
     login: &Login,
     address: &Address,
@@ -220,9 +215,17 @@ async fn refuse_shared_sessions(
     ours: &mut Link,
     id: SessionId,
 ) -> Result<()> {
-    let mut other = dial(login, address, deadline).await?;
-    for _ in 0..COMPARISONS {
-        let others = introduce(login, &mut other).await?.id;
+    let second = async {
+        let mut other = dial(login, address, deadline).await?;
+        introduce(login, &mut other).await.map(|first| (other, first.id))
+    };
+    // A pool of one lets a second connection wait until the first is closed.
+    let half = Instant::now() + (deadline - Instant::now()) / 2;
+    let (mut other, mut others) = timeout_at(half, second).await.map_err(|_| no_session(&ours.peer))??;
+    for turn in 0..COMPARISONS {
+        if turn > 0 {
+            others = introduce(login, &mut other).await?.id;
+        }
         if others == id || introduce(login, ours).await?.id != id || introduce(login, ours).await?.id != id {
             return Err(login::shares_sessions(&ours.peer));
         }

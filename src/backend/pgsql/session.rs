@@ -91,9 +91,6 @@ pub struct Session {
 impl Session {
     /// Opens a session at the first host that lets us in, ready for what it is for.
     pub async fn open(login: &Rc<Login>, purpose: Purpose) -> Result<Rc<Self>> {
-        if purpose == Purpose::Main {
-            login.is_pooled.set(false);
-        }
         connect::to_any_host(login, async |address, limit| {
             Self::open_at(login, purpose, address, limit).await
         })
