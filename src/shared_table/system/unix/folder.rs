@@ -93,12 +93,19 @@ impl Folder {
     fn give_rights(&self, file: &File) -> io::Result<()> {
         #[cfg(test)]
         crate::shared_table::tests::step();
-        // Only a member of a group gives a file to the group.
-        let _ = fchown(file, None, Some(self.status.gid()));
+        // Owner and group change only where that changes somebody's rights: the filter of a hardened service kills the process for the call.
+        let (made, folder) = (file.metadata()?, &self.status);
+        let [by_group, by_all] = [0o020, 0o002].map(|right| folder.mode() & right != 0);
+        if by_group != by_all && made.gid() != folder.gid() {
+            // Only a member may.
+            let _ = fchown(file, None, Some(folder.gid()));
+        }
         // Who may only read the folder gets nothing: a lock on a byte of the gate, for which that is enough, keeps everybody out.
-        file.set_permissions(Permissions::from_mode((self.status.mode() & 0o222) * 3))?;
-        // Only root gives it away, and last: in a container, root may have no right to change the file of another.
-        let _ = fchown(file, Some(self.status.uid()), None);
+        file.set_permissions(Permissions::from_mode((folder.mode() & 0o222) * 3))?;
+        // Last: in a container, root may have no right to change the file of another.
+        if !by_all && made.uid() == 0 && folder.uid() != 0 {
+            let _ = fchown(file, Some(folder.uid()), None);
+        }
         Ok(())
     }
 }
