@@ -1,11 +1,13 @@
 // No cluster at all.
 import { test } from "node:test"
 import assert from "node:assert/strict"
+import { execFile } from "node:child_process"
 import { createRequire } from "node:module"
 import { cpSync, mkdtempSync, readdirSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
+import { promisify } from "node:util"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startChild } from "../support/children.mjs"
 import { actor } from "./programs/actor.mjs"
@@ -122,4 +124,15 @@ test("a worker that runs no script file is no primary", async (t) => {
         cluster.fork().on("exit", (code) => process.exit(code))
     `)
     await child.success()
+})
+
+test("a child process ends no program whose copy of the package has been deleted", { skip: process.platform === "win32" }, async (t) => {
+    const folder = mkdtempSync(join(tmpdir(), "mpm-deleted-"))
+    t.after(() => rmSync(folder, { recursive: true, force: true }))
+    const root = fileURLToPath(new URL("../..", import.meta.url))
+    for (const name of [ "index.js", "lib", "package.json" ])
+        cpSync(join(root, name), join(folder, name), { recursive: true })
+    const binary = process.env.IPC_MUTEX_NATIVE ?? join(root, readdirSync(root).find((name) => name.endsWith(".node")))
+    const program = "require('./index.js'); require('node:cluster'); fs.rmSync('lib', { recursive: true }); child_process.exec('true')"
+    await promisify(execFile)(process.execPath, [ "-e", program ], { cwd: folder, env: { ...process.env, IPC_MUTEX_NATIVE: binary } })
 })

@@ -50,8 +50,14 @@ let primary
 function serve () {
     if (native.clusterRole(UNKNOWN) !== PRIMARY || !clusterIsLoaded())
         return
+    try {
+        primary ??= require("./primary.js")
+    }
+    catch {
+        // Any child process brings us here, and what is thrown would be uncaught. The next one tries again; until then, workers get ERR_PRIMARY.
+        return
+    }
     native.clusterRole(SERVING)
-    primary ??= require("./primary.js")
     primary.serve(process.getBuiltinModule?.("node:cluster") ?? require("node:cluster"))
 }
 
