@@ -240,6 +240,7 @@ test("a PgBouncer that shares sessions is refused and finds them unchanged, one 
     }
     const pooler = await pgbouncer(t, server, { mode: "session" })
     const url = pooler.url("foo")
+    assert.equal((await refusal(pooler.url("foo", {}, { database: "nowhere" }), { port: pooler.port })).code, "ERR_SERVER")
     const [ a, b ] = [ await opened(t, url), await opened(t, server.url("foo")) ]
     await a.acquire()
     assert.equal(await b.tryAcquire(), false)

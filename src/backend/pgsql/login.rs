@@ -208,7 +208,7 @@ pub fn describe(login: &Login, peer: &str, failure: &Failure) -> Error {
         return shares_sessions(peer);
     }
     if let Some(error) = failure.as_db_error() {
-        let kind = kind_of(error.code().code());
+        let kind = kind_of(error.code().code(), error.message());
         let what = match kind {
             Kind::Auth => format!("PostgreSQL at {peer} refuses access"),
             Kind::Connect => format!("PostgreSQL at {peer} is not available"),
@@ -273,8 +273,11 @@ fn is_misunderstanding(failure: &Failure) -> bool {
         || chain(failure).contains("invalid message")
 }
 
-fn kind_of(code: &str) -> Kind {
+fn kind_of(code: &str, message: &str) -> Kind {
     match code {
+        // PgBouncer has this one code for all that it says.
+        "08P01" if message.contains("authentication failed") => Kind::Auth,
+        "08P01" if message.starts_with("no such database") || message.ends_with("does not exist") => Kind::Server,
         "42501" => Kind::Auth,
         _ if code.starts_with("28") => Kind::Auth,
         // Shutdown and start-up, connections that were idle for too long, too many connections, connection exceptions: all of them pass. So does

@@ -199,12 +199,18 @@ const SESSIONS: &str = "ROWS FROM (pg_catalog.unnest($1), pg_catalog.unnest($2),
      JOIN pg_catalog.pg_stat_activity a ON a.pid = s.pid AND COALESCE((EXTRACT(epoch FROM a.backend_start) * 1000000)::bigint = s.started, true) \
      AND (EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time()) * 1000000)::bigint = s.server";
 
+/// One of the [`SESSIONS`] behind a pooler is ours only while it has its marker. That is asked of the lock itself: `pg_locks` is older.
+fn is_ours() -> String {
+    format!("(s.marker IS NULL OR NOT pg_catalog.pg_try_advisory_xact_lock({MARKERS}, s.marker))")
+}
+
 /// Those of the [`SESSIONS`] that execute something, and do not wait for their client in the middle of it. The state of another user's session is not
 /// shown, but the lock that each transaction has on itself is.
 pub fn at_work() -> String {
     format!(
-        "SELECT a.pid FROM {SESSIONS} WHERE a.wait_event_type IS DISTINCT FROM 'Client' \
-         AND (a.state = 'active' OR a.pid IN (SELECT l.pid FROM pg_catalog.pg_locks l WHERE l.locktype = 'virtualxid'))"
+        "SELECT a.pid FROM {SESSIONS} WHERE a.wait_event_type IS DISTINCT FROM 'Client' AND {} \
+         AND (a.state = 'active' OR a.pid IN (SELECT l.pid FROM pg_catalog.pg_locks l WHERE l.locktype = 'virtualxid'))",
+        is_ours()
     )
 }
 
@@ -264,12 +270,12 @@ pub fn guard(marker: Option<i32>) -> String {
 
 /// Ends the [`SESSIONS`], and tells which of them there still were.
 ///
-/// One behind a pooler is ours only while it has its marker. The pooler may have seen the same cut and lend it out any moment, so that is asked of the
-/// lock itself, right before the signal: `pg_locks` is older. One of another user is not ours to end, nor can it be told from a later one without a
-/// marker: while it has to do with a lock, it passes for the one it was.
+/// A pooler may have seen the same cut and lend the session out any moment, so whether it [is ours](is_ours) is asked again right before the
+/// signal. One of another user is not ours to end, nor can it be told from a later one without a marker:
+/// while it has to do with a lock, it passes for the one it was.
 pub fn terminate() -> String {
     let may_end = "a.backend_start IS NOT NULL AND (pg_catalog.pg_has_role(a.usesysid, 'USAGE') OR pg_catalog.pg_has_role('pg_signal_backend', 'USAGE'))";
-    let is_ours = format!("(s.marker IS NULL OR NOT pg_catalog.pg_try_advisory_xact_lock({MARKERS}, s.marker))");
+    let is_ours = is_ours();
     format!(
         "SELECT s.pid, CASE WHEN {may_end} AND {is_ours} THEN pg_catalog.pg_terminate_backend(s.pid) END FROM {SESSIONS} \
          WHERE {is_ours} AND ({may_end} OR s.pid IN (SELECT l.pid FROM pg_catalog.pg_locks l \
