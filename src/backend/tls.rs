@@ -10,7 +10,7 @@ pub mod system;
 
 use crate::error::{Error, Kind, Result};
 use crate::options::{RemoteOptions, Tls};
-use files::{aside, identity, roots, unusable};
+use files::{identity, roots, unusable};
 pub use lasting::Lasting;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{WantsClientCert, WebPkiServerVerifier};
@@ -37,7 +37,7 @@ fn provider() -> CryptoProvider {
 ///
 /// `Kind::Tls` names the file that cannot be read or used, and why. `Kind::Connect`: the files hang.
 pub async fn client_config(options: &RemoteOptions) -> Result<ClientConfig> {
-    Ok(aside(options, load).await?.config)
+    Ok(files::current(options).await?.config.clone())
 }
 
 /// What the files said at one time.

@@ -31,13 +31,13 @@ const SETTINGS: u8 = 4;
 
 /// A channel that connects with the first message and again whenever the connection was cut. Each `turn` begins with another
 /// address of a name that has several.
-pub async fn lazy(address: &Address, options: &RemoteOptions, turn: u64) -> Result<Channel> {
+pub fn lazy(address: &Address, options: &RemoteOptions, turn: u64) -> Result<Channel> {
     #[cfg(test)]
     if let Some(channel) = SIMULATED.with_borrow(|simulated| simulated.get(&address.port).cloned()) {
         return Ok(Channel::Custom(channel));
     }
     let authority = address.to_string();
-    let connector = connector(address, options, turn).await?;
+    let connector = connector(address, options, turn)?;
     let unusable = || Error::new(Kind::InvalidUrl, format!("etcd cannot be addressed as {authority}"));
     // The endpoint itself must not know of TLS, or it insists on a connector of its own; the origin is what the server sees.
     let origin = if connector.secure.is_some() { "https" } else { "http" };
@@ -71,14 +71,15 @@ thread_local! {
     pub static SIMULATED: std::cell::RefCell<std::collections::HashMap<u16, super::interleavings::Wire>> = std::cell::RefCell::default();
 }
 
-async fn connector(address: &Address, options: &RemoteOptions, turn: u64) -> Result<Connector> {
+fn connector(address: &Address, options: &RemoteOptions, turn: u64) -> Result<Connector> {
     let secure = match options.tls {
         Tls::Off => None,
         Tls::Verify | Tls::Insecure | Tls::Chain | Tls::Prefer => {
-            let mut config = tls::client_config(options).await?;
+            let files = tls::Lasting::new(options);
+            let mut config = files.config()?;
             config.alpn_protocols = vec![b"h2".to_vec()];
             let name = tls::server_name(&address.host)?;
-            Some((TlsConnector::from(Arc::new(config)), name))
+            Some((files, TlsConnector::from(Arc::new(config)), name))
         }
     };
     Ok(Connector {
@@ -92,16 +93,19 @@ async fn connector(address: &Address, options: &RemoteOptions, turn: u64) -> Res
 struct Connector {
     address: Address,
     turn: u64,
-    secure: Option<(TlsConnector, ServerName<'static>)>,
+    secure: Option<(Arc<tls::Lasting>, TlsConnector, ServerName<'static>)>,
 }
 
 impl Connector {
     async fn dial(self) -> io::Result<Box<dyn Stream>> {
         let turn = usize::try_from(self.turn).unwrap_or(0);
+        if let Some((files, ..)) = &self.secure {
+            files.read().await.map_err(io::Error::other)?;
+        }
         let tcp = race(resolve(&self.address.host, self.address.port, turn).await?).await?;
         Ok(match self.secure {
             None => Box::new(tcp),
-            Some((connector, name)) => Box::new(connector.connect(name, tcp).await?),
+            Some((_, connector, name)) => Box::new(connector.connect(name, tcp).await?),
         })
     }
 }
@@ -126,7 +130,7 @@ async fn talk(address: &Address, options: &RemoteOptions) -> Option<Error> {
         let message = format!("etcd at {peer} hung up at the first words; perhaps it {does} (see option `tls`)");
         Some(Error::new(Kind::Connect, message).because(error))
     };
-    let mut stream = match connector(address, options, 0).await.ok()?.dial().await {
+    let mut stream = match connector(address, options, 0).ok()?.dial().await {
         Ok(stream) => stream,
         Err(error) => return hung_up(error),
     };

@@ -246,7 +246,7 @@ impl Link {
 async fn log_in(server: Server, at: usize, turn: u64, limit: Duration) -> Result<Arc<Connection>, Fault> {
     let (address, credentials) = (&server.addresses[at], &server.credentials);
     let peer = address.to_string();
-    let channel = lazy(address, &server.options, turn).await.map_err(Fault::Unusable)?;
+    let channel = lazy(address, &server.options, turn).map_err(Fault::Unusable)?;
     let given = credentials
         .current(server.options.connect_timeout)
         .await

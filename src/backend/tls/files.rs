@@ -1,38 +1,40 @@
 //! The files of TLS. They may lie on a network file system that hangs, so they are never read on the runtime's thread, which keeps the leases.
 
-use super::system;
+use super::{Loaded, load, system};
 use crate::error::{Error, Kind, Result};
-use crate::options::RemoteOptions;
+use crate::options::{RemoteOptions, Tls};
 use parking_lot::Mutex;
 use rustls::RootCertStore;
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use tokio::sync::Mutex as Turn;
+use std::time::Instant;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-/// The paths of `ca`, `crt` and `key`.
-type Paths = [Option<PathBuf>; 3];
+/// What decides which files are read, and what is made of them.
+type Source = (Tls, [Option<PathBuf>; 3]);
+/// The right to read them, with the last read and when that began.
+type Turn = tokio::sync::Mutex<Option<(Instant, Arc<Loaded>)>>;
 
 /// One thread at a time reads the same files: where they hang, each attempt to connect would leave another one behind.
-fn turn_for(options: &RemoteOptions) -> Arc<Turn<()>> {
-    static TURNS: Mutex<Vec<(Paths, Arc<Turn<()>>)>> = Mutex::new(Vec::new());
-    let paths = [&options.ca, &options.crt, &options.key].map(Clone::clone);
+fn turn_for(options: &RemoteOptions) -> Arc<Turn> {
+    static TURNS: Mutex<Vec<(Source, Arc<Turn>)>> = Mutex::new(Vec::new());
+    let source = (options.tls, [&options.ca, &options.crt, &options.key].map(Clone::clone));
     let mut turns = TURNS.lock();
     turns.retain(|(_, turn)| Arc::strong_count(turn) > 1);
-    if let Some((_, turn)) = turns.iter().find(|(known, _)| *known == paths) {
+    if let Some((_, turn)) = turns.iter().find(|(known, _)| *known == source) {
         return turn.clone();
     }
-    let turn = Arc::<Turn<()>>::default();
-    turns.push((paths, turn.clone()));
+    let turn = Arc::<Turn>::default();
+    turns.push((source, turn.clone()));
     turn
 }
 
-/// Lets another thread `read` the files that `options` name.
-pub async fn aside<T: Send + 'static>(options: &RemoteOptions, read: fn(&RemoteOptions) -> Result<T>) -> Result<T> {
-    let limit = options.patience();
+/// What is in the files that `options` name. A read that began after this call serves it too, so nobody waits for more than two.
+pub(super) async fn current(options: &RemoteOptions) -> Result<Arc<Loaded>> {
+    let (asked, limit) = (Instant::now(), options.patience());
     let unread = || {
         Error::new(
             Kind::Connect,
@@ -40,11 +42,11 @@ pub async fn aside<T: Send + 'static>(options: &RemoteOptions, read: fn(&RemoteO
         )
     };
     let reading = async {
-        let (turn, options) = (turn_for(options).lock_owned().await, options.clone());
-        let work = spawn_blocking(move || {
-            let _turn = turn;
-            read(&options)
-        });
+        let (mut last, options) = (turn_for(options).lock_owned().await, options.clone());
+        if let Some((_, loaded)) = last.as_ref().filter(|(began, _)| *began > asked) {
+            return Ok(loaded.clone());
+        }
+        let work = spawn_blocking(move || Ok(last.insert((Instant::now(), Arc::new(load(&options)?))).1.clone()));
         work.await.map_err(|_| unread())?
     };
     timeout(limit, reading).await.map_err(|_| unread())?

@@ -1,6 +1,6 @@
 //! TLS for a client that makes its connections by itself, and takes one configuration for all of them.
 
-use super::{Loaded, Rule, Verifier, aside, builder, load};
+use super::{Loaded, Rule, Verifier, builder, files};
 use crate::error::Result;
 use crate::options::RemoteOptions;
 use parking_lot::Mutex;
@@ -35,8 +35,8 @@ impl Lasting {
 
     /// Reads the files for the next connection. [`super::describe`] tells what went wrong.
     pub async fn read(&self) -> Result<(), rustls::Error> {
-        let loaded = aside(&self.options, load).await;
-        *self.last.lock() = Some(Arc::new(loaded.map_err(|error| OtherError(Arc::new(error)))?));
+        let loaded = files::current(&self.options).await;
+        *self.last.lock() = Some(loaded.map_err(|error| OtherError(Arc::new(error)))?);
         Ok(())
     }
 
