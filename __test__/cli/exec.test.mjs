@@ -259,7 +259,7 @@ describe("a module that NODE_OPTIONS loads, such as tracing, and that ends progr
     test("runs in the command, and not beside it", { skip: process.platform === "win32" }, async (t) => {
         const preload = join(place(t).folder, "with space.cjs")
         writeFileSync(preload, "process.env.SET = 'set'; setImmediate(() => console.log(process.argv.length > 1 ? 'beside' : 'in'))")
-        const NODE_OPTIONS = `--no-deprecation -r "${preload}" --require=${JSON.stringify(preload)}`
+        const NODE_OPTIONS = `--no-deprecation -r "${preload}" "--require=${preload}"`
         const print = "console.log(process.env.NODE_OPTIONS, process.env.SET, process.env.IPC_MUTEX_NODE_OPTIONS)"
         const { stdout } = await run(t, "ipc-mutex", [ "exec", freshUrl(), "--", process.execPath, "-e", print ], { env: { NODE_OPTIONS } })
         assert.equal(stdout, `${NODE_OPTIONS} set undefined\nin\n`)

@@ -9,20 +9,33 @@ const inherited = require("./inherited.js")
 
 /** Where the options wait for the command. */
 const KEPT = "IPC_MUTEX_NODE_OPTIONS"
-/** An option that loads a module, and its value; Node.js knows double quotes and backslashes within them. */
-const PRELOAD = /(?<=^|\s)(?:-r|--require|--import|--loader|--experimental[-_]loader)(?:=|\s+)(?:"(?:\\.|[^"\\])*"|[^\s"])+/g
+/** Node.js knows double quotes, and backslashes within them. */
+const WORD = /(?:"(?:\\.|[^"\\])*"|[^\s"])+/g
+const PRELOAD = /^(?:-r|--require|--import|--loader|--experimental[-_]loader)(=|$)/
 /** Without Yarn's Plug'n'Play, Node.js would not find this package. */
-const NEEDED = /\.pnp\./
+const NEEDED = /\.pnp\.(?:loader\.)?[cm]?js"?$/
+
+/** The words that load no module. */
+function withoutPreloads (words) {
+    const kept = []
+    for (let at = 0; at < words.length;) {
+        const [ isPreload, equals ] = PRELOAD.exec(words[at].replaceAll("\"", "")) ?? []
+        const option = words.slice(at, at += equals === "" ? 2 : 1)
+        if (!isPreload || NEEDED.test(option.at(-1)))
+            kept.push(...option)
+    }
+    return kept
+}
 
 /** Starts this program anew without those modules, if it has any. Returns in the process that is to go on, with NODE_OPTIONS as they were given. */
 function shedPreloads () {
     const { env, argv: [ , script, ...args ] } = process
     if (env[KEPT] === undefined) {
-        const given = env.NODE_OPTIONS ?? ""
-        const rest = given.replace(PRELOAD, (option) => NEEDED.test(option) ? option : "")
-        if (rest === given || args.length === 0 || process.versions.bun !== undefined || process.versions.deno !== undefined)
+        const words = env.NODE_OPTIONS?.match(WORD) ?? []
+        const rest = withoutPreloads(words)
+        if (rest.length === words.length || args.length === 0 || process.versions.bun !== undefined || process.versions.deno !== undefined)
             return
-        Object.assign(env, { [KEPT]: given, NODE_OPTIONS: rest })
+        Object.assign(env, { [KEPT]: env.NODE_OPTIONS, NODE_OPTIONS: rest.join(" ") })
         try {
             const start = [ process.execPath, ...process.execArgv, script ]
             require("../native.js").startOver?.(start.join("\0"), args.join("\0"), Int32Array.from(inherited.descriptors()))

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use std::ffi::OsString;
 use std::fs::File;
 use std::os::fd::{AsRawFd, IntoRawFd, OwnedFd, RawFd};
+use std::os::unix::ffi::OsStringExt;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::time::Duration;
@@ -114,6 +115,12 @@ pub fn start_over(start: &str, words: &str, descriptors: &[RawFd]) {
 fn as_given(words: &str) -> Vec<OsString> {
     let words: Vec<&str> = words.split('\0').collect();
     let mut given: Vec<OsString> = env::args_os().collect();
+    // musl does not tell them to a library.
+    if given.is_empty() {
+        let line = std::fs::read("/proc/self/cmdline").unwrap_or_default();
+        let words = line.strip_suffix(b"\0").unwrap_or(&line).split(|byte| *byte == 0);
+        given.extend(words.map(|word| OsString::from_vec(word.to_vec())));
+    }
     given.drain(..given.len().saturating_sub(words.len()));
     if given
         .iter()
