@@ -94,7 +94,7 @@ pub(super) fn is_hidden_in(text: &str) -> bool {
     // As in the connection strings of Azure. Names may have commas for other reasons, so only these.
     let is_listed = [",ssl=true", ",tls=true", ",password="]
         .iter()
-        .any(|sign| text.contains(sign));
+        .any(|sign| text.replace("%20", "").contains(sign));
     is_listed
         || text
             .split(['&', ';', '?'])
