@@ -67,7 +67,12 @@ impl Etcd {
             // A message that is still on its way can only do harm under the lease that it carries.
             let harmful = unsure.filter(|lease| self.current().is_some_and(|session| session.lease == *lease));
             let puts = harmful.is_some() || matches!(heir, Heir::Waiter(_));
-            let turn = OptionFuture::from(puts.then(|| self.handing.acquire())).await;
+            let turns = if revision.is_some() {
+                &self.handing
+            } else {
+                &self.withdrawing
+            };
+            let turn = OptionFuture::from(puts.then(|| turns.acquire())).await;
             let (answer, again) = self.send(&ask.id, leaving.txn(&heir, harmful)).await;
             drop(turn);
             // Also if the last message was refused: one before it may have freed the lock.

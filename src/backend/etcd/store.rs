@@ -56,6 +56,8 @@ pub struct Etcd {
     taking: Arc<Semaphore>,
     /// The same for releases that put a key under a lease: a waiter's, or a tombstone under our own.
     pub handing: Semaphore,
+    /// The same for asks that hold nothing, behind thousands of which no release may wait.
+    pub withdrawing: Semaphore,
     pub gaps: Arc<Semaphore>,
     pub messages: RefCell<HashMap<Owner, LastMessage>>,
     /// Leases that it keeps alive together with others.
@@ -149,6 +151,7 @@ impl Etcd {
             looking: Semaphore::new(LOOKING),
             taking: Arc::new(Semaphore::new(puts)),
             handing: Semaphore::new(puts),
+            withdrawing: Semaphore::new(puts),
             gaps: Arc::new(Semaphore::new(GAPS)),
             messages: RefCell::default(),
             commons: Mutex::default(),
