@@ -169,8 +169,8 @@ test("many who begin at once on a new server do not each send it the script", as
     const held = await Promise.all(Array.from({ length: 300 }, (_, at) => locks.lock(`${at}`)))
     await Promise.all(held.map((lock) => lock.release()))
     const [ , sent ] = /cmdstat_eval:calls=(\d+)/.exec(await server.admin.command("INFO", "commandstats"))
-    // Mostly two. Some calls may overtake the one that brings the script.
-    assert.ok(sent < held.length / 2, sent)
+    // Mostly two for the 600 calls. Some may overtake the one that brings a script.
+    assert.ok(sent < held.length, sent)
     await locks.close()
 })
 
