@@ -47,11 +47,11 @@ const phases = [
         ]
     ],
     [
-        [ { name: "javascript: tests", run: () => runFiles(testFiles()) } ],
         [
-            { name: "rust: tests", run: () => beside("cargo", "test", "--no-default-features", "--no-fail-fast") },
-            { name: "rust: every interleaving (loom)", run: () => beside("cargo", "test", "--package", "ipc-mutex-loom") }
-        ]
+            { name: "rust: tests", run: () => cargo("test", "--no-default-features", "--no-fail-fast") },
+            { name: "javascript: tests", run: () => runFiles(testFiles()) }
+        ],
+        [ { name: "rust: every interleaving (loom)", run: () => beside("cargo", "test", "--package", "ipc-mutex-loom") } ]
     ]
 ]
 const steps = phases.flat(2)
@@ -68,11 +68,9 @@ function filesBelow (folder, ending) {
         .sort()
 }
 
-/** Those that mostly wait come first, beside the tests in Rust. What runs at the end, with no other file left to run beside it, should be short. */
+/** From the last to the first: what runs at the end, with no other file left to run beside it, should be short, and torture/ is not. */
 function testFiles () {
-    const first = [ "consul", "torture", "servers", "etcd", "pgsql", "conformance", "cli", "model", "manager", "redis" ]
-    const all = filesBelow("__test__", ".test.mjs")
-    return [ ...new Set([ ...first.flatMap((folder) => all.filter((path) => path.startsWith(`__test__/${folder}/`))), ...all ]) ]
+    return filesBelow("__test__", ".test.mjs").reverse()
 }
 
 function cargo (...args) {
