@@ -1,7 +1,7 @@
 // Many locks of one process at once on Consul.
 import assert from "node:assert/strict"
 import { test } from "node:test"
-import { Mutex } from "../../index.mjs"
+import { LockManager, Mutex } from "../../index.mjs"
 import { opened } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
@@ -53,6 +53,24 @@ for (const shared of [ false, true ])
         await closeAll(mutexes)
         await noLeftovers(server, { timeout: 100_000 })
     })
+
+test("locks that are granted while 1000 others are being renewed are held as long as those", async (t) => {
+    const server = await consul(t, { params })
+    const proxy = await startProxy(server, t)
+    const manager = new LockManager(server.url("", {}, proxy.port))
+    const locks = await Promise.all(Array.from({ length: 1000 }, (_, at) => manager.lock(`early${at}`, { shared: true })))
+    proxy.delay(300)
+    const start = performance.now()
+    const lost = () => locks.filter(({ signal }) => signal.aborted).length
+    const comeOneByOne = async (name) => {
+        for (let at = 0; lost() === 0 && performance.now() - start < 1500 * TTL; at++)
+            locks.push(await manager.lock(`${name}${at}`))
+    }
+    await Promise.all([ "a", "b", "c", "d", "e", "f" ].map(comeOneByOne))
+    assert.equal(lost(), 0)
+    await proxy.pass({ keep: true })
+    await manager.close()
+})
 
 test("the end of a session is told for all its holds at once", async (t) => {
     const server = await consul(t, { params: { ttl: 60, connect_timeout: 30, lockdelay: 0.5 } })

@@ -288,7 +288,7 @@ impl Consul {
     ) -> Result<Option<Taken>, Refusal> {
         let mut leased_at = self.leased_at(hold, sessions);
         if !leased_at.is_some_and(|at| self.is_fresh(at)) {
-            self.renew_holds(sessions, Lane::Call, vec![hold.clone()]).await?;
+            self.renew_holds(sessions, Lane::Call, || vec![hold.clone()]).await?;
             let present = trace.hold().filter(|present| present.index == hold.index);
             leased_at = present.and_then(|present| self.leased_at(&present, sessions));
         }

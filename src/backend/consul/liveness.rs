@@ -203,7 +203,7 @@ impl Consul {
         let is_called = pairs.iter().any(|pair| pair.value() == NOW);
         // Readers who come and go call each other all the time. If all holds here are as short, the call waits until one lasts.
         if !is_there || is_called && self.holds().iter().any(|hold| hold.age() >= LASTING) {
-            self.look_at_holds().await?;
+            self.look_at_holds(|_| true).await?;
             self.watch();
         }
         Ok(match (is_there, is_called) {

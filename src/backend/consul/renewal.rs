@@ -121,9 +121,12 @@ impl Consul {
         foreign
     }
 
-    /// Proves the holds that the server still has, and gives the owners of those that it does not have.
+    /// Proves those of these holds that the server still has, and gives the owners of the others. Holds that are granted meanwhile come along:
+    /// they count from the renewal before, and have no time to wait for the next.
     pub async fn renew_all(&self, asks: &[Rc<Ask>]) -> Result<Vec<Owner>> {
-        self.look_at_holds().await?;
+        let (asked, begun): (HashSet<&Owner>, _) = (asks.iter().map(|ask| &ask.owner).collect(), clock::now());
+        let is_due = |hold: &Hold| asked.contains(&hold.ask.owner) || hold.since >= begun;
+        self.look_at_holds(is_due).await?;
         if self.present_sessions().is_none() && asks.is_empty() {
             self.sessions().await?;
         }
@@ -133,22 +136,23 @@ impl Consul {
         Ok(asks.iter().filter(is_gone).map(|ask| ask.owner.clone()).collect())
     }
 
-    /// Proves the holds that the server still has, and tells of the others.
-    pub async fn look_at_holds(&self) -> Result<()> {
+    /// Proves those of the `chosen` holds that the server still has, and tells of the others.
+    pub async fn look_at_holds(&self, chosen: impl Fn(&Hold) -> bool) -> Result<()> {
         let Some(sessions) = self.present_sessions() else {
             return Ok(());
         };
-        self.renew_holds(&sessions, Lane::Renewal, self.holds()).await?;
+        let holds = || self.holds().into_iter().filter(&chosen).collect();
+        self.renew_holds(&sessions, Lane::Renewal, holds).await?;
         let rested = self.unlocked.borrow_mut().rested();
         let link = self.link.clone();
         self.background.run(async move { legacy::delete(&link, rested).await });
         Ok(())
     }
 
-    /// Proves those of these holds that the server still has, and forgets the others.
-    pub async fn renew_holds(&self, sessions: &Rc<Sessions>, lane: Lane, holds: Vec<Hold>) -> Result<()> {
+    /// Renews the sessions. Of what `holds` gives then, proves those that the server still has, and forgets the others.
+    pub async fn renew_holds(&self, sessions: &Rc<Sessions>, lane: Lane, holds: impl Fn() -> Vec<Hold>) -> Result<()> {
         for _ in 0..REPEATED {
-            if !self.renew_sessions(sessions, lane).await? || self.check(sessions, &holds).await? {
+            if !self.renew_sessions(sessions, lane).await? || self.check(sessions, &holds()).await? {
                 break;
             }
         }
