@@ -7,6 +7,7 @@ import { fileURLToPath } from "node:url"
 import { test } from "node:test"
 import { opened, pending } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
+import { startProxy } from "../support/proxy.mjs"
 import { base64, etcd, noLeftovers } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
 
@@ -69,6 +70,20 @@ for (const [ kind, config ] of [ [ "signed", [ "--auth-token", JWT ] ], [ "simpl
             await mutex.close()
         await noLeftovers(server, { timeout: 60_000 })
     })
+
+test("a signed token is replaced while no new connection can be made", async (t) => {
+    const server = await etcd(t, { password: true, config: [ "--auth-token", JWT ], params })
+    const proxy = await startProxy(server, t)
+    const holder = await opened(t, server.url("foo", {}, proxy.port))
+    const lock = await holder.lock()
+    await proxy.refuse()
+    await server.admin.call("/v3/auth/role/add", { name: "one" })
+    const end = performance.now() + 1500 * params.ttl
+    await waitFor(() => lock.signal.aborted || performance.now() > end, { timeout: 60_000 })
+    assert.equal(lock.signal.aborted, false)
+    await lock.release()
+    await holder.close()
+})
 
 test("authentication that is switched off, and on again, costs no hold", async (t) => {
     const server = await etcd(t, { password: true, params })

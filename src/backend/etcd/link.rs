@@ -34,6 +34,8 @@ pub struct Connection {
     pub client: Client,
     /// What the client uses, for what it cannot say.
     pub channel: Channel,
+    /// The same without the token.
+    bare: Channel,
 }
 
 pub struct Link {
@@ -45,6 +47,8 @@ pub struct Link {
     /// Where to tell that the connection is lost, and that it is back.
     context: Option<Context>,
     current: RefCell<Option<Arc<Connection>>>,
+    /// One that only needs another token. A new connection may not be possible, as while DNS is away.
+    kept: RefCell<Option<Channel>>,
     /// For each address, the connection that is being made. To check a password costs the server a tenth of a second of computing, which it does to
     /// the end whether or not anybody waits for it. After a restart of the server, all processes ask at once: whoever gave up and asked anew each time
     /// would keep it busy for ever, and nobody would be let in.
@@ -64,6 +68,7 @@ impl Link {
             limit,
             context,
             current: RefCell::new(None),
+            kept: RefCell::new(None),
             logins: server.addresses.iter().map(|_| SingleFlight::default()).collect(),
             at: Cell::new(0),
             epoch: watch::Sender::new(0),
@@ -190,10 +195,8 @@ impl Link {
             return Ok(connection.clone());
         }
         let at = self.at.get();
-        let (me, login) = (
-            self.me.clone(),
-            log_in(self.server.clone(), at, self.epoch(), self.limit),
-        );
+        let (me, kept) = (self.me.clone(), self.kept.borrow().clone());
+        let login = log_in(self.server.clone(), at, self.epoch(), self.limit, kept);
         let login = self.logins[at].join(async move {
             let connection = login.await?;
             if let Some(link) = me.upgrade() {
@@ -213,6 +216,7 @@ impl Link {
             // Who gives up waiting for another address does not mean this one.
             self.epoch.send_modify(|epoch| *epoch += 1);
         }
+        self.kept.take();
         *self.current.borrow_mut() = Some(connection.clone());
     }
 
@@ -223,13 +227,14 @@ impl Link {
         }
     }
 
-    /// Forgets the connection `epoch`, with its token; the next one goes so many addresses further. `false`: another one is in use by now.
+    /// Forgets the token of the connection `epoch`, and the connection too if the next one goes some addresses `further`. `false`: another one is in use by now.
     fn forget(&self, epoch: u64, further: usize) -> bool {
         let is_current = self.epoch() == epoch;
         if is_current {
             self.epoch.send_replace(epoch + 1);
             self.at.set((self.at.get() + further) % self.server.addresses.len());
-            *self.current.borrow_mut() = None;
+            let bare = self.current.take().map(|connection| connection.bare.clone());
+            self.kept.replace(bare.or(self.kept.take()).filter(|_| further == 0));
         }
         is_current
     }
@@ -241,12 +246,19 @@ impl Link {
     }
 }
 
-/// Makes a connection to the address `at`, which is the link's connection number `turn`, and gets a token there. A server that says nothing at all for
-/// `limit` is given up; one that does may take its time for the password.
-async fn log_in(server: Server, at: usize, turn: u64, limit: Duration) -> Result<Arc<Connection>, Fault> {
+/// Gets a token at the address `at`: on the connection that was `kept`, or on a new one, which is the link's number `turn`. A server that says nothing at
+/// all for `limit` is given up; one that does may take its time for the password.
+async fn log_in(
+    server: Server,
+    at: usize,
+    turn: u64,
+    limit: Duration,
+    kept: Option<Channel>,
+) -> Result<Arc<Connection>, Fault> {
     let (address, credentials) = (&server.addresses[at], &server.credentials);
     let peer = address.to_string();
-    let channel = lazy(address, &server.options, turn).map_err(Fault::Unusable)?;
+    let bare = kept.map_or_else(|| lazy(address, &server.options, turn), Ok);
+    let bare = bare.map_err(Fault::Unusable)?;
     let given = credentials
         .current(server.options.connect_timeout)
         .await
@@ -262,10 +274,10 @@ async fn log_in(server: Server, at: usize, turn: u64, limit: Duration) -> Result
     let mut token = None;
     if let Some(user) = given.user {
         // Any answer will do: what is wrong, the login will tell.
-        let answered = timeout(limit, client_of(&channel).await?.status()).await;
+        let answered = timeout(limit, client_of(&bare).await?.status()).await;
         let _ = answered.map_err(|_| fault::silent(&peer, limit))?;
         let password = given.password.as_ref().map_or("", |password| password.reveal());
-        let mut auth = client_of(&with_headers(channel.clone(), None)).await?.auth_client();
+        let mut auth = client_of(&with_headers(bare.clone(), None)).await?.auth_client();
         let login = timeout(LONGEST_LOGIN, auth.authenticate(user, password.to_owned())).await;
         token = match login.map_err(|_| fault::silent(&peer, LONGEST_LOGIN))? {
             Ok(answer) => answer.token().parse().ok(),
@@ -279,8 +291,8 @@ async fn log_in(server: Server, at: usize, turn: u64, limit: Duration) -> Result
             }
         };
     }
-    let channel = with_headers(channel, token);
+    let channel = with_headers(bare.clone(), token);
     let client = client_of(&channel).await?;
     // It has a dozen parts, and each exchange would have a copy of all.
-    Ok(Arc::new(Connection { client, channel }))
+    Ok(Arc::new(Connection { client, channel, bare }))
 }
