@@ -1,6 +1,7 @@
 // ipc-mutex/proper-lockfile, beside the package whose API it has.
 import { test, describe } from "node:test"
 import assert from "node:assert/strict"
+import { AsyncLocalStorage } from "node:async_hooks"
 import { execFileSync } from "node:child_process"
 import { createHash } from "node:crypto"
 import { once } from "node:events"
@@ -617,4 +618,52 @@ test("release() removes no folder that another holder made while the answer of i
         assert.equal(await release().catch(({ code }) => code), isDeleted ? undefined : "ECOMPROMISED")
         assert.ok(existsSync(folder))
     }
+})
+
+test("a slow stat() of a folder that is not stale is not repeated", async (t) => {
+    const { file } = place(t)
+    let delay = 0, looks = 0
+    const stat = (path, callback) => {
+        looks++
+        setTimeout(fs.stat, delay, path, callback)
+    }
+    const release = await lockfile.lock(file, { fs: { ...fs, stat }, stale: HOUR })
+    delay = 600
+    looks = 0
+    await release()
+    assert.equal(looks, 1)
+})
+
+test("onCompromised runs in the asynchronous context of its own lock()", async (t) => {
+    const { file, folder } = place(t)
+    const storage = new AsyncLocalStorage()
+    const release = await storage.run("other", () => lockfile.lock(place(t).file))
+    const seen = []
+    await storage.run("own", () => lockfile.lock(file, { update: 1000, onCompromised: () => seen.push(storage.getStore()) }))
+    rmdirSync(folder)
+    await waitFor(() => seen.length > 0)
+    await release()
+    assert.deepEqual(seen, [ "own" ])
+})
+
+test("the pause before an update counts from the time that the folder was given", async (t) => {
+    const { file } = place(t)
+    const update = 1000, steps = []
+    const utimes = (...args) => {
+        steps.push("update")
+        const callback = args.pop()
+        fs.utimes(...args, (error) => setTimeout(() => {
+            callback(error)
+            setTimeout(() => steps.push("half a pause"), update / 2)
+        }, update))
+    }
+    const stat = (...args) => {
+        steps.push("look")
+        fs.stat(...args)
+    }
+    const release = await lockfile.lock(file, { fs: { ...fs, stat, utimes }, stale: HOUR, update })
+    await waitFor(() => steps.filter((step) => step === "half a pause").length === 2, { timeout: 60_000 })
+    const second = steps.indexOf("half a pause", steps.indexOf("half a pause") + 1)
+    assert.ok(steps.slice(0, second).filter((step) => step === "look").length >= 3, steps.join())
+    await release()
 })

@@ -27,6 +27,8 @@ class Held {
         this.machine = machineOf(this.folder, options)
         /** What the time of the folder may be. */
         this.times   = []
+        /** When the latest of them was chosen. */
+        this.touched = 0
         /** Whether the addon keeps the folder fresh, and removes it when no JavaScript runs any more. */
         this.isKept  = false
         /** Whether the file system was told to remove the folder. */
@@ -46,7 +48,7 @@ class Held {
         }
         else {
             unkept.add(this)
-            this.#updateAfter(options.update, performance.now())
+            this.#updateAfter(this.#untilUpdate(), performance.now())
         }
         watchExit(this.isKept)
     }
@@ -75,6 +77,11 @@ class Held {
         queueMicrotask(() => this.options.onCompromised(told))
     }
 
+    /** Counts from the time that the folder was given: on a busy thread pool, setting it took a part of `stale` already. */
+    #untilUpdate () {
+        return Math.max(this.touched + this.options.update - performance.now(), 0)
+    }
+
     /** As proper-lockfile does it: with the program's own event loop and file system. */
     #updateAfter (delay, updated) {
         const timer = setTimeout(async () => {
@@ -82,7 +89,7 @@ class Held {
                 await this.run(refresh(this), this.options.fs)
                 updated = performance.now()
                 if (!this.isOver)
-                    this.#updateAfter(this.options.update, updated)
+                    this.#updateAfter(this.#untilUpdate(), updated)
             }
             catch (error) {
                 if (this.isOver)

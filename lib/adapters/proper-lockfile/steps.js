@@ -146,6 +146,7 @@ function* touch (lock, before) {
     const now = new Date(wallClock())
     // Whoever looks meanwhile finds the one or the other.
     lock.times = [ before, now ]
+    lock.touched = performance.now()
     yield [ "utimes", lock.folder, now, now ]
 }
 
