@@ -247,3 +247,18 @@ test("a mutex does not move to the table of another user when its own is deleted
     const { stdout } = spawnSync(process.execPath, [ "-e", program ], { cwd: new URL("../..", import.meta.url), encoding: "utf8", timeout: 60_000 })
     assert.match(stdout, /has changed its user/)
 })
+
+// systemd's `SystemCallFilter=~@privileged` kills a process for fchown.
+test("files keep their maker's user and group where a change would give nobody a right", asRoot, async (t) => {
+    for (const [ owner, mode ] of [ [ ANNA, 0o777 ], [ 0, 0o755 ] ]) {
+        const { folder, url } = place(t)
+        chownSync(folder, owner, TEAM)
+        chmodSync(folder, mode)
+        const one = await member(t, url)
+        assert.deepEqual(await one.call("open"), { name: "open", result: undefined })
+        for (const name of readdirSync(folder)) {
+            const { uid, gid } = statSync(join(folder, name))
+            assert.deepEqual([ name, uid, gid ], [ name, 0, process.getegid() ])
+        }
+    }
+})

@@ -135,6 +135,9 @@ impl Watcher {
     }
 
     pub fn watch(&self, pid: u32) -> Option<Watch> {
+        if !has_pidfd() {
+            return None;
+        }
         // SAFETY: only takes numbers, and gives a new descriptor.
         unsafe {
             let descriptor = libc::syscall(libc::SYS_pidfd_open, pid as libc::pid_t, 0) as libc::c_int;
@@ -160,6 +163,20 @@ impl Watcher {
         ready.truncate(processes.len());
         ready
     }
+}
+
+/// `pidfd_open` came with Linux 5.3. It is not tried before that: the filter of a service on RHEL 8 kills the calling thread for it, silently.
+fn has_pidfd() -> bool {
+    // SAFETY: zeros are a value of this type, and its texts end with NUL.
+    let release = unsafe {
+        let mut names: libc::utsname = std::mem::zeroed();
+        libc::uname(&raw mut names);
+        std::ffi::CStr::from_ptr(names.release.as_ptr())
+            .to_string_lossy()
+            .into_owned()
+    };
+    let numbers = release.split(['.', '-']).map_while(|part| part.parse::<u32>().ok());
+    numbers.ge([5, 3])
 }
 
 fn inotify() -> io::Result<Event> {
