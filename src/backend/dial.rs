@@ -1,11 +1,13 @@
 //! Reaching a server by TCP, whichever of its addresses answers.
 
+use super::background::PerKey;
 use socket2::{SockRef, TcpKeepalive};
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, lookup_host};
+use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -14,6 +16,9 @@ const HEAD_START: Duration = Duration::from_millis(250);
 /// How long a connection is silent before the system asks whether the other side is still there. Firewalls forget connections that are silent for
 /// some minutes; the next call would then wait in vain for an answer.
 const LONGEST_SILENCE: Duration = Duration::from_secs(30);
+
+/// How many threads look up the same name at a time. While the name servers are silent, other names and certificates need threads too.
+const LOOK_UPS: usize = 4;
 
 /// A connection to a server: by TCP or a Unix socket, plain or encrypted.
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -33,7 +38,15 @@ pub async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
 
 /// The addresses of a name. Each `turn` begins with another one: one that accepts a connection and says nothing is used only once.
 pub async fn resolve(host: &str, port: u16, turn: usize) -> io::Result<Vec<SocketAddr>> {
-    let mut found: Vec<_> = lookup_host((host, port)).await?.collect();
+    static TURNS: PerKey<String, Semaphore> = PerKey::new();
+    let turns = TURNS.of(host.to_owned(), || Semaphore::new(LOOK_UPS));
+    let (looking, host) = (turns.acquire_owned().await, host.to_owned());
+    // Its thread goes on, whoever still waits for it.
+    let look_up = tokio::spawn(async move {
+        let _turn = looking;
+        lookup_host((host, port)).await.map(Vec::from_iter)
+    });
+    let mut found = look_up.await??;
     // Name servers rotate their answers too.
     if turn > 0 {
         found.sort_unstable();
