@@ -270,6 +270,16 @@ test("poolers that hide behind one address that they share sessions give no lock
     await holder.release()
 })
 
+test("behind a pooler no statement runs by its name, which in a shared session could be that of another process", async (t) => {
+    const server = await postgres(t, { config: [ "log_statement = all" ] })
+    const pooler = await pgbouncer(t, server, { mode: "session" })
+    const mutex = await opened(t, pooler.url("foo"))
+    await mutex.withLock(() => {})
+    await mutex.close()
+    const names = [ ...(await logOf(server)).matchAll(/execute (\S+): .*pg_(?:try_advisory_lock|advisory_unlock)\(/g) ].map(([ , name ]) => name)
+    assert.deepEqual(names, [ "<unnamed>", "<unnamed>" ])
+})
+
 test("a role's own time limits do not end waits or holds", async (t) => {
     const server = await postgres(t, { password: true })
     const limit = 8000 // until a session has changed them, it has no more time than this itself

@@ -156,7 +156,7 @@ impl Control {
             if former.is_empty() {
                 return Ok(());
             }
-            let left = self.among(&sql::terminate(), &former).await?;
+            let left = self.among(&sql::terminate(self.login.is_shared.get()), &former).await?;
             let over = |id: &SessionId| former.contains(id) && !left.contains(&id.pid);
             self.login.left_behind.borrow_mut().retain(|id| !over(id));
             if left.is_empty() {

@@ -70,6 +70,8 @@ pub struct Login {
     pub is_closed: Cell<bool>,
     /// Whether the server has ever let us in: what was once fit for locks will be so again.
     pub was_in: Cell<bool>,
+    /// Whether a statement has ever found itself in a session that was not its own.
+    pub is_shared: Cell<bool>,
     credentials: Credentials,
 }
 
@@ -105,6 +107,7 @@ impl Login {
             last_addresses: RefCell::default(),
             is_closed: Cell::new(false),
             was_in: Cell::new(false),
+            is_shared: Cell::new(false),
             credentials: server.credentials.clone(),
         }
     }
@@ -193,7 +196,10 @@ pub fn fault_of(login: &Login, peer: &str, failure: &Failure) -> Fault {
     let error = describe(login, peer, failure);
     match failure.code() {
         Some(code) if *code == SqlState::QUERY_CANCELED => Fault::Cancelled(error),
-        Some(_) if is_shared(failure) => Fault::Gone(error),
+        Some(_) if is_shared(failure) => {
+            login.is_shared.set(true);
+            Fault::Gone(error)
+        }
         // The server itself closes the connection then.
         Some(_) if error.kind == Kind::Connect => Fault::Gone(error),
         Some(_) => Fault::Refused(error),

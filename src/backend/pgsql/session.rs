@@ -102,7 +102,13 @@ impl Session {
         let session = Self::start(login.clone(), purpose, link, &introduction);
         let settled = tokio::time::timeout(limit, session.settle()).await;
         let settled = settled.unwrap_or_else(|_| Err(login::silent(&session.peer, limit)));
-        settled.inspect_err(|error| session.cut(error.clone()))?;
+        // One that is over already leaves in good order: a pooler ends the server's session of a client that leaves in the middle of an answer.
+        if let Err(error) = &settled
+            && session.is_open()
+        {
+            session.cut(error.clone());
+        }
+        settled?;
         if purpose == Purpose::Main {
             tokio::task::spawn_local(session.clone().prepare());
         }
@@ -204,11 +210,11 @@ impl Session {
         let shape = key.shape();
         // It is never closed.
         let _turn = self.window.acquire().await;
-        let mut parameters: Vec<&(dyn ToSql + Sync)> = match &key {
-            Key::Big(n) => vec![n],
-            Key::Pair(a, b) => vec![a, b],
+        let mut parameters: Vec<Parameter<'_>> = match &key {
+            Key::Big(n) => vec![(n, Type::INT8)],
+            Key::Pair(a, b) => vec![(a, Type::INT4), (b, Type::INT4)],
         };
-        parameters.extend(pid.as_ref().map(|pid| pid as &(dyn ToSql + Sync)));
+        parameters.extend(pid.as_ref().map(|pid| -> Parameter<'_> { (pid, Type::INT4) }));
         self.value(Call { verb, mode, shape }, &parameters).await
     }
 
@@ -231,11 +237,19 @@ impl Session {
         Ok(tokens)
     }
 
-    /// Executes a statement with one answer, prepared at its first use.
-    async fn value<T: for<'a> FromSql<'a>>(&self, call: Call, parameters: &[&(dyn ToSql + Sync)]) -> Result<T, Fault> {
+    /// Executes a statement with one answer, prepared at its first use. Not behind a pooler: all processes give their statements the same names, so in
+    /// a session that is shared after all, a name would run another's statement, whose guard passes.
+    async fn value<T: for<'a> FromSql<'a>>(&self, call: Call, parameters: &[Parameter<'_>]) -> Result<T, Fault> {
         self.exchange(async |client| {
+            if self.id.marker.is_some() {
+                return client
+                    .query_typed_one(&call.sql(self.id.marker), parameters)
+                    .await?
+                    .try_get(0);
+            }
             let statement = self.statement(client, call).await?;
-            client.query_one(&statement, parameters).await?.try_get(0)
+            let values: Vec<_> = parameters.iter().map(|(value, _)| *value).collect();
+            client.query_one(&statement, &values).await?.try_get(0)
         })
         .await
     }
@@ -377,9 +391,7 @@ impl Session {
             return Ok(statement);
         }
         // In a box of its own, so that those who find it prepared carry no room for this.
-        // For a Pgpool-II that was not recognized, which might ask a replica.
-        let sql = format!("/*NO LOAD BALANCE*/{}{}", call.sql(), sql::guard(self.id.marker));
-        let statement = Box::pin(client.prepare(&sql)).await?;
+        let statement = Box::pin(client.prepare(&call.sql(self.id.marker))).await?;
         self.statements.borrow_mut().push((call, statement.clone()));
         Ok(statement)
     }

@@ -48,7 +48,12 @@ impl Call {
         all.into_iter().flat_map(shaped)
     }
 
-    pub fn sql(self) -> String {
+    /// For the session with this [marker](mark). The comment is for a Pgpool-II that was not recognized, which might ask a replica.
+    pub fn sql(self, marker: Option<i32>) -> String {
+        format!("/*NO LOAD BALANCE*/{}{}", self.select(), guard(marker))
+    }
+
+    fn select(self) -> String {
         let suffix = suffix(self.mode);
         let (key, pid, locator) = match self.shape {
             Shape::Big => ("($1)", "$2", "(($1::bigint >> 32) & 4294967295, $1 & 4294967295, 1)"),
@@ -272,9 +277,12 @@ pub fn guard(marker: Option<i32>) -> String {
 ///
 /// A pooler may have seen the same cut and lend the session out any moment, so whether it [is ours](is_ours) is asked again right before the
 /// signal. One of another user is not ours to end, nor can it be told from a later one without a marker:
-/// while it has to do with a lock, it passes for the one it was.
-pub fn terminate() -> String {
-    let may_end = "a.backend_start IS NOT NULL AND (pg_catalog.pg_has_role(a.usesysid, 'USAGE') OR pg_catalog.pg_has_role('pg_signal_backend', 'USAGE'))";
+/// while it has to do with a lock, it passes for the one it was. Where sessions `are_shared`, a busy one may be at work for another client, and is spared.
+pub fn terminate(are_shared: bool) -> String {
+    let may_end = format!(
+        "a.backend_start IS NOT NULL AND (pg_catalog.pg_has_role(a.usesysid, 'USAGE') OR pg_catalog.pg_has_role('pg_signal_backend', 'USAGE')) \
+         AND (NOT {are_shared} OR a.state = 'idle' OR pg_catalog.starts_with(a.query, '{WAIT}'))"
+    );
     let is_ours = is_ours();
     format!(
         "SELECT s.pid, CASE WHEN {may_end} AND {is_ours} THEN pg_catalog.pg_terminate_backend(s.pid) END FROM {SESSIONS} \
