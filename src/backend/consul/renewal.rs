@@ -207,14 +207,21 @@ impl Consul {
 /// Looks for the keys of this hold. It comes back as it is now, and with whether it is there.
 async fn find(link: &Rc<Link>, mut hold: Hold) -> Result<(Hold, bool), Fault> {
     let leader = keys::leader(&hold.ask.id);
-    let ops = match hold.group {
-        None => vec![Op::CheckIndex(leader.clone(), hold.index)],
-        Some(_) => {
-            let reader = keys::reader(&hold.ask.id, &hold.ask.owner.0);
-            vec![Op::CheckIndex(reader, hold.index), Op::Get(leader.clone())]
-        }
-    };
-    let Outcome::Done(pairs) = link.txn_with_others(Lane::Renewal, ops).await? else {
+    let reader = hold
+        .group
+        .as_ref()
+        .map(|_| keys::reader(&hold.ask.id, &hold.ask.owner.0));
+    let own = reader.as_ref().unwrap_or(&leader);
+    // Reads, which cannot fail. A check fails for each hold that is released meanwhile, and all that travel with it would have to go again.
+    let reads = reader.iter().chain([&leader]).cloned().map(Op::Tree).collect();
+    let stands = |pairs: &[Pair]| txn::find(pairs, own).is_some_and(|pair| pair.modify_index == hold.index);
+    let mut outcome = link.txn_with_others(Lane::Renewal, reads).await?;
+    if !matches!(&outcome, Outcome::Done(pairs) if stands(pairs)) {
+        // A token that may not read keys is shown none; this is denied then.
+        let checks = vec![Op::CheckIndex(own.clone(), hold.index), Op::Get(leader.clone())];
+        outcome = link.txn_with_others(Lane::Renewal, checks).await?;
+    }
+    let Outcome::Done(pairs) = outcome else {
         return Ok((hold, false));
     };
     if hold.group.is_none() {
