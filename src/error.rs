@@ -78,7 +78,7 @@ impl Error {
     /// Keeps the foreign message beside our own.
     #[must_use]
     pub fn because(mut self, cause: impl fmt::Display) -> Self {
-        self.cause = Some(cause.to_string());
+        self.cause = Some(cause.to_string()).filter(|cause| !cause.is_empty());
         self
     }
 }

@@ -3,11 +3,13 @@
 import assert from "node:assert/strict"
 import { test } from "node:test"
 import { setTimeout as sleep } from "node:timers/promises"
+import { LockManager } from "../../index.mjs"
 import { testGoodbye, testNetwork } from "../servers/network.mjs"
 import { opened } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { consul } from "../support/servers.mjs"
+import { waitFor } from "../support/waiting.mjs"
 
 watchLeaks()
 
@@ -30,4 +32,23 @@ test("a hold outlasts connections that go silent, also while a call waits on one
     assert.equal(await other.tryLock(), null)
     proxy.reset()
     await hanging
+})
+
+test("more holds than one message proves outlast new connections that hang", async (t) => {
+    const server = await consul(t)
+    const proxy = await startProxy(server, t)
+    const ttl = 20
+    const manager = new LockManager(server.url("", { ttl, connect_timeout: 30 }, proxy.port))
+    t.after(() => manager.close())
+    const locks = []
+    // One after another, so that there are no spare connections.
+    while (locks.length < 200)
+        locks.push(await manager.lock(`job${locks.length}`))
+    proxy.swallowNew()
+    const end = performance.now() + 1500 * ttl
+    const lost = () => locks.filter(({ signal }) => signal.aborted).length
+    await waitFor(() => lost() > 0 || performance.now() > end, { timeout: 3000 * ttl })
+    assert.equal(lost(), 0)
+    await proxy.pass()
+    await manager.close()
 })

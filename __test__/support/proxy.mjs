@@ -75,6 +75,11 @@ class Proxy {
         this.#change({ requests: false, replies: false, accepting: "swallow" })
     }
 
+    /** New connections are accepted and lead nowhere; those that are open stay as they are. */
+    swallowNew () {
+        this.#change({ accepting: "swallow" })
+    }
+
     /** Requests pass, replies vanish, on old and new connections. */
     dropReplies () {
         this.#change({ requests: true, replies: false, accepting: "pass" })

@@ -79,7 +79,7 @@ impl Consul {
     /// Sees that a Consul server with a leader answers, and that this process has sessions there.
     async fn greet(&self) -> Result<()> {
         let greeting = async {
-            self.link.leader(Lane::Call).await?;
+            session::insist(&self.link, || self.link.leader(Lane::Call)).await?;
             self.sessions().await?;
             self.watch();
             Ok(())

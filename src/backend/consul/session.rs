@@ -185,8 +185,8 @@ pub fn leads_of(process: &txn::Pair) -> Option<String> {
     value["leads"].as_str().map(str::to_owned)
 }
 
-/// Repeats a request once if it fails early, as on a connection that was just cut. Nobody asks again for the end of a session.
-async fn insist<T, F: Future<Output = Result<T, Fault>>>(link: &Link, request: impl Fn() -> F) -> Result<T, Fault> {
+/// Repeats a request once if it fails early, as on a connection that was just cut, or at one address of several. For what nobody else asks again.
+pub async fn insist<T, F: Future<Output = Result<T, Fault>>>(link: &Link, request: impl Fn() -> F) -> Result<T, Fault> {
     let begun = clock::now();
     match request().await {
         Err(_) if clock::now().since(begun) < link.patience / 2 => request().await,

@@ -14,21 +14,33 @@ use tower::BoxError;
 use tower::util::MapFutureLayer;
 
 /// The addresses of the server's name, the one that answered last before the others: where one of them swallows what it is sent, only
-/// the first connection pays for finding out. After a silence, the next one begins.
+/// the first connection pays for finding out. After a failure, the next one begins.
 #[derive(Debug, Default)]
-pub struct Addresses(parking_lot::Mutex<(Option<IpAddr>, usize)>);
+pub struct Addresses(parking_lot::Mutex<Order>);
+
+#[derive(Debug, Default, Clone, Copy)]
+struct Order {
+    first: Option<IpAddr>,
+    last: Option<IpAddr>,
+    turn: usize,
+    are_several: bool,
+}
 
 impl Addresses {
     pub fn prefer(&self, address: Option<IpAddr>) {
         if address.is_some() {
-            self.0.lock().0 = address;
+            self.0.lock().first = address;
         }
     }
 
-    /// Whichever is in use does not answer.
-    pub fn go_on(&self) {
+    /// Whichever is in use is of no use; the `failed` one, if that is known.
+    pub fn go_on(&self, failed: Option<IpAddr>) {
         let mut order = self.0.lock();
-        *order = (None, order.1.wrapping_add(1));
+        (order.first, order.last, order.turn) = (None, failed, order.turn.wrapping_add(1));
+    }
+
+    pub fn are_several(&self) -> bool {
+        self.0.lock().are_several
     }
 }
 
@@ -37,14 +49,19 @@ struct Resolver(Arc<Addresses>, u16);
 
 impl Resolve for Resolver {
     fn resolve(&self, name: Name) -> Resolving {
-        let ((mut preferred, turn), port) = (*self.0.0.lock(), self.1);
+        let (addresses, port) = (self.0.clone(), self.1);
         Box::pin(async move {
+            let Order {
+                mut first, last, turn, ..
+            } = *addresses.0.lock();
             let mut found = resolve(name.as_str(), port, turn).await?;
-            // After a silence: the client would give a dead address more time than a renewal has.
-            if preferred.is_none() && turn > 0 && found.len() > 1 {
-                preferred = Some(race(found.clone()).await?.peer_addr()?.ip());
+            addresses.0.lock().are_several = found.len() > 1;
+            found.sort_by_key(|address| Some(address.ip()) == last);
+            // After a failure: the client would give a dead address more time than a renewal has.
+            if first.is_none() && turn > 0 && found.len() > 1 {
+                first = Some(race(found.clone()).await?.peer_addr()?.ip());
             }
-            found.sort_by_key(|address| Some(address.ip()) != preferred);
+            found.sort_by_key(|address| Some(address.ip()) != first);
             Ok(Box::new(found.into_iter()) as Addrs)
         })
     }

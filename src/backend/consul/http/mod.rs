@@ -24,11 +24,12 @@ use fault::Peer;
 use reqwest::{Client, Method, StatusCode};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
+use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 use turns::Turns;
 use txn::{Op, Outcome, Pair};
 use watch::Query;
@@ -66,10 +67,12 @@ pub struct Reply {
 /// The connections of one process to one server.
 pub struct Link {
     /// One connection that is open from the first exchange on, also when the server has none left to give.
-    lasting: Client,
+    lasting: RefCell<Client>,
     lasting_turn: Semaphore,
     /// Those beside it while that one is busy, and for blocking queries.
     brief: RefCell<Client>,
+    /// Then renewals wait for the lasting connection. They have no time to find that out at each step.
+    do_new_ones_hang: Cell<bool>,
     calls: Rc<Turns>,
     waits: Rc<Turns>,
     /// Tries that have begun. Each needs several requests within its time, so the others wait here, before that time begins.
@@ -110,9 +113,10 @@ impl Link {
         let addresses = Arc::new(Addresses::default());
         let client = |keep, idle, limit| client(server, &addresses, keep, idle, limit);
         Ok(Self {
-            lasting: client(1, None, patience)?,
+            lasting: RefCell::new(client(1, None, patience)?),
             lasting_turn: Semaphore::new(1),
             brief: RefCell::new(client(CALLS, Some(IDLE), patience)?),
+            do_new_ones_hang: Cell::new(false),
             calls: Turns::new(CALLS),
             waits: Turns::new(WAITS),
             tries: Semaphore::new(2 * CALLS),
@@ -154,29 +158,45 @@ impl Link {
             Lane::Call => (Some(self.calls.turn().await), self.patience),
             Lane::Renewal => (None, self.renewal_patience),
         };
-        let lasting = self.lasting_turn.try_acquire().ok();
-        let (brief, begun) = (|| self.brief.borrow().clone(), Instant::now());
-        let first = if lasting.is_some() {
-            self.lasting.clone()
-        } else {
-            brief()
+        let lasting = match lane == Lane::Renewal && self.do_new_ones_hang.get() {
+            true => timeout(limit / 2, self.lasting_turn.acquire())
+                .await
+                .ok()
+                .and_then(Result::ok),
+            false => self.lasting_turn.try_acquire().ok(),
         };
-        let answer = self.exchange(&first, method.clone(), path, body.clone(), limit).await;
+        let send = async |client: &RefCell<Client>| {
+            let client = client.borrow().clone();
+            self.exchange(&client, method.clone(), path, body.clone(), limit).await
+        };
+        let by_brief = async || send(&self.brief).await.inspect(|_| self.do_new_ones_hang.set(false));
+        let by_lasting = async {
+            let _turn = self.lasting_turn.acquire().await;
+            send(&self.lasting).await
+        };
+        let begun = Instant::now();
+        let answer = match lasting {
+            Some(_) => send(&self.lasting).await,
+            None => by_brief().await,
+        };
         match answer {
-            // Silence. A call may have the lasting connection, and wait there for all of connect_timeout.
-            Err(_) if lane == Lane::Renewal && begun.elapsed() >= limit => {
-                self.exchange(&brief(), method, path, body, limit).await
-            }
+            // Silence. A call may have the lasting connection, and wait there for all of connect_timeout; or new connections hang.
+            Err(_) if lane == Lane::Renewal && begun.elapsed() >= limit => tokio::select! {
+                answer = by_brief() => answer,
+                Ok(reply) = by_lasting, if lasting.is_none() => {
+                    self.do_new_ones_hang.set(true);
+                    Ok(reply)
+                }
+            },
             // It never left, for want of a connection: another one may be open. What a renewal asks may be asked twice.
             Err(fault)
                 if matches!(fault.error.kind, Kind::Connect | Kind::Tls)
                     && (!fault.unanswered || lane == Lane::Renewal) =>
             {
-                let (second, _lasting) = match lasting {
-                    Some(turn) => (brief(), Some(turn)),
-                    None => (self.lasting.clone(), self.lasting_turn.acquire().await.ok()),
-                };
-                self.exchange(&second, method, path, body, limit).await
+                match lasting {
+                    Some(_) => by_brief().await,
+                    None => by_lasting.await,
+                }
             }
             answer => answer,
         }
@@ -294,12 +314,16 @@ impl Link {
                 self.narrow();
             }
             if error.is_timeout() {
-                self.leave_silence();
+                self.go_on(None);
             }
             self.peer.failure(error, limit)
         })?;
-        self.addresses.prefer(response.remote_addr().map(|from| from.ip()));
-        let status = response.status();
+        let (status, from) = (response.status(), response.remote_addr().map(|from| from.ip()));
+        if !status.is_server_error() {
+            self.addresses.prefer(from);
+        } else if self.addresses.are_several() {
+            self.go_on(from);
+        }
         let index = response
             .headers()
             .get("X-Consul-Index")
@@ -348,11 +372,16 @@ impl Link {
         }
     }
 
-    /// A connection has gone silent, and those that are idle may have gone the same way: the next requests get new ones.
-    fn leave_silence(&self) {
-        self.addresses.go_on();
-        if let Ok(new) = client(&self.server, &self.addresses, CALLS, Some(IDLE), self.patience) {
+    /// A connection has gone silent, and those that are idle may have gone the same way: the next requests get new ones. An address that has `failed`
+    /// with an error, as an agent does that is cut off from its servers, is left by the lasting connection too.
+    fn go_on(&self, failed: Option<IpAddr>) {
+        self.addresses.go_on(failed);
+        let new = |keep, idle| client(&self.server, &self.addresses, keep, idle, self.patience).ok();
+        if let Some(new) = new(CALLS, Some(IDLE)) {
             self.brief.replace(new);
+        }
+        if let Some(new) = failed.and_then(|_| new(1, None)) {
+            self.lasting.replace(new);
         }
     }
 
