@@ -1,0 +1,49 @@
+// Renewals on a distant Consul, while other locks of the process come and go.
+import assert from "node:assert/strict"
+import { test } from "node:test"
+import { setTimeout as sleep } from "node:timers/promises"
+import { LockManager } from "../../index.mjs"
+import { watchLeaks } from "../support/leaks.mjs"
+import { startProxy } from "../support/proxy.mjs"
+import { consul } from "../support/servers.mjs"
+
+watchLeaks()
+
+const TTL = 20
+const params = { ttl: TTL, connect_timeout: 30 }
+
+test("locks that are granted while 1000 others are being renewed are held as long as those", async (t) => {
+    const server = await consul(t, { params })
+    const proxy = await startProxy(server, t)
+    const manager = new LockManager(server.url("", {}, proxy.port))
+    t.after(() => manager.close())
+    const locks = await Promise.all(Array.from({ length: 1000 }, (_, at) => manager.lock(`early${at}`, { shared: true })))
+    proxy.delay(300)
+    const start = performance.now()
+    const lost = () => locks.filter(({ signal }) => signal.aborted).length
+    const comeOneByOne = async (name) => {
+        for (let at = 0; lost() === 0 && performance.now() - start < 1500 * TTL; at++)
+            locks.push(await manager.lock(`${name}${at}`))
+    }
+    await Promise.all([ "a", "b", "c", "d", "e", "f" ].map(comeOneByOne))
+    assert.equal(lost(), 0)
+    await proxy.pass({ keep: true })
+    await manager.close()
+})
+
+test("a hold lasts while others are released, more than one in each round trip", async (t) => {
+    const server = await consul(t, { params })
+    const proxy = await startProxy(server, t)
+    const manager = new LockManager(server.url("", {}, proxy.port))
+    t.after(() => manager.close())
+    const [ kept, ...others ] = await Promise.all(Array.from({ length: 64 }, (_, at) => manager.lock(`job${at}`)))
+    proxy.delay(250)
+    const releases = []
+    for (const lock of others) {
+        releases.push(lock.release().catch((error) => error))
+        await sleep(350) // the pace itself is what is tested
+    }
+    assert.equal(kept.signal.aborted, false)
+    assert.deepEqual((await Promise.all(releases)).filter(Boolean), [])
+    await manager.close()
+})
