@@ -3,9 +3,12 @@ import assert from "node:assert/strict"
 import { createServer } from "node:net"
 import { createServer as createWeb } from "node:http"
 import { randomUUID } from "node:crypto"
+import { copyFile, rm } from "node:fs/promises"
+import { join } from "node:path"
 import { inspect } from "node:util"
 import { test } from "node:test"
 import { Mutex } from "../../index.mjs"
+import { opened } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { returnPort, takePort } from "../support/ports.mjs"
 import { consul, noLeftovers, tlsFiles } from "../support/servers.mjs"
@@ -127,4 +130,15 @@ test("a Unix socket in place of the host", async (t) => {
     await mutex.close()
     const nowhere = new Mutex(`rpm+consul://${encodeURIComponent(`${server.folder}/nowhere`)}/foo`)
     await assert.rejects(nowhere.open(), (error) => error.code === "ERR_CONNECT" && error.message.includes(`${server.folder}/nowhere`))
+})
+
+test("TLS: while the certificate files are missing, calls share the connection that is open", async (t) => {
+    const server = await consul(t, { tls: true, params: { ttl: 60, connect_timeout: 30 } })
+    const ca = join(server.folder, "own-ca.pem")
+    await copyFile(tlsFiles.ca, ca)
+    const mutexes = []
+    for (const id of "abcdefgh")
+        mutexes.push(await opened(t, server.url(id, { ca })))
+    await rm(ca)
+    assert.deepEqual(await Promise.all(mutexes.map((mutex) => mutex.withLock(() => mutex.id))), [ ..."abcdefgh" ])
 })

@@ -6,6 +6,7 @@ import { once } from "node:events"
 import { chmodSync, chownSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, statSync, symlinkSync, truncateSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
+import { fileURLToPath } from "node:url"
 import { watchLeaks } from "../support/leaks.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import Mutex from "../../index.js"
@@ -261,4 +262,16 @@ test("files keep their maker's user and group where a change would give nobody a
             assert.deepEqual([ name, uid, gid ], [ name, 0, process.getegid() ])
         }
     }
+})
+
+/** What a program prints that runs behind these words, with the class `Mutex` and `url`. */
+function printed (words, url, program) {
+    const source = `const Mutex = require(${JSON.stringify(fileURLToPath(new URL("../../index.js", import.meta.url)))}), url = process.argv[1]; ${program}`
+    return spawnSync(words[0], [ ...words.slice(1), process.execPath, "-e", source, url ], { encoding: "utf8", timeout: 60_000 }).stdout.trim()
+}
+
+test("a limit on the size of files is an error of open(), and no signal", onLinux, (t) => {
+    const program = `process.on("SIGXFSZ", () => console.log("signal"))
+        new Mutex(url).open().catch((error) => setTimeout(console.log, 100, error.code))`
+    assert.equal(printed([ "prlimit", "--fsize=1000000" ], place(t).url, program), "ERR_SERVER")
 })

@@ -270,6 +270,12 @@ test("poolers that hide behind one address that they share sessions give no lock
     await holder.release()
 })
 
+test("a login that PgBouncer refuses is no outage", async (t) => {
+    const server = await postgres(t)
+    const pooler = await pgbouncer(t, server, { mode: "session" })
+    await assert.rejects(opened(undefined, pooler.url("foo", {}, { user: "nobody" })), { code: "ERR_AUTH" })
+})
+
 test("behind a pooler no statement runs by its name, which in a shared session could be that of another process", async (t) => {
     const server = await postgres(t, { config: [ "log_statement = all" ] })
     const pooler = await pgbouncer(t, server, { mode: "session" })

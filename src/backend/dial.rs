@@ -1,10 +1,12 @@
 //! Reaching a server by TCP, whichever of its addresses answers.
 
 use super::background::PerKey;
+use parking_lot::Mutex;
 use socket2::{SockRef, TcpKeepalive};
 use std::io;
 use std::net::SocketAddr;
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::sync::Semaphore;
@@ -36,17 +38,37 @@ pub async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
+/// The look-ups of one name, and the last answer with the moment it came.
+struct LookUps {
+    turns: Arc<Semaphore>,
+    last: Mutex<Option<(Instant, Vec<SocketAddr>)>>,
+}
+
+/// An answer that came while this waited for its turn serves it too.
+async fn look_up(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+    static ALL: PerKey<(String, u16), LookUps> = PerKey::new();
+    let (name, asked) = ((host.to_owned(), port), Instant::now());
+    let its = ALL.of(name.clone(), || LookUps {
+        turns: Arc::new(Semaphore::new(LOOK_UPS)),
+        last: Mutex::default(),
+    });
+    let turn = its.turns.clone().acquire_owned().await;
+    if let Some((_, found)) = its.last.lock().as_ref().filter(|(came, _)| *came > asked) {
+        return Ok(found.clone());
+    }
+    // Its thread goes on, whoever still waits for it.
+    let looking = tokio::spawn(async move {
+        let _turn = turn;
+        let found: Vec<_> = lookup_host(name).await?.collect();
+        *its.last.lock() = Some((Instant::now(), found.clone()));
+        Ok(found)
+    });
+    looking.await?
+}
+
 /// The addresses of a name. Each `turn` begins with another one: one that accepts a connection and says nothing is used only once.
 pub async fn resolve(host: &str, port: u16, turn: usize) -> io::Result<Vec<SocketAddr>> {
-    static TURNS: PerKey<String, Semaphore> = PerKey::new();
-    let turns = TURNS.of(host.to_owned(), || Semaphore::new(LOOK_UPS));
-    let (looking, host) = (turns.acquire_owned().await, host.to_owned());
-    // Its thread goes on, whoever still waits for it.
-    let look_up = tokio::spawn(async move {
-        let _turn = looking;
-        lookup_host((host, port)).await.map(Vec::from_iter)
-    });
-    let mut found = look_up.await??;
+    let mut found = look_up(host, port).await?;
     // Name servers rotate their answers too.
     if turn > 0 {
         found.sort_unstable();

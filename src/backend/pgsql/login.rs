@@ -198,6 +198,8 @@ pub fn fault_of(login: &Login, peer: &str, failure: &Failure) -> Fault {
         Some(code) if *code == SqlState::QUERY_CANCELED => Fault::Cancelled(error),
         Some(_) if is_shared(failure) => {
             login.is_shared.set(true);
+            // The pooler's mode may have been changed: the next session is compared again.
+            login.is_pooled.set(false);
             Fault::Gone(error)
         }
         // The server itself closes the connection then.

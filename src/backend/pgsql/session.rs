@@ -102,13 +102,7 @@ impl Session {
         let session = Self::start(login.clone(), purpose, link, &introduction);
         let settled = tokio::time::timeout(limit, session.settle()).await;
         let settled = settled.unwrap_or_else(|_| Err(login::silent(&session.peer, limit)));
-        // One that is over already leaves in good order: a pooler ends the server's session of a client that leaves in the middle of an answer.
-        if let Err(error) = &settled
-            && session.is_open()
-        {
-            session.cut(error.clone());
-        }
-        settled?;
+        settled.inspect_err(|error| session.cut(error.clone()))?;
         if purpose == Purpose::Main {
             tokio::task::spawn_local(session.clone().prepare());
         }
@@ -342,9 +336,10 @@ impl Session {
         self.closing.notify_one();
     }
 
-    /// Ends the connection on this side at once, whatever the server does; it may notice late.
+    /// Ends the connection on this side at once, whatever the server does; it may notice late. One that is over already leaves in good order: a pooler
+    /// ends the server's session of a client that leaves in the middle of an answer.
     pub fn cut(&self, why: Error) {
-        if let Some(pump) = self.pump.borrow_mut().take() {
+        if let Some(pump) = self.pump.take().filter(|_| self.end.get().is_none()) {
             pump.abort();
         }
         self.finish(why);

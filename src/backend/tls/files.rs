@@ -88,6 +88,8 @@ pub fn roots(options: &RemoteOptions) -> Result<RootCertStore> {
 }
 
 fn certificates(pem: &[u8], option: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>> {
+    // Editors on Windows begin a file with a byte order mark.
+    let pem = pem.strip_prefix("\u{feff}".as_bytes()).unwrap_or(pem);
     let found: Vec<_> = CertificateDer::pem_slice_iter(pem)
         .collect::<Result<_, _>>()
         // The parser's own message may quote the file, which may hold a key as well.
@@ -125,6 +127,12 @@ pub fn unusable(option: &str, path: &Path, why: &str) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_file_may_begin_with_a_byte_order_mark() {
+        let pem = "\u{feff}-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
+        assert_eq!(certificates(pem.as_bytes(), "ca", Path::new("ca")).unwrap().len(), 1);
+    }
 
     #[test]
     fn a_key_in_the_place_of_its_path_is_not_told() {

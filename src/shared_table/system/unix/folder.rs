@@ -103,7 +103,7 @@ impl Folder {
         // Who may only read the folder gets nothing: a lock on a byte of the gate, for which that is enough, keeps everybody out.
         file.set_permissions(Permissions::from_mode((folder.mode() & 0o222) * 3))?;
         // Last: in a container, root may have no right to change the file of another.
-        if !by_all && made.uid() == 0 && folder.uid() != 0 {
+        if !(by_all && by_group) && made.uid() == 0 && folder.uid() != 0 {
             let _ = fchown(file, Some(folder.uid()), None);
         }
         Ok(())

@@ -192,6 +192,16 @@ fn home_of(user: u32) -> io::Result<Option<PathBuf>> {
 
 /// Gives a file the length of a table, with zeros behind its first bytes.
 pub fn clear(file: &File, kept: u64) -> io::Result<()> {
+    let mut limit = libc::rlimit {
+        rlim_cur: 0,
+        rlim_max: 0,
+    };
+    // SAFETY: the pointer is to a local.
+    checked(unsafe { libc::getrlimit(libc::RLIMIT_FSIZE, &raw mut limit) })?;
+    // The system would send SIGXFSZ, for which the listeners of some packages end the process.
+    if limit.rlim_cur < BYTES as libc::rlim_t {
+        return Err(io::Error::from_raw_os_error(libc::EFBIG));
+    }
     file.set_len(kept)?;
     file.set_len(BYTES as u64)
 }
