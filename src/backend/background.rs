@@ -3,30 +3,9 @@
 use futures_util::future::{FutureExt, LocalBoxFuture, Shared, WeakShared};
 use std::cell::RefCell;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use tokio::sync::oneshot;
 use tokio::task::{JoinSet, spawn_local};
-
-/// One value for each key, as long as somebody uses it: the turns of work that cannot be cut off, and must not pile up.
-pub struct PerKey<K, T>(parking_lot::Mutex<Vec<(K, Arc<T>)>>);
-
-impl<K: PartialEq, T> PerKey<K, T> {
-    pub const fn new() -> Self {
-        Self(parking_lot::Mutex::new(Vec::new()))
-    }
-
-    pub fn of(&self, key: K, new: impl FnOnce() -> T) -> Arc<T> {
-        let mut all = self.0.lock();
-        all.retain(|(_, value)| Arc::strong_count(value) > 1);
-        if let Some((_, value)) = all.iter().find(|(known, _)| *known == key) {
-            return value.clone();
-        }
-        let value = Arc::new(new());
-        all.push((key, value.clone()));
-        value
-    }
-}
 
 /// What goes on beside: exchanges that must not be cut off when the call is over that they serve, because the server would keep
 /// what they make or are to end. It goes on, too, when this is dropped.

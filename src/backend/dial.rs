@@ -1,8 +1,8 @@
 //! Reaching a server by TCP, whichever of its addresses answers.
 
-use super::background::PerKey;
 use parking_lot::Mutex;
 use socket2::{SockRef, TcpKeepalive};
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -41,27 +41,37 @@ pub async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
 /// The look-ups of one name, and the last answer with the moment it came.
 struct LookUps {
     turns: Arc<Semaphore>,
-    last: Mutex<Option<(Instant, Vec<SocketAddr>)>>,
+    last: Mutex<(Instant, Vec<SocketAddr>)>,
+}
+
+impl LookUps {
+    /// Name servers rotate their answers. The addresses keep the order in which they were first seen, so that the next turn is another address.
+    fn note(&self, mut found: Vec<SocketAddr>) -> Vec<SocketAddr> {
+        let mut last = self.last.lock();
+        found.sort_by_key(|address| last.1.iter().position(|known| known == address).unwrap_or(usize::MAX));
+        *last = (Instant::now(), found.clone());
+        found
+    }
 }
 
 /// An answer that came while this waited for its turn serves it too.
 async fn look_up(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
-    static ALL: PerKey<(String, u16), LookUps> = PerKey::new();
+    static ALL: Mutex<BTreeMap<(String, u16), Arc<LookUps>>> = Mutex::new(BTreeMap::new());
     let (name, asked) = ((host.to_owned(), port), Instant::now());
-    let its = ALL.of(name.clone(), || LookUps {
-        turns: Arc::new(Semaphore::new(LOOK_UPS)),
-        last: Mutex::default(),
-    });
+    let new = || {
+        let (turns, last) = (Arc::new(Semaphore::new(LOOK_UPS)), Mutex::new((asked, Vec::new())));
+        Arc::new(LookUps { turns, last })
+    };
+    let its = ALL.lock().entry(name.clone()).or_insert_with(new).clone();
     let turn = its.turns.clone().acquire_owned().await;
-    if let Some((_, found)) = its.last.lock().as_ref().filter(|(came, _)| *came > asked) {
-        return Ok(found.clone());
+    let (came, found) = its.last.lock().clone();
+    if came > asked && !found.is_empty() {
+        return Ok(found);
     }
     // Its thread goes on, whoever still waits for it.
     let looking = tokio::spawn(async move {
         let _turn = turn;
-        let found: Vec<_> = lookup_host(name).await?.collect();
-        *its.last.lock() = Some((Instant::now(), found.clone()));
-        Ok(found)
+        Ok(its.note(lookup_host(name).await?.collect()))
     });
     looking.await?
 }
@@ -69,10 +79,6 @@ async fn look_up(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
 /// The addresses of a name. Each `turn` begins with another one: one that accepts a connection and says nothing is used only once.
 pub async fn resolve(host: &str, port: u16, turn: usize) -> io::Result<Vec<SocketAddr>> {
     let mut found = look_up(host, port).await?;
-    // Name servers rotate their answers too.
-    if turn > 0 {
-        found.sort_unstable();
-    }
     let count = found.len().max(1);
     found.rotate_left(turn % count);
     Ok(found)
@@ -96,5 +102,20 @@ pub async fn race(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
             },
             () = sleep(HEAD_START), if rest.len() > 0 => {}
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn addresses_keep_their_order_however_the_name_server_rotates_them() {
+        let of = |ports: &[u16]| Vec::from_iter(ports.iter().map(|port| SocketAddr::from(([127, 0, 0, 1], *port))));
+        let (turns, last) = (Arc::new(Semaphore::new(1)), Mutex::new((Instant::now(), Vec::new())));
+        let its = LookUps { turns, last };
+        assert_eq!(its.note(of(&[2, 3, 1])), of(&[2, 3, 1]));
+        assert_eq!(its.note(of(&[3, 1, 2])), of(&[2, 3, 1]));
+        assert_eq!(its.note(of(&[4, 1, 2])), of(&[2, 1, 4]));
     }
 }

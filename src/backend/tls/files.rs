@@ -1,9 +1,9 @@
 //! The files of TLS. They may lie on a network file system that hangs, so they are never read on the runtime's thread, which keeps the leases.
 
 use super::{Loaded, load, system};
-use crate::backend::background::PerKey;
 use crate::error::{Error, Kind, Result};
 use crate::options::{RemoteOptions, Tls};
+use parking_lot::Mutex;
 use rustls::RootCertStore;
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
@@ -20,9 +20,16 @@ type Turn = tokio::sync::Mutex<Option<(Instant, Arc<Loaded>)>>;
 
 /// One thread at a time reads the same files: where they hang, each attempt to connect would leave another one behind.
 fn turn_for(options: &RemoteOptions) -> Arc<Turn> {
-    static TURNS: PerKey<Source, Turn> = PerKey::new();
-    let files = [&options.ca, &options.crt, &options.key].map(Clone::clone);
-    TURNS.of((options.tls, files), Turn::default)
+    static TURNS: Mutex<Vec<(Source, Arc<Turn>)>> = Mutex::new(Vec::new());
+    let source = (options.tls, [&options.ca, &options.crt, &options.key].map(Clone::clone));
+    let mut turns = TURNS.lock();
+    turns.retain(|(_, turn)| Arc::strong_count(turn) > 1);
+    if let Some((_, turn)) = turns.iter().find(|(known, _)| *known == source) {
+        return turn.clone();
+    }
+    let turn = Arc::<Turn>::default();
+    turns.push((source, turn.clone()));
+    turn
 }
 
 /// What is in the files that `options` name. A read that began after this call serves it too, so nobody waits for more than two.
