@@ -18,17 +18,17 @@ function* delays (given = 0) {
     }
 }
 
-/** The error to tell after several tries: the most frequent one, and of those the latest. */
-function mainError (errors) {
+/** @returns {(error: Error) => Error} takes the error of each try, and gives the one to tell: the most frequent, and of those the latest */
+function tally () {
     const counts = new Map()
     let main
-    for (const error of errors) {
+    return (error) => {
         const count = (counts.get(error.message) ?? 0) + 1
         counts.set(error.message, count)
         if (main === undefined || count >= counts.get(main.message))
             main = error
+        return main
     }
-    return main
 }
 
-module.exports = { delays, mainError }
+module.exports = { delays, tally }

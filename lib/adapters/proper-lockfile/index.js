@@ -2,7 +2,7 @@
 
 const nodeFs = require("node:fs")
 const { Held, find, machineOf } = require("./held.js")
-const { delays, mainError } = require("./delays.js")
+const { delays, tally } = require("./delays.js")
 const { canonical, enter, failure, folderOf, give, look, run, runSync } = require("./steps.js")
 
 const SHORTEST_STALE = 2000, SHORTEST_UPDATE = 1000
@@ -35,7 +35,7 @@ async function lock (file, given) {
     const options = lockOptions(given)
     const held = new Held(await run(canonical(file, options), options.fs), options, run)
     const { machine } = held
-    const errors = []
+    const mainOf = tally()
     const pauses = delays(options.retries || 0)
     const began = performance.now()
     /** When the pause is over. A try before that, because the holder has released, does not count. */
@@ -49,10 +49,10 @@ async function lock (file, given) {
             catch (error) {
                 const now = performance.now()
                 if (!(now < until)) {
-                    errors.push(error)
+                    const main = mainOf(error)
                     const { value, done } = pauses.next()
                     if (done || now - began >= (options.retries.maxRetryTime || Infinity))
-                        throw mainError(errors)
+                        throw main
                     until = now + value
                 }
                 const ms = Math.min(until - now, LONGEST)
