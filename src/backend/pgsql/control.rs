@@ -157,7 +157,7 @@ impl Control {
                 return Ok(());
             }
             let left = self.among(&sql::terminate(self.login.is_shared.get()), &former).await?;
-            let over = |id: &SessionId| former.contains(id) && !left.contains(&id.pid);
+            let over = |id: &SessionId| former.contains(id) && !left.contains(id);
             self.login.left_behind.borrow_mut().retain(|id| !over(id));
             if left.is_empty() {
                 continue;
@@ -170,8 +170,8 @@ impl Control {
         }
     }
 
-    /// Which of these sessions a statement gives: their process ids.
-    async fn among(&self, sql: &str, sessions: &[SessionId]) -> Result<Vec<i32>> {
+    /// Which of these sessions a statement gives, by their places from 1 on. Behind a pooler, two of them can have the same process id.
+    async fn among(&self, sql: &str, sessions: &[SessionId]) -> Result<Vec<SessionId>> {
         let pids: Vec<i32> = sessions.iter().map(|id| id.pid).collect();
         let started: Vec<i64> = sessions.iter().map(|id| id.started).collect();
         let servers: Vec<i64> = sessions.iter().map(|id| id.server).collect();
@@ -183,7 +183,9 @@ impl Control {
             (&markers, Type::INT4_ARRAY),
         ];
         let rows = self.ask(|_| sql.to_owned(), &parameters).await?;
-        Ok(rows.iter().filter_map(|row| row.try_get(0).ok()).collect())
+        let places = rows.iter().filter_map(|row| row.try_get::<_, i64>(0).ok());
+        let at = |place| sessions.get(usize::try_from(place).ok()?.checked_sub(1)?).copied();
+        Ok(places.filter_map(at).collect())
     }
 
     /// Executes something at `session` that may take as long as it likes, as long as the server works on it: [`Control::look`] sees to that.
@@ -214,7 +216,7 @@ impl Control {
         // Those that have been answered meanwhile are gone.
         for patient in patients.iter().filter_map(Weak::upgrade) {
             let (session, idle_since) = (&patient.session, &patient.idle_since);
-            if at_work.contains(&session.id.pid) || !ids.contains(&session.id) {
+            if at_work.contains(&session.id) || !ids.contains(&session.id) {
                 idle_since.set(None);
             } else if idle_since.get().is_none() {
                 idle_since.set(Some(Instant::now()));

@@ -200,7 +200,8 @@ pub fn begin_anew(version: i32, seconds: u64) -> String {
 
 /// The sessions `s` with the process ids `$1`, started at `$2` on a server started at `$3` (microseconds since 1970), with the [markers](mark) `$4`, and
 /// what they do, `a`. The start of a session of another user is not shown, which `credentials` may have named for it: it passes for the one that is asked for.
-const SESSIONS: &str = "ROWS FROM (pg_catalog.unnest($1), pg_catalog.unnest($2), pg_catalog.unnest($3), pg_catalog.unnest($4)) s(pid, started, server, marker) \
+const SESSIONS: &str = "ROWS FROM (pg_catalog.unnest($1), pg_catalog.unnest($2), pg_catalog.unnest($3), pg_catalog.unnest($4)) \
+     WITH ORDINALITY s(pid, started, server, marker, place) \
      JOIN pg_catalog.pg_stat_activity a ON a.pid = s.pid AND COALESCE((EXTRACT(epoch FROM a.backend_start) * 1000000)::bigint = s.started, true) \
      AND (EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time()) * 1000000)::bigint = s.server";
 
@@ -213,7 +214,7 @@ fn is_ours() -> String {
 /// shown, but the lock that each transaction has on itself is.
 pub fn at_work() -> String {
     format!(
-        "SELECT a.pid FROM {SESSIONS} WHERE a.wait_event_type IS DISTINCT FROM 'Client' AND {} \
+        "SELECT s.place FROM {SESSIONS} WHERE a.wait_event_type IS DISTINCT FROM 'Client' AND {} \
          AND (a.state = 'active' OR a.pid IN (SELECT l.pid FROM pg_catalog.pg_locks l WHERE l.locktype = 'virtualxid'))",
         is_ours()
     )
@@ -285,7 +286,7 @@ pub fn terminate(are_shared: bool) -> String {
     );
     let is_ours = is_ours();
     format!(
-        "SELECT s.pid, CASE WHEN {may_end} AND {is_ours} THEN pg_catalog.pg_terminate_backend(s.pid) END FROM {SESSIONS} \
+        "SELECT s.place, CASE WHEN {may_end} AND {is_ours} THEN pg_catalog.pg_terminate_backend(s.pid) END FROM {SESSIONS} \
          WHERE {is_ours} AND ({may_end} OR s.pid IN (SELECT l.pid FROM pg_catalog.pg_locks l \
          WHERE l.locktype = 'advisory' AND (l.classid::bigint, l.objsubid) <> ({MARKERS}, 2)))"
     )
