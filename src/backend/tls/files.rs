@@ -8,6 +8,7 @@ use rustls::RootCertStore;
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use std::path::{Path, PathBuf};
+use std::string::FromUtf8Error;
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::task::spawn_blocking;
@@ -95,8 +96,6 @@ pub fn roots(options: &RemoteOptions) -> Result<RootCertStore> {
 }
 
 fn certificates(pem: &[u8], option: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>> {
-    // Editors on Windows begin a file with a byte order mark.
-    let pem = pem.strip_prefix("\u{feff}".as_bytes()).unwrap_or(pem);
     let found: Vec<_> = CertificateDer::pem_slice_iter(pem)
         .collect::<Result<_, _>>()
         // The parser's own message may quote the file, which may hold a key as well.
@@ -108,7 +107,7 @@ fn certificates(pem: &[u8], option: &str, path: &Path) -> Result<Vec<Certificate
 }
 
 fn read(option: &str, path: &Path) -> Result<Vec<u8>> {
-    std::fs::read(path).map_err(|error| {
+    std::fs::read(path).map(without_marks).map_err(|error| {
         // That passes, and no socket could be had either.
         let lacks_descriptors = cfg!(unix) && matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE));
         let kind = if lacks_descriptors { Kind::Connect } else { Kind::Tls };
@@ -117,6 +116,11 @@ fn read(option: &str, path: &Path) -> Result<Vec<u8>> {
             ..unusable(option, path, "cannot be read").because(error)
         }
     })
+}
+
+/// Editors on Windows begin a file with a byte order mark, and files are joined.
+fn without_marks(pem: Vec<u8>) -> Vec<u8> {
+    String::from_utf8(pem).map_or_else(FromUtf8Error::into_bytes, |text| text.replace('\u{feff}', "").into())
 }
 
 pub fn unusable(option: &str, path: &Path, why: &str) -> Error {
@@ -138,7 +142,8 @@ mod tests {
     #[test]
     fn a_file_may_begin_with_a_byte_order_mark() {
         let pem = "\u{feff}-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
-        assert_eq!(certificates(pem.as_bytes(), "ca", Path::new("ca")).unwrap().len(), 1);
+        let joined = without_marks(pem.repeat(2).into());
+        assert_eq!(certificates(&joined, "ca", Path::new("ca")).unwrap().len(), 2);
     }
 
     #[test]
