@@ -115,19 +115,26 @@ for (const name of Object.keys(servers))
         assert.ok(said === "held" || name === "pgsql" && said === "lost", said)
     })
 
-test("consul: a process goes on at another address when the one in use answers with errors", async (t) => {
-    const server = await servers.consul(t)
-    const unavailable = (socket) => socket.on("data", () => socket.write("HTTP/1.1 503 Service Unavailable\r\ncontent-length: 0\r\n\r\n"))
-    const port = await listening(t, 0, "127.0.0.1", unavailable)
-    await forwarding(t, server, port, "127.0.0.2")
-    const url = server.url("foo", { connect_timeout: 30, ttl: 60 }, port).replace("127.0.0.1", "two.example")
-    const printed = await withHosts(t, HOSTS, `
-        const mutex = new (require(${packageFile}))(${JSON.stringify(url)})
-        mutex.open().then(() => mutex.withLock(() => console.log("held"))).then(() => mutex.close())`)
-    if (printed === undefined)
-        return t.skip("needs a mount namespace")
-    assert.equal(printed, "held")
-})
+const answering = (answer) => (socket) => socket.on("data", () => socket.write(answer))
+const UNFIT = {
+    "answers with errors": answering("HTTP/1.1 503 Service Unavailable\r\ncontent-length: 0\r\n\r\n"),
+    "knows no leader": answering("HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\n\"\""),
+    "hangs up": (socket) => socket.destroy()
+}
+
+for (const [ what, accept ] of Object.entries(UNFIT))
+    test(`consul: a process goes on at another address when the one in use ${what}`, async (t) => {
+        const server = await servers.consul(t)
+        const port = await listening(t, 0, "127.0.0.1", accept)
+        await forwarding(t, server, port, "127.0.0.2")
+        const url = server.url("foo", { connect_timeout: 30, ttl: 60 }, port).replace("127.0.0.1", "two.example")
+        const printed = await withHosts(t, HOSTS, `
+            const mutex = new (require(${packageFile}))(${JSON.stringify(url)})
+            mutex.open().then(() => mutex.withLock(() => console.log("held"))).then(() => mutex.close())`)
+        if (printed === undefined)
+            return t.skip("needs a mount namespace")
+        assert.equal(printed, "held")
+    })
 
 test("pgsql: open() passes an address that accepts connections and closes them", async (t) => {
     const server = await servers.pgsql(t)

@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, lookup_host};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 /// How long one address of a name may take before the next one is tried beside it (RFC 8305, section 5).
 const HEAD_START: Duration = Duration::from_millis(250);
@@ -21,6 +21,9 @@ const LONGEST_SILENCE: Duration = Duration::from_secs(30);
 
 /// How many threads look up the same name at a time. While the name servers are silent, other names and certificates need threads too.
 const LOOK_UPS: usize = 4;
+/// After this long, a look-up makes do with the answer to another one, if that is no older than [`RECENT`].
+const SLOW: Duration = Duration::from_millis(500);
+const RECENT: Duration = Duration::from_secs(30);
 
 /// A connection to a server: by TCP or a Unix socket, plain or encrypted.
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -41,47 +44,61 @@ pub async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
 /// The look-ups of one name, and the last answer with the moment it came.
 struct LookUps {
     turns: Arc<Semaphore>,
-    last: Mutex<(Instant, Vec<SocketAddr>)>,
+    last: watch::Sender<Option<(Instant, Vec<SocketAddr>)>>,
 }
 
 impl LookUps {
-    /// Name servers rotate their answers. The addresses keep the order in which they were first seen, so that the next turn is another address.
-    fn note(&self, mut found: Vec<SocketAddr>) -> Vec<SocketAddr> {
-        let mut last = self.last.lock();
-        found.sort_by_key(|address| last.1.iter().position(|known| known == address).unwrap_or(usize::MAX));
-        *last = (Instant::now(), found.clone());
-        found
+    fn new() -> Arc<Self> {
+        let (turns, last) = (Arc::new(Semaphore::new(LOOK_UPS)), watch::Sender::new(None));
+        Arc::new(Self { turns, last })
+    }
+
+    /// What `look_up` finds or, if it is slow, what another one has found of late. With a silent first name server each takes as long as `connect_timeout`,
+    /// so no attempt would ever see its own answer.
+    async fn find(
+        self: Arc<Self>,
+        look_up: impl Future<Output = io::Result<Vec<SocketAddr>>> + Send + 'static,
+    ) -> io::Result<Vec<SocketAddr>> {
+        let mut last = self.last.subscribe();
+        let recent = async {
+            sleep(SLOW).await;
+            let is_recent =
+                |last: &Option<(Instant, _)>| last.as_ref().is_some_and(|(came, _)| came.elapsed() < RECENT);
+            last.wait_for(is_recent).await.ok()?.clone()
+        };
+        let own = async {
+            let turn = self.turns.clone().acquire_owned().await;
+            // Its thread goes on, whoever still waits for it.
+            let looking = tokio::spawn(async move {
+                let (_turn, found) = (turn, look_up.await?);
+                self.last.send_replace(Some((Instant::now(), found.clone())));
+                Ok(found)
+            });
+            looking.await?
+        };
+        tokio::select! {
+            biased;
+            found = own => found,
+            Some((_, found)) = recent => Ok(found),
+        }
     }
 }
 
-/// An answer that came while this waited for its turn serves it too.
-async fn look_up(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+/// The addresses of a name, in the order of the system.
+pub async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     static ALL: Mutex<BTreeMap<(String, u16), Arc<LookUps>>> = Mutex::new(BTreeMap::new());
-    let (name, asked) = ((host.to_owned(), port), Instant::now());
-    let new = || {
-        let (turns, last) = (Arc::new(Semaphore::new(LOOK_UPS)), Mutex::new((asked, Vec::new())));
-        Arc::new(LookUps { turns, last })
-    };
-    let its = ALL.lock().entry(name.clone()).or_insert_with(new).clone();
-    let turn = its.turns.clone().acquire_owned().await;
-    let (came, found) = its.last.lock().clone();
-    if came > asked && !found.is_empty() {
-        return Ok(found);
-    }
-    // Its thread goes on, whoever still waits for it.
-    let looking = tokio::spawn(async move {
-        let _turn = turn;
-        Ok(its.note(lookup_host(name).await?.collect()))
-    });
-    looking.await?
+    let name = (host.to_owned(), port);
+    let its = ALL.lock().entry(name.clone()).or_insert_with(LookUps::new).clone();
+    its.find(async move { Ok(lookup_host(name).await?.collect()) }).await
 }
 
-/// The addresses of a name. Each `turn` begins with another one: one that accepts a connection and says nothing is used only once.
-pub async fn resolve(host: &str, port: u16, turn: usize) -> io::Result<Vec<SocketAddr>> {
-    let mut found = look_up(host, port).await?;
+/// Each `turn` begins with another address, also where the name server rotates its answers: one that accepts a connection and says nothing is used only once.
+pub fn in_turn(mut found: Vec<SocketAddr>, turn: usize) -> Vec<SocketAddr> {
+    let prefers_v6 = found.first().is_some_and(SocketAddr::is_ipv6);
+    found.sort_unstable_by_key(|address| (address.is_ipv6() != prefers_v6, *address));
     let count = found.len().max(1);
     found.rotate_left(turn % count);
-    Ok(found)
+    found
 }
 
 /// The first connection that comes about to any of these addresses: one that swallows what is sent there costs a moment only.
@@ -108,14 +125,29 @@ pub async fn race(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::future::pending;
+    use tokio::sync::oneshot;
+    use tokio::time::timeout;
+
+    fn of(ports: &[u16]) -> Vec<SocketAddr> {
+        Vec::from_iter(ports.iter().map(|port| SocketAddr::from(([127, 0, 0, 1], *port))))
+    }
 
     #[test]
-    fn addresses_keep_their_order_however_the_name_server_rotates_them() {
-        let of = |ports: &[u16]| Vec::from_iter(ports.iter().map(|port| SocketAddr::from(([127, 0, 0, 1], *port))));
-        let (turns, last) = (Arc::new(Semaphore::new(1)), Mutex::new((Instant::now(), Vec::new())));
-        let its = LookUps { turns, last };
-        assert_eq!(its.note(of(&[2, 3, 1])), of(&[2, 3, 1]));
-        assert_eq!(its.note(of(&[3, 1, 2])), of(&[2, 3, 1]));
-        assert_eq!(its.note(of(&[4, 1, 2])), of(&[2, 1, 4]));
+    fn the_next_turn_is_another_address_however_the_name_server_rotates_them() {
+        assert_eq!(in_turn(of(&[2, 3, 1]), 0), of(&[1, 2, 3]));
+        assert_eq!(in_turn(of(&[3, 1, 2]), 1), of(&[2, 3, 1]));
+    }
+
+    #[tokio::test]
+    async fn an_answer_that_came_too_late_serves_the_next_slow_look_up_while_it_is_recent() {
+        let (its, (answer, answered)) = (LookUps::new(), oneshot::channel());
+        let late = its.clone().find(async { Ok(answered.await.unwrap()) });
+        assert!(timeout(SLOW / 10, late).await.is_err());
+        answer.send(of(&[1])).unwrap();
+        assert_eq!(its.clone().find(pending()).await.unwrap(), of(&[1]));
+        let long_ago = Instant::now().checked_sub(RECENT);
+        its.last.send_replace(long_ago.map(|came| (came, of(&[1]))));
+        assert!(timeout(2 * SLOW, its.find(pending())).await.is_err());
     }
 }

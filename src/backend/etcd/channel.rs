@@ -1,6 +1,6 @@
 //! How a connection to one address is made: TCP without delay, TLS, HTTP/2. And what a server is that is not etcd.
 
-use crate::backend::dial::{Stream, race, resolve};
+use crate::backend::dial::{Stream, in_turn, race, resolve};
 use crate::backend::tls;
 use crate::error::{Error, Kind, Result};
 use crate::options::{RemoteOptions, Tls};
@@ -31,7 +31,7 @@ const SETTINGS: u8 = 4;
 
 /// A channel that connects with the first message and again whenever the connection was cut. Each `turn` begins with another
 /// address of a name that has several.
-pub fn lazy(address: &Address, options: &RemoteOptions, turn: u64) -> Result<Channel> {
+pub fn lazy(address: &Address, options: &RemoteOptions, turn: usize) -> Result<Channel> {
     #[cfg(test)]
     if let Some(channel) = SIMULATED.with_borrow(|simulated| simulated.get(&address.port).cloned()) {
         return Ok(Channel::Custom(channel));
@@ -71,7 +71,7 @@ thread_local! {
     pub static SIMULATED: std::cell::RefCell<std::collections::HashMap<u16, super::interleavings::Wire>> = std::cell::RefCell::default();
 }
 
-fn connector(address: &Address, options: &RemoteOptions, turn: u64) -> Result<Connector> {
+fn connector(address: &Address, options: &RemoteOptions, turn: usize) -> Result<Connector> {
     let secure = match options.tls {
         Tls::Off => None,
         Tls::Verify | Tls::Insecure | Tls::Chain | Tls::Prefer => {
@@ -92,17 +92,20 @@ fn connector(address: &Address, options: &RemoteOptions, turn: u64) -> Result<Co
 #[derive(Clone)]
 struct Connector {
     address: Address,
-    turn: u64,
+    turn: usize,
     secure: Option<(Arc<tls::Lasting>, TlsConnector, ServerName<'static>)>,
 }
 
 impl Connector {
     async fn dial(self) -> io::Result<Box<dyn Stream>> {
-        let turn = usize::try_from(self.turn).unwrap_or(0);
         if let Some((files, ..)) = &self.secure {
             files.read().await.map_err(io::Error::other)?;
         }
-        let tcp = race(resolve(&self.address.host, self.address.port, turn).await?).await?;
+        let tcp = race(in_turn(
+            resolve(&self.address.host, self.address.port).await?,
+            self.turn,
+        ))
+        .await?;
         Ok(match self.secure {
             None => Box::new(tcp),
             Some((_, connector, name)) => Box::new(connector.connect(name, tcp).await?),

@@ -55,6 +55,8 @@ pub struct Link {
     logins: Vec<SingleFlight<Result<Arc<Connection>, Fault>>>,
     /// Index of the address in use.
     at: Cell<usize>,
+    /// How many connections were given up: each next one begins with another address of a name.
+    turn: Cell<usize>,
     /// Counts connections, so that of several exchanges that fail together only one goes on to the next address.
     epoch: watch::Sender<u64>,
     down: Cell<bool>,
@@ -71,6 +73,7 @@ impl Link {
             kept: RefCell::new(None),
             logins: server.addresses.iter().map(|_| SingleFlight::default()).collect(),
             at: Cell::new(0),
+            turn: Cell::new(0),
             epoch: watch::Sender::new(0),
             down: Cell::new(false),
         })
@@ -196,7 +199,7 @@ impl Link {
         }
         let at = self.at.get();
         let (me, kept) = (self.me.clone(), self.kept.borrow().clone());
-        let login = log_in(self.server.clone(), at, self.epoch(), self.limit, kept);
+        let login = log_in(self.server.clone(), at, self.turn.get(), self.limit, kept);
         let login = self.logins[at].join(async move {
             let connection = login.await?;
             if let Some(link) = me.upgrade() {
@@ -232,6 +235,7 @@ impl Link {
         let is_current = self.epoch() == epoch;
         if is_current {
             self.epoch.send_replace(epoch + 1);
+            self.turn.update(|turn| turn + further);
             self.at.set((self.at.get() + further) % self.server.addresses.len());
             let bare = self.current.take().map(|connection| connection.bare.clone());
             self.kept.replace(bare.or(self.kept.take()).filter(|_| further == 0));
@@ -251,7 +255,7 @@ impl Link {
 async fn log_in(
     server: Server,
     at: usize,
-    turn: u64,
+    turn: usize,
     limit: Duration,
     kept: Option<Channel>,
 ) -> Result<Arc<Connection>, Fault> {

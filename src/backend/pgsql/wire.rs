@@ -24,7 +24,7 @@ pub async fn look_up(address: &Address, limit: Duration) -> io::Result<Vec<Socke
     if address.host.starts_with('/') {
         return Ok(Vec::new());
     }
-    within(limit, resolve(&address.host, address.port, 0)).await
+    within(limit, resolve(&address.host, address.port)).await
 }
 
 /// Connects to one of the addresses `found` and tells which, or to the socket in a directory if the host begins with a slash. A connection

@@ -1,6 +1,6 @@
 //! The HTTP client: how it finds the server's addresses, and what it does before the first request.
 
-use crate::backend::dial::{race, resolve};
+use crate::backend::dial::{in_turn, race, resolve};
 use crate::backend::tls;
 use crate::error::{Error, Kind, Result};
 use crate::options::Tls;
@@ -9,9 +9,12 @@ use reqwest::Client;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tower::BoxError;
 use tower::util::MapFutureLayer;
+
+/// Failures within this time count as one: where all addresses fail, each request would make a new connection.
+const TOGETHER: Duration = Duration::from_secs(1);
 
 /// The addresses of the server's name, the one that answered last before the others: where one of them swallows what it is sent, only
 /// the first connection pays for finding out. After a failure, the next one begins.
@@ -23,6 +26,7 @@ struct Order {
     first: Option<IpAddr>,
     last: Option<IpAddr>,
     turn: usize,
+    turned: Option<Instant>,
     are_several: bool,
 }
 
@@ -33,10 +37,15 @@ impl Addresses {
         }
     }
 
-    /// Whichever is in use is of no use; the `failed` one, if that is known.
-    pub fn go_on(&self, failed: Option<IpAddr>) {
+    /// This one has `failed`, or else whichever is in use. `false` if that is no news.
+    pub fn go_on(&self, failed: Option<IpAddr>) -> bool {
         let mut order = self.0.lock();
-        (order.first, order.last, order.turn) = (None, failed, order.turn.wrapping_add(1));
+        if order.turned.is_some_and(|at| at.elapsed() < TOGETHER) {
+            return false;
+        }
+        order.last = failed.or(order.first).or(order.last);
+        (order.first, order.turn, order.turned) = (None, order.turn.wrapping_add(1), Some(Instant::now()));
+        true
     }
 
     pub fn are_several(&self) -> bool {
@@ -54,12 +63,14 @@ impl Resolve for Resolver {
             let Order {
                 mut first, last, turn, ..
             } = *addresses.0.lock();
-            let mut found = resolve(name.as_str(), port, turn).await?;
+            let mut found = resolve(name.as_str(), port).await?;
             addresses.0.lock().are_several = found.len() > 1;
-            found.sort_by_key(|address| Some(address.ip()) == last);
             // After a failure: the client would give a dead address more time than a renewal has.
             if first.is_none() && turn > 0 && found.len() > 1 {
+                found = in_turn(found, turn);
+                found.sort_by_key(|address| Some(address.ip()) == last);
                 first = Some(race(found.clone()).await?.peer_addr()?.ip());
+                addresses.prefer(first);
             }
             found.sort_by_key(|address| Some(address.ip()) != first);
             Ok(Box::new(found.into_iter()) as Addrs)

@@ -1,9 +1,10 @@
-//! Requests to one Consul server: which connection they go over, and how long they may take. [`txn`] has its transactions, [`turns`] how many
+//! Requests to one Consul server. [`lanes`] has which connection they go over, [`txn`] the transactions, [`turns`] how many
 //! connections there may be, [`fault`] what may go wrong on them.
 
 mod batch;
 mod client;
 mod fault;
+mod lanes;
 mod retired;
 mod token;
 mod turns;
@@ -21,15 +22,15 @@ use crate::url::Server;
 use batch::Batch;
 use client::{Addresses, client, socket};
 use fault::Peer;
+use lanes::Trouble;
 use reqwest::{Client, Method, StatusCode};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
-use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 use turns::Turns;
 use txn::{Op, Outcome, Pair};
 use watch::Query;
@@ -71,8 +72,7 @@ pub struct Link {
     lasting_turn: Semaphore,
     /// Those beside it while that one is busy, and for blocking queries.
     brief: RefCell<Client>,
-    /// Then renewals wait for the lasting connection. They have no time to find that out at each step.
-    do_new_ones_hang: Cell<bool>,
+    trouble: Cell<Option<Trouble>>,
     calls: Rc<Turns>,
     waits: Rc<Turns>,
     /// Tries that have begun. Each needs several requests within its time, so the others wait here, before that time begins.
@@ -116,7 +116,7 @@ impl Link {
             lasting: RefCell::new(client(1, None, patience)?),
             lasting_turn: Semaphore::new(1),
             brief: RefCell::new(client(CALLS, Some(IDLE), patience)?),
-            do_new_ones_hang: Cell::new(false),
+            trouble: Cell::new(None),
             calls: Turns::new(CALLS),
             waits: Turns::new(WAITS),
             tries: Semaphore::new(2 * CALLS),
@@ -151,62 +151,15 @@ impl Link {
         let _ = self.simulated.set(calls);
     }
 
-    /// One exchange that the server should answer at once. Statuses 200, 404 and 409 are replies, everything else is a [`Fault`].
-    /// The time limit begins when the request leaves.
-    pub async fn request(&self, lane: Lane, method: Method, path: &str, body: Vec<u8>) -> Result<Reply, Fault> {
-        let (_turn, limit) = match lane {
-            Lane::Call => (Some(self.calls.turn().await), self.patience),
-            Lane::Renewal => (None, self.renewal_patience),
-        };
-        let lasting = match lane == Lane::Renewal && self.do_new_ones_hang.get() {
-            true => timeout(limit / 2, self.lasting_turn.acquire())
-                .await
-                .ok()
-                .and_then(Result::ok),
-            false => self.lasting_turn.try_acquire().ok(),
-        };
-        let send = async |client: &RefCell<Client>| {
-            let client = client.borrow().clone();
-            self.exchange(&client, method.clone(), path, body.clone(), limit).await
-        };
-        let by_brief = async || send(&self.brief).await.inspect(|_| self.do_new_ones_hang.set(false));
-        let by_lasting = async {
-            let _turn = self.lasting_turn.acquire().await;
-            send(&self.lasting).await
-        };
-        let begun = Instant::now();
-        let answer = match lasting {
-            Some(_) => send(&self.lasting).await,
-            None => by_brief().await,
-        };
-        match answer {
-            // Silence. A call may have the lasting connection, and wait there for all of connect_timeout; or new connections hang.
-            Err(_) if lane == Lane::Renewal && begun.elapsed() >= limit => tokio::select! {
-                answer = by_brief() => answer,
-                Ok(reply) = by_lasting, if lasting.is_none() => {
-                    self.do_new_ones_hang.set(true);
-                    Ok(reply)
-                }
-            },
-            // It never left, for want of a connection: another one may be open. What a renewal asks may be asked twice.
-            Err(fault)
-                if matches!(fault.error.kind, Kind::Connect | Kind::Tls)
-                    && (!fault.unanswered || lane == Lane::Renewal) =>
-            {
-                match lasting {
-                    Some(_) => by_brief().await,
-                    None => by_lasting.await,
-                }
-            }
-            answer => answer,
-        }
-    }
-
     /// Whom the server takes for the leader of the cluster. A [`Fault`] if there is none.
     pub async fn leader(&self, lane: Lane) -> Result<String, Fault> {
         let reply = self.request(lane, Method::GET, "/v1/status/leader", Vec::new()).await?;
         let leader: String = serde_json::from_slice(&reply.body).map_err(|error| self.peer.nonsense(error))?;
         if leader.is_empty() {
+            if self.addresses.are_several() {
+                self.go_on(None);
+                self.trouble.set(Some(Trouble::Lasting));
+            }
             let message = format!("the Consul cluster of {} has no leader", self.peer.name);
             return Err(Fault::without_effect(Kind::Connect, message));
         }
@@ -313,7 +266,8 @@ impl Link {
             if !error.is_connect() && !error.is_timeout() {
                 self.narrow();
             }
-            if error.is_timeout() {
+            // Also an address that hangs up, as a proxy without an upstream does.
+            if error.is_timeout() || self.addresses.are_several() {
                 self.go_on(None);
             }
             self.peer.failure(error, limit)
@@ -369,19 +323,6 @@ impl Link {
                 }
                 Err(self.peer.refusal(status, &body, token.as_ref()))
             }
-        }
-    }
-
-    /// A connection has gone silent, and those that are idle may have gone the same way: the next requests get new ones. An address that has `failed`
-    /// with an error, as an agent does that is cut off from its servers, is left by the lasting connection too.
-    fn go_on(&self, failed: Option<IpAddr>) {
-        self.addresses.go_on(failed);
-        let new = |keep, idle| client(&self.server, &self.addresses, keep, idle, self.patience).ok();
-        if let Some(new) = new(CALLS, Some(IDLE)) {
-            self.brief.replace(new);
-        }
-        if let Some(new) = failed.and_then(|_| new(1, None)) {
-            self.lasting.replace(new);
         }
     }
 
