@@ -52,3 +52,15 @@ test("more holds than one message proves outlast new connections that hang", asy
     await proxy.pass()
     await manager.close()
 })
+
+test("behind a balancer, a process leaves an agent that answers with errors", async (t) => {
+    const server = await consul(t)
+    const balancer = await startProxy(server, t)
+    const agent = await startProxy(server, t)
+    balancer.turnTo(agent.port)
+    const mutex = await opened(t, server.url("foo", { ttl: 60, connect_timeout: 30 }, balancer.port))
+    agent.lie(() => Buffer.from("HTTP/1.1 500 Internal Server Error\r\ncontent-length: 0\r\n\r\n"))
+    balancer.turnTo(server.port, { keep: true })
+    await mutex.withLock({ timeout: 60_000 }, () => {})
+    await mutex.close()
+})

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 pub enum Trouble {
     /// New connections hang, so renewals wait for the lasting one.
     New,
-    /// The address of the lasting connection fails, and there are others: requests try a new connection first.
+    /// The lasting connection fails, and a new one may lead elsewhere: requests try a new connection first.
     Lasting,
 }
 
@@ -51,7 +51,7 @@ impl Link {
             let answer = send(&self.lasting).await;
             if answer.as_ref().is_err_and(is_about_the_way) && self.addresses.are_several() {
                 self.trouble.set(Some(Trouble::Lasting));
-            } else if self.trouble.get() == Some(Trouble::Lasting) {
+            } else if answer.is_ok() && self.trouble.get() == Some(Trouble::Lasting) {
                 self.trouble.set(None);
             }
             answer
@@ -98,6 +98,12 @@ impl Link {
         if self.addresses.go_on(failed) {
             self.renew_client(&self.brief, CALLS, Some(IDLE));
         }
+    }
+
+    /// The agent at this address is of no use. Also if it is the only one: a balancer, or the name, may lead to another agent by now.
+    pub(super) fn leave_agent(&self, at: Option<IpAddr>) {
+        self.go_on(at);
+        self.trouble.set(Some(Trouble::Lasting));
     }
 
     fn renew_client(&self, old: &RefCell<Client>, keep: usize, idle: Option<Duration>) {

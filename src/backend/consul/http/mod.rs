@@ -156,10 +156,7 @@ impl Link {
         let reply = self.request(lane, Method::GET, "/v1/status/leader", Vec::new()).await?;
         let leader: String = serde_json::from_slice(&reply.body).map_err(|error| self.peer.nonsense(error))?;
         if leader.is_empty() {
-            if self.addresses.are_several() {
-                self.go_on(None);
-                self.trouble.set(Some(Trouble::Lasting));
-            }
+            self.leave_agent(None);
             let message = format!("the Consul cluster of {} has no leader", self.peer.name);
             return Err(Fault::without_effect(Kind::Connect, message));
         }
@@ -273,10 +270,9 @@ impl Link {
             self.peer.failure(error, limit)
         })?;
         let (status, from) = (response.status(), response.remote_addr().map(|from| from.ip()));
-        if !status.is_server_error() {
-            self.addresses.prefer(from);
-        } else if self.addresses.are_several() {
-            self.go_on(from);
+        match status.is_server_error() {
+            true => self.leave_agent(from),
+            false => self.addresses.prefer(from),
         }
         let index = response
             .headers()
