@@ -37,6 +37,15 @@ pub struct Pace {
     pub stale: Duration,
 }
 
+impl Pace {
+    /// The pause before the next update. It counts from the time that the folder has: on a slow file server, setting it took a part of `stale` already.
+    fn after(self, last: &Metadata) -> Duration {
+        let age = last.modified().ok().and_then(|time| time.elapsed().ok());
+        // Never without a pause: a file system may round the time, or ignore it.
+        self.update.saturating_sub(age.unwrap_or_default()).max(self.update / 4)
+    }
+}
+
 impl LockFile {
     /// Keeps a folder fresh that this process has just made.
     ///
@@ -132,7 +141,7 @@ fn clear_found(path: &Path, modified: u64) -> io::Result<()> {
 impl Kept {
     fn run(&self, mut last: Metadata, pace: Pace, compromised: impl FnOnce(Error)) {
         let mut updated = Instant::now();
-        let mut pause = pace.update;
+        let mut pause = pace.after(&last);
         loop {
             if self.is_over_after(pause) {
                 return;
@@ -140,7 +149,7 @@ impl Kept {
             pause = match self.update(&mut last) {
                 Ok(()) => {
                     updated = Instant::now();
-                    pace.update
+                    pace.after(&last)
                 }
                 Err(Failed::Passing(_)) if updated.elapsed() <= pace.stale => AGAIN,
                 Err(Failed::Passing(error) | Failed::Gone(error)) => {
@@ -216,6 +225,26 @@ mod tests {
         path: PathBuf,
         file: Option<LockFile>,
         news: Receiver<Error>,
+    }
+
+    #[test]
+    fn the_pause_before_an_update_counts_from_the_time_of_the_folder() {
+        let (update, path) = (
+            Duration::from_secs(4000),
+            std::env::temp_dir().join(format!("ipc-mutex-pace-{}", std::process::id())),
+        );
+        let (pace, file) = (
+            Pace {
+                update,
+                stale: 2 * update,
+            },
+            File::create(&path).unwrap(),
+        );
+        std::fs::remove_file(path).unwrap();
+        for (age, pauses) in [(update / 2, 1900..=2001), (2 * update, 1000..=1000)] {
+            file.set_modified(SystemTime::now() - age).unwrap();
+            assert!(pauses.contains(&pace.after(&file.metadata().unwrap()).as_secs()));
+        }
     }
 
     fn world(name: &str, update: u64) -> World {
