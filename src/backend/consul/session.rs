@@ -241,7 +241,7 @@ pub async fn renew(link: &Link, lane: Lane, session: &str) -> Result<bool, Fault
             _ => Err(link.peer.nonsense("not the reply to a renewal")),
         };
     }
-    // A proxy says so as well, and a leader that was only just elected, of what it does not know yet.
+    // A leader that was only just elected says so of what it does not know yet.
     let path = format!("{}consistent", path(session));
     let reply = link.request(lane, Method::GET, &path, Vec::new()).await?;
     let found: Vec<IgnoredAny> = serde_json::from_slice(&reply.body).map_err(|error| link.peer.nonsense(error))?;

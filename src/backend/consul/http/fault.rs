@@ -1,5 +1,7 @@
 //! What went wrong with a request, in our own words, without the token.
 
+use super::Reply;
+use crate::backend::bounded::LONGEST;
 use crate::backend::tls;
 use crate::error::{Error, Kind, root};
 use crate::secret::Secret;
@@ -48,6 +50,19 @@ impl Fault {
             error: self.error.because(cause),
             ..self
         }
+    }
+}
+
+/// Why no Consul can have given this answer, although it has a status of one.
+pub fn foreign(reply: &Reply) -> Option<&'static str> {
+    match reply.status {
+        _ if reply.body.len() > LONGEST => Some("an answer without end"),
+        // Consul tells the index also where there is no key, and names a session that it does not have.
+        StatusCode::NOT_FOUND if reply.index == 0 && !reply.body.starts_with(b"Session id") => {
+            Some("404 without an index")
+        }
+        StatusCode::OK if reply.body.trim_ascii_start().starts_with(b"<") => Some("a web page"),
+        _ => None,
     }
 }
 

@@ -12,7 +12,6 @@ pub mod txn;
 mod watch;
 
 use crate::backend::SingleFlight;
-use crate::backend::bounded::LONGEST;
 use crate::clock;
 use crate::core::time::Moment;
 use crate::error::{Kind, Result};
@@ -22,7 +21,7 @@ use crate::url::Server;
 use batch::Batch;
 use client::{Addresses, client, socket};
 use fault::Peer;
-use lanes::Trouble;
+use lanes::{Trouble, Way};
 use reqwest::{Client, Method, StatusCode};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -69,7 +68,7 @@ pub struct Reply {
 pub struct Link {
     /// One connection that is open from the first exchange on, also when the server has none left to give.
     lasting: RefCell<Client>,
-    lasting_turn: Semaphore,
+    lasting_turn: Arc<Semaphore>,
     /// Those beside it while that one is busy, and for blocking queries.
     brief: RefCell<Client>,
     trouble: Cell<Option<Trouble>>,
@@ -114,7 +113,7 @@ impl Link {
         let client = |keep, idle, limit| client(server, &addresses, keep, idle, limit);
         Ok(Self {
             lasting: RefCell::new(client(1, None, patience)?),
-            lasting_turn: Semaphore::new(1),
+            lasting_turn: Arc::new(Semaphore::new(1)),
             brief: RefCell::new(client(CALLS, Some(IDLE), patience)?),
             trouble: Cell::new(None),
             calls: Turns::new(CALLS),
@@ -173,11 +172,7 @@ impl Link {
     /// The keys in the answer to a read; with 404 there is none.
     pub fn pairs(&self, reply: &Reply) -> Result<Vec<Pair>, Fault> {
         if reply.status == StatusCode::NOT_FOUND {
-            // Consul tells the index also where there is nothing; a page of something else does not.
-            return match reply.index {
-                0 => Err(self.peer.nonsense("404 without an index")),
-                _ => Ok(Vec::new()),
-            };
+            return Ok(Vec::new());
         }
         serde_json::from_slice(&reply.body).map_err(|error| self.peer.nonsense(error))
     }
@@ -210,13 +205,13 @@ impl Link {
         let path = format!("{path}&index={}&wait={}ms", index.max(1), wait.as_millis().max(1));
         // The server adds up to a sixteenth, so that not all clients come back at once.
         let limit = wait + wait / 16 + self.patience;
-        let brief = self.brief.borrow().clone();
-        self.exchange(&brief, Method::GET, &path, Vec::new(), limit).await
+        self.exchange(&self.way(None), Method::GET, &path, Vec::new(), limit)
+            .await
     }
 
     async fn exchange(
         &self,
-        client: &Client,
+        way: &Way,
         method: Method,
         path: &str,
         asked: Vec<u8>,
@@ -234,31 +229,28 @@ impl Link {
             let lost = || Fault::unanswered(crate::error::Error::new(Kind::Connect, "no answer"));
             return answered.await.ok().flatten().ok_or_else(lost);
         }
-        let send = async |token| {
-            self.exchange_as(token, client, method.clone(), path, &asked, limit)
-                .await
-        };
+        let send = async |token| self.exchange_as(token, way, method.clone(), path, &asked, limit).await;
         self.with_token(limit, send).await
     }
 
     async fn exchange_as(
         &self,
         token: Option<Secret>,
-        client: &Client,
+        way: &Way,
         method: Method,
         path: &str,
         asked: &[u8],
         limit: Duration,
     ) -> Result<Reply, Fault> {
         let begun = Instant::now();
-        let mut request = client
+        let mut request = (way.client)
             .request(method.clone(), format!("{}{path}", self.base))
             .timeout(limit)
             .body(asked.to_vec());
         if let Some(token) = &token {
             request = request.header("X-Consul-Token", token::header(token)?);
         }
-        let mut response = request.send().await.map_err(|error| {
+        let (reply, from) = way.send(request).await.map_err(|error| {
             // Consul says 429 and cuts the connection, and only one of the two may get here.
             if !error.is_connect() && !error.is_timeout() {
                 self.narrow();
@@ -269,33 +261,21 @@ impl Link {
             }
             self.peer.failure(error, limit)
         })?;
-        let (status, from) = (response.status(), response.remote_addr().map(|from| from.ip()));
-        match status.is_server_error() {
+        let (status, body) = (reply.status, &reply.body);
+        if let Some(why) = fault::foreign(&reply) {
+            self.leave_agent(from);
+            return Err(self.peer.nonsense(why));
+        }
+        match status.is_server_error() || status.is_redirection() {
             true => self.leave_agent(from),
             false => self.addresses.prefer(from),
-        }
-        let index = response
-            .headers()
-            .get("X-Consul-Index")
-            .and_then(|value| value.to_str().ok()?.parse().ok())
-            .unwrap_or(0);
-        let mut body = Vec::new();
-        while let Some(part) = response
-            .chunk()
-            .await
-            .map_err(|error| self.peer.failure(error, limit))?
-        {
-            if body.len() > LONGEST {
-                return Err(self.peer.nonsense("an answer without end"));
-            }
-            body.extend_from_slice(&part);
         }
         match status {
             StatusCode::OK | StatusCode::NOT_FOUND | StatusCode::CONFLICT => {
                 self.answered.set(Some(clock::now()));
                 let is_denied = |why: &&txn::Objection| why.what.contains("Permission denied");
                 if status == StatusCode::CONFLICT
-                    && let Some(Outcome::Refused(why)) = Outcome::parse(&body)
+                    && let Some(Outcome::Refused(why)) = Outcome::parse(body)
                     && let Some(denied) = why.iter().find(is_denied)
                 {
                     let operations = why.iter().filter(is_denied).map(|why| why.op_index);
@@ -304,20 +284,20 @@ impl Link {
                         ..self.peer.denied(&denied.what)
                     });
                 }
-                Ok(Reply { status, index, body })
+                Ok(reply)
             }
             // The agent lets only so many requests pass in a second (`limits.rpc_rate`). It says so without a word, unlike when it has too many
             // connections. What a renewal has done so far must not be in vain.
             StatusCode::TOO_MANY_REQUESTS if body.is_empty() && begun.elapsed() + LIMITED < limit => {
                 clock::sleep(LIMITED).await;
                 let limit = limit.saturating_sub(begun.elapsed());
-                Box::pin(self.exchange_as(token, client, method, path, asked, limit)).await
+                Box::pin(self.exchange_as(token, way, method, path, asked, limit)).await
             }
             _ => {
                 if status == StatusCode::TOO_MANY_REQUESTS {
                     self.narrow();
                 }
-                Err(self.peer.refusal(status, &body, token.as_ref()))
+                Err(self.peer.refusal(status, body, token.as_ref()))
             }
         }
     }
