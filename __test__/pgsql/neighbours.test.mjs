@@ -173,6 +173,32 @@ test("a pooler that has too few sessions is named as the cause", async (t) => {
     await mutex.release()
 })
 
+test("calls that give up behind a full pool leave the pooler room for others", async (t) => {
+    const server = await postgres(t, { database: "postgres" })
+    const pooler = await pgbouncer(t, server, { mode: "session", config: [ "default_pool_size = 2", "max_client_conn = 20" ] })
+    const [ direct, mutex ] = [ await opened(t, server.url("foo")), await opened(t, pooler.url("foo")) ]
+    await direct.acquire()
+    for (let call = 0; call < 30; call++)
+        assert.equal((await rejection(mutex.acquire({ timeout: 100 }))).code, "ERR_TIMEOUT")
+    const neighbour = await opened(t, pooler.url("foo", {}, { database: "template1" }))
+    await neighbour.close()
+    await direct.release()
+    await mutex.close()
+})
+
+test("behind a pool without a session for fencing tokens, a lock does not wait for one", async (t) => {
+    const server = await postgres(t, { database: "postgres" })
+    const pooler = await pgbouncer(t, server, { mode: "session", config: [ "default_pool_size = 2" ] })
+    const mutex = await opened(t, pooler.url("foo", { connect_timeout: 120 }))
+    await mutex.acquire()
+    // The control session takes the other one.
+    await mutex.query()
+    await mutex.release()
+    const lock = await mutex.lock({ timeout: 60_000 })
+    assert.ok(lock.token > 0)
+    await mutex.close()
+})
+
 test("waits restart for CREATE INDEX CONCURRENTLY although their roles see waits that they may not cancel", async (t) => {
     const server = await postgres(t, { database: "postgres" })
     await server.admin.query("CREATE TABLE cities (name text); CREATE ROLE one LOGIN IN ROLE pg_monitor; CREATE ROLE two LOGIN IN ROLE pg_monitor")

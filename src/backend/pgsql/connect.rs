@@ -1,5 +1,7 @@
 //! From an address to a connection that is fit for locks: is this a server that can keep them, and on our terms?
 
+mod key_data;
+
 use super::login::{self, Instance, Login, SessionId};
 use super::sql;
 use super::wire::{self, Wire};
@@ -10,15 +12,14 @@ use crate::error::{Error, Kind, Result};
 use crate::url::Address;
 use futures_util::TryFutureExt;
 use futures_util::future::{BoxFuture, select_all};
-use std::future::{Ready, pending, ready};
-use std::io;
+use key_data::pid_told_to;
+use std::future::pending;
 use std::net::SocketAddr;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_postgres::config::SslMode;
 use tokio_postgres::error::SqlState;
-use tokio_postgres::tls::{ChannelBinding, MakeTlsConnect, TlsConnect, TlsStream};
+use tokio_postgres::tls::MakeTlsConnect;
 use tokio_postgres::{Client, Config, NoTls, SimpleQueryMessage};
 
 /// How often two connections through a pooler are compared.
@@ -89,13 +90,36 @@ pub async fn to_any_host<T>(login: &Login, open: impl AsyncFn(&Address, Duration
 /// that does not keep one server session per client.
 pub async fn connect(login: &Login, address: &Address, limit: Duration) -> Result<(Link, Introduction)> {
     let deadline = Instant::now() + limit;
-    let mut link = dial(login, address, deadline).await?;
-    match timeout_at(deadline, meet(login, address, deadline, &mut link)).await {
-        Ok(met) => met.map(|introduction| (link, introduction)),
+    let room = timeout_at(deadline, login.abandoned.room(address)).await;
+    room.map_err(|_| no_session(&address.to_string()))?;
+    let mut queued = Queued(login, address, None);
+    let link = queued.2.insert(dial(login, address, deadline).await?);
+    match timeout_at(deadline, meet(login, address, deadline, link)).await {
+        Ok(met) => queued
+            .2
+            .take()
+            .map_or_else(|| Err(login.silence()), |link| Ok((link, met?))),
         Err(_) if login.is_pooled.get() => Err(no_session(&link.peer)),
         Err(_) => Err(login::silent(&link.peer, limit).because(
             "it accepted the connection; a connection pooler whose sessions are all in use does that as well",
         )),
+    }
+}
+
+/// A connection until its first answer, which a pooler gives when it has a session for it.
+struct Queued<'a>(&'a Login, &'a Address, Option<Link>);
+
+impl Drop for Queued<'_> {
+    fn drop(&mut self) {
+        let Self(login, address, link) = self;
+        if let Some(link) = link.take().filter(|_| login.is_pooled.get() && !login.is_closed.get()) {
+            login.abandoned.keep(address, async move {
+                tokio::select! {
+                    _ = link.client.batch_execute("") => {}
+                    _ = link.pump => {}
+                }
+            });
+        }
     }
 }
 
@@ -339,47 +363,6 @@ async fn connector(login: &Login, address: &Address) -> Result<Option<Connector>
         let Ok(connector) = MakeTlsConnect::<Wire>::make_tls_connect(&mut make, &address.host);
         connector
     }))
-}
-
-/// A cancel request is its length, the code of a cancel request, the process id and the secret key: four integers of 32
-/// bits, big-endian (PostgreSQL's documentation, "Message Formats").
-const REQUEST: usize = 16;
-
-/// The process id in the server's `BackendKeyData`. The driver keeps it to itself, but writes it into cancel requests. One is written
-/// here, to a stream that leads nowhere, and read back. A connection pooler makes up a process id of its own, and so gives itself away.
-async fn pid_told_to(client: &Client) -> Option<i32> {
-    let (ours, mut theirs) = tokio::io::duplex(4 * REQUEST);
-    // Yes to the question for TLS, if there is one.
-    theirs.write_all(b"S").await.ok()?;
-    let cancel = client.cancel_token();
-    cancel
-        .cancel_query_raw(Wire::new(Box::new(ours)), Pretence)
-        .await
-        .ok()?;
-    let mut written = Vec::new();
-    theirs.read_to_end(&mut written).await.ok()?;
-    let request = written.len().checked_sub(REQUEST)?;
-    let pid = written.get(request + 8..request + 12)?;
-    Some(i32::from_be_bytes(pid.try_into().ok()?))
-}
-
-/// Encrypts nothing: what is written goes nowhere.
-struct Pretence;
-
-impl TlsStream for Wire {
-    fn channel_binding(&self) -> ChannelBinding {
-        ChannelBinding::none()
-    }
-}
-
-impl TlsConnect<Wire> for Pretence {
-    type Stream = Wire;
-    type Error = io::Error;
-    type Future = Ready<io::Result<Wire>>;
-
-    fn connect(self, stream: Wire) -> Self::Future {
-        ready(Ok(stream))
-    }
 }
 
 #[cfg(test)]

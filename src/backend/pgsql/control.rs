@@ -9,7 +9,7 @@ use crate::error::{Error, Kind, Result};
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
@@ -17,6 +17,8 @@ use tokio_postgres::types::Type;
 const END: Duration = Duration::from_secs(1);
 /// How often a token is asked for again when the session was cut meanwhile, perhaps unnoticed.
 const RETRIES: u32 = 2;
+/// How long tokens wait for their session behind a pooler, which does not say that it has none.
+const QUEUED: Duration = Duration::from_secs(1);
 
 /// A session that is opened when it is needed, again after a cut, and closed when nobody needs it.
 pub struct Standing {
@@ -24,6 +26,8 @@ pub struct Standing {
     purpose: Purpose,
     session: RefCell<Option<Rc<Session>>>,
     opening: SingleFlight<Result<Rc<Session>>>,
+    /// When the last opening began.
+    begun: Cell<Instant>,
 }
 
 impl Standing {
@@ -33,6 +37,7 @@ impl Standing {
             purpose,
             session: RefCell::default(),
             opening: SingleFlight::default(),
+            begun: Cell::new(Instant::now()),
         })
     }
 
@@ -45,6 +50,9 @@ impl Standing {
     pub async fn session(self: &Rc<Self>) -> Result<Rc<Session>> {
         if let Some(session) = self.current() {
             return Ok(session);
+        }
+        if !self.opening.is_under_way() {
+            self.begun.set(Instant::now());
         }
         let this = self.clone();
         let opening = self.opening.join(async move {
@@ -234,9 +242,15 @@ impl Control {
     pub async fn draw(&self, count: usize, holder: impl Fn() -> Option<Rc<Session>>) -> Result<Vec<u64>> {
         let mut failures = 0;
         loop {
-            let session = match self.tokens.session().await {
-                Ok(session) => session,
-                Err(error) => self.standing.current().or_else(&holder).ok_or(error)?,
+            let stand_in = || self.standing.current().or_else(&holder);
+            let instead = async {
+                sleep_until(self.tokens.begun.get() + QUEUED).await;
+                stand_in()
+            };
+            let session = tokio::select! {
+                biased;
+                opened = self.tokens.session() => opened.or_else(|error| stand_in().ok_or(error))?,
+                Some(session) = instead, if self.login.is_pooled.get() => session,
             };
             let all = uncancelled(async |_| session.tokens(count).await);
             match self.patiently(&session, all).await {

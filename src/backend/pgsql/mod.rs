@@ -21,6 +21,7 @@
 //! Nobody can take a lock from a session but by ending it, and with it other locks. So a thief stands at the head of the queue, and whoever has the
 //! lock looks with each heartbeat whether there is one, and lets go.
 
+mod abandoned;
 mod connect;
 mod control;
 mod key;
@@ -265,6 +266,7 @@ impl Backend for Pgsql {
         }
         let _ = timeout_at(deadline, locks.control.end_left_behind()).await;
         locks.login.is_closed.set(true);
+        locks.login.abandoned.close();
         open.extend(locks.main.close());
         open.extend(locks.control.close());
         for session in open {
