@@ -18,6 +18,7 @@ const methods = {
         lock = await mutex.tryLock()
         return lock !== null
     },
+    query: () => mutex.query(),
     token: () => lock.token,
     release: () => lock.release(),
     exhaust: () => {

@@ -1,7 +1,7 @@
 // Processes that have little in common: other users, other pid namespaces, a full disk, a table that somebody cut off.
 import { test } from "node:test"
 import assert from "node:assert/strict"
-import { spawnSync } from "node:child_process"
+import { execFileSync, spawnSync } from "node:child_process"
 import { once } from "node:events"
 import { chmodSync, chownSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, statSync, symlinkSync, truncateSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
@@ -91,6 +91,21 @@ test("processes of several pid namespaces share a lock, and hear of each other's
     await held()
     assert.equal(await mutex.tryLock(), null)
     await other.call("release")
+})
+
+test("a process whose filter of system calls kills a thread for pidfd_open still hears of deaths", onLinux, async (t) => {
+    const { folder, url } = place(t)
+    const filter = join(folder, "filter")
+    execFileSync("cc", [ "-o", filter, fileURLToPath(new URL("filter.c", import.meta.url)) ])
+    const [ holder, waiter ] = [ await member(t, url), await member(t, url, { execPath: filter, execArgv: [ process.execPath ] }) ]
+    await Promise.all([ holder.call("open"), waiter.call("open") ])
+    await holder.call("lock")
+    // It has watched the holder for a while.
+    assert.equal((await waiter.call("lock", { timeout: 300 })).code, "ERR_TIMEOUT")
+    const held = await waiter.wait()
+    await waitFor(async () => (await holder.call("query")).result.pending.length === 1)
+    await holder.child.kill("SIGKILL")
+    assert.equal((await held()).code, undefined)
 })
 
 test("a full disk is an error of a call, and those who hold go on", asRoot, async (t) => {

@@ -9,7 +9,8 @@ use std::os::fd::{AsRawFd, FromRawFd};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::AtomicU32;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::{Arc, LazyLock, mpsc};
 use std::time::Duration;
 
 /// File systems whose files several machines or a machine and its guests can write, and whose mapped memory is then not the same for all:
@@ -135,14 +136,8 @@ impl Watcher {
     }
 
     pub fn watch(&self, pid: u32) -> Option<Watch> {
-        if !has_pidfd() {
-            return None;
-        }
-        // SAFETY: only takes numbers, and gives a new descriptor.
-        unsafe {
-            let descriptor = libc::syscall(libc::SYS_pidfd_open, pid as libc::pid_t, 0) as libc::c_int;
-            Some(Watch(File::from_raw_fd(checked(descriptor).ok()?)))
-        }
+        static MAY_CALL: LazyLock<Arc<AtomicBool>> = LazyLock::new(probe_pidfd);
+        MAY_CALL.load(Ordering::Relaxed).then(|| pidfd(pid))?
     }
 
     /// Waits until the event is set or something has happened, at most that long. Says which of the processes have ended.
@@ -165,7 +160,30 @@ impl Watcher {
     }
 }
 
-/// `pidfd_open` came with Linux 5.3. It is not tried before that: the filter of a service on RHEL 8 kills the calling thread for it, silently.
+fn pidfd(pid: u32) -> Option<Watch> {
+    // SAFETY: only takes numbers, and gives a new descriptor.
+    unsafe {
+        let descriptor = libc::syscall(libc::SYS_pidfd_open, pid as libc::pid_t, 0) as libc::c_int;
+        Some(Watch(File::from_raw_fd(checked(descriptor).ok()?)))
+    }
+}
+
+/// Is set once a thread has survived `pidfd_open`, which may be after this returns. The filter of a service under systemd 239 kills the caller, silently.
+fn probe_pidfd() -> Arc<AtomicBool> {
+    let (has_survived, (done, over)) = (Arc::<AtomicBool>::default(), mpsc::channel::<()>());
+    let told = has_survived.clone();
+    let _ = std::thread::Builder::new().stack_size(128 << 10).spawn(move || {
+        if has_pidfd() {
+            pidfd(std::process::id());
+            told.store(true, Ordering::Relaxed);
+        }
+        drop(done);
+    });
+    let _ = over.recv_timeout(Duration::from_millis(100));
+    has_survived
+}
+
+/// `pidfd_open` came with Linux 5.3. Filters of that time do not know it, and may kill the process.
 fn has_pidfd() -> bool {
     // SAFETY: zeros are a value of this type, and its texts end with NUL.
     let release = unsafe {
