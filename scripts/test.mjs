@@ -47,11 +47,11 @@ const phases = [
         ]
     ],
     [
+        [ { name: "javascript: tests", run: () => runFiles(testFiles()) } ],
         [
-            { name: "rust: tests", run: () => cargo("test", "--no-default-features", "--no-fail-fast") },
-            { name: "javascript: tests", run: () => runFiles(testFiles()) }
-        ],
-        [ { name: "rust: every interleaving (loom)", run: () => beside("cargo", "test", "--package", "ipc-mutex-loom") } ]
+            { name: "rust: tests", run: () => beside("cargo", "test", "--no-default-features", "--no-fail-fast") },
+            { name: "rust: every interleaving (loom)", run: () => beside("cargo", "test", "--package", "ipc-mutex-loom") }
+        ]
     ]
 ]
 const steps = phases.flat(2)
@@ -68,9 +68,11 @@ function filesBelow (folder, ending) {
         .sort()
 }
 
-/** From the last to the first: what runs at the end, with no other file left to run beside it, should be short, and torture/ is not. */
+/** The folders with the longest files first: what runs at the end, with no other file left to run beside it, should be short. */
 function testFiles () {
-    return filesBelow("__test__", ".test.mjs").reverse()
+    const folders = [ "servers", "etcd", "torture", "consul", "pgsql", "" ]
+    const rank = (path) => folders.findIndex((folder) => path.startsWith(`__test__/${folder}`))
+    return filesBelow("__test__", ".test.mjs").sort((a, b) => rank(a) - rank(b))
 }
 
 function cargo (...args) {
