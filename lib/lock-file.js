@@ -11,7 +11,7 @@ const path = require("node:path")
 const native = require("./native.js")
 const port = require("./port.js")
 const { MachineLock } = require("./machine.js")
-const { setTimeout, clearTimeout } = require("./timing.js")
+const { clearTimeout, setImmediate, setTimeout } = require("./timing.js")
 
 /**
  * A lock `lpm:` for a lock folder. Whoever takes the folder takes this first, so the processes of one user wait in line and without polling. Beside the lock
@@ -194,4 +194,7 @@ function keepFresh (folder, { update, stale }, compromised) {
     end()
 }
 
-module.exports = { FolderLock, clearFolder, keepFresh }
+/** Resolves in the next turn of the event loop, also under fake timers. */
+const nextTurn = () => new Promise((resolve) => { setImmediate(resolve) })
+
+module.exports = { FolderLock, clearFolder, keepFresh, nextTurn }

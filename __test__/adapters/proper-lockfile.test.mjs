@@ -88,13 +88,11 @@ describe("the API", () => {
 
     test("a call that cannot make the folder keeps nobody out between its tries", onLinux, async (t) => {
         const { file } = place(t)
-        const { mkdir } = fs
         const failed = new Promise((resolve) => {
-            fs.mkdir = (folder, done) => {
-                fs.mkdir = mkdir
-                done(Object.assign(new Error("read-only"), { code: "EROFS" }))
+            t.mock.method(fs, "mkdirSync", () => {
                 resolve()
-            }
+                throw Object.assign(new Error("read-only"), { code: "EROFS" })
+            }, { times: 1 })
         })
         const first = lockfile.lock(file, { retries: [ 200 ] })
         await failed
@@ -309,11 +307,10 @@ describe("beside the original", () => {
 
     test("a lock is fresh at once, also if the clock of the file server is behind", async (t) => {
         const { file } = place(t)
-        const { mkdir } = fs
-        t.mock.method(fs, "mkdir", (folder, done) => mkdir(folder, (error) => {
+        t.mock.method(fs, "mkdirSync", (folder) => {
+            mkdirSync(folder)
             utimesSync(folder, 0, 0)
-            done(error)
-        }))
+        }, { times: 1 })
         const release = await lockfile.lock(file)
         assert.equal(await original.check(file), true)
         await release()
@@ -495,10 +492,10 @@ describe("what the original cannot do", () => {
         const { file, folder } = place(t)
         const releaseSync = lockfile.lockSync(file)
         const { waiters } = lookAt(t, folder)
-        const { mkdir, stat } = fs
-        t.mock.method(fs, "mkdir", (path, done) => {
+        const { stat } = fs
+        t.mock.method(fs, "mkdirSync", (path) => {
             mkdirSync(path)
-            mkdir(path, done)
+            mkdirSync(path)
         }, { times: 1 })
         const found = new Promise((resolve) => {
             t.mock.method(fs, "stat", (path, done) => stat(path, (...answer) => {
@@ -553,24 +550,62 @@ describe("what the original cannot do", () => {
             mkdirSync(join(parent, "new"))
             renameSync(join(parent, "new"), folder)
         }
-        const { mkdir } = fs
-        const makes = t.mock.method(fs, "mkdir", (path, done) => mkdir(path, (error) => {
-            done(error)
+        t.mock.method(fs, "mkdirSync", (path) => {
+            mkdirSync(path)
             setImmediate(takeOver)
-        }))
+        }, { times: 1 })
         const release = await lockfile.lock(file)
         await nextTurn()
         await assert.rejects(release(), code("ECOMPROMISED"))
         rmdirSync(folder)
 
-        makes.mock.mockImplementation((path, done) => mkdir(path, (error) => {
+        t.mock.method(fs, "mkdirSync", (path) => {
+            mkdirSync(path)
             takeOver()
             const { now } = performance
             t.mock.method(performance, "now", () => now.call(performance) + HOUR)
-            done(error)
-        }))
+        }, { times: 1 })
         await assert.rejects(lockfile.lock(file), code("ELOCKED"))
         assert.ok(existsSync(folder))
+    })
+
+    test("a free lock is acquired however long the thread pool takes", async (t) => {
+        const { file } = place(t)
+        t.mock.method(fs, "mkdir", (path, done) => {
+            const { now } = performance
+            t.mock.method(performance, "now", () => now.call(performance) + HOUR)
+            done(null, mkdirSync(path))
+        }, { times: 1 })
+        await (await lockfile.lock(file))()
+    })
+
+    test("a first waiter that cannot remove an abandoned folder lets the next one try", onLinux, async (t) => {
+        const { file, folder } = place(t)
+        mkdirSync(folder)
+        utimesSync(folder, 0, 0)
+        // As without descriptors.
+        const clears = t.mock.method(require("../../lib/native.js"), "lockFileClear", () => true)
+        const first = lockfile.lock(file, { retries: { forever: true, minTimeout: 50, factor: 1 } })
+        await waitFor(() => clears.mock.callCount() > 0)
+        const next = await holder(t, OURS, file, { retries: { forever: true, minTimeout: 50, factor: 1 } })
+        clears.mock.restore()
+        await next.send("release")
+        await (await first)()
+    })
+
+    test("a caller that tries again without a pause lets a holder in its thread release", async (t) => {
+        const { file } = place(t)
+        const release = await lockfile.lock(file)
+        let [ hasTurned, tries ] = [ false, 0 ]
+        setImmediate(() => { hasTurned = true })
+        while (!hasTurned && tries++ < 100)
+            await assert.rejects(lockfile.lock(file, { realpath: false }), code("ELOCKED"))
+        assert.ok(hasTurned)
+        await release()
+    })
+
+    test("a stale that is no number counts as the default", async (t) => {
+        await (await lockfile.lock(place(t).file, { stale: "10s", update: "1s" }))()
     })
 
     test("a thread that is terminated leaves no folder", onLinux, async (t) => {

@@ -31,6 +31,8 @@ class Held {
         this.touched = 0
         /** Whether the addon keeps the folder fresh, and removes it when no JavaScript runs any more. */
         this.isKept  = false
+        /** Whether the last try found no holder, and could not make the folder all the same. */
+        this.hasMissed = false
         /** Whether the file system was told to remove the folder. */
         this.isRemoved = false
     }

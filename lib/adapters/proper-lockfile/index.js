@@ -1,11 +1,12 @@
 "use strict"
 
 const nodeFs = require("node:fs")
+const { nextTurn } = require("../../lock-file.js")
 const { Held, find, machineOf } = require("./held.js")
 const { delays, tally } = require("./delays.js")
 const { canonical, enter, failure, folderOf, give, look, run, runSync } = require("./steps.js")
 
-const SHORTEST_STALE = 2000, SHORTEST_UPDATE = 1000
+const STALE = 10000, SHORTEST_STALE = 2000, SHORTEST_UPDATE = 1000
 /**
  * How often whoever is first in line looks at the folder of another user or machine (milliseconds). No more often than the original does: two that find it
  * abandoned in the same moment may both take it.
@@ -14,10 +15,13 @@ const LOOK = 1000
 /** A timer that is to wait longer does not wait at all. */
 const LONGEST = 2 ** 31 - 1
 
+/** What is no number counts as the default. */
+const staleOf = ({ stale }) => Math.max(stale || 0, SHORTEST_STALE) || STALE
+
 function lockOptions (given) {
-    const options = { stale: 10000, update: null, realpath: true, retries: 0, fs: nodeFs, onCompromised: (error) => { throw error }, ...given }
-    options.stale  = Math.max(options.stale || 0, SHORTEST_STALE)
-    const update   = (options.update ?? options.stale / 2) || 0
+    const options = { stale: STALE, update: null, realpath: true, retries: 0, fs: nodeFs, onCompromised: (error) => { throw error }, ...given }
+    options.stale  = staleOf(options)
+    const update   = Number(options.update ?? options.stale / 2) || 0
     options.update = Math.max(Math.min(update, options.stale / 2), SHORTEST_UPDATE)
     return options
 }
@@ -25,8 +29,8 @@ function lockOptions (given) {
 const otherOptions = (given) => ({ realpath: true, fs: nodeFs, ...given })
 
 function checkOptions (given) {
-    const options = { stale: 10000, ...otherOptions(given) }
-    options.stale = Math.max(options.stale || 0, SHORTEST_STALE)
+    const options = { stale: STALE, ...otherOptions(given) }
+    options.stale = staleOf(options)
     return options
 }
 
@@ -56,10 +60,10 @@ async function lock (file, given) {
                     until = now + value
                 }
                 const ms = Math.min(until - now, LONGEST)
-                if (error.code === "ELOCKED")
+                if (error.code === "ELOCKED" && !held.hasMissed)
                     await pause(ms, held)
                 else {
-                    // What fails here, such as a read-only mount, may work for those behind.
+                    // What fails here, as on a read-only mount or without descriptors, may work for those behind.
                     machine?.leave()
                     await sleep(ms, options)
                     until = 0
@@ -69,6 +73,8 @@ async function lock (file, given) {
     }
     catch (error) {
         machine?.close()
+        // A caller that tries again at once must not keep a holder in this thread from releasing.
+        await nextTurn()
         throw error
     }
     held.begin()

@@ -55,6 +55,7 @@ function* look (folder, { stale }, machine) {
 function* enter (lock) {
     const { file, folder, machine, options } = lock
     const taken = () => failure("ELOCKED", "Lock file is already being held", { file })
+    lock.hasMissed = false
     if (machine !== undefined && !machine.take())
         throw taken()
     if (!(yield* make(folder, options))) {
@@ -64,8 +65,10 @@ function* enter (lock) {
             throw taken()
         if (found !== "free" && !(options.fs === nodeFs && clearFolder(folder, found.mtimeMs)))
             yield* remove(folder)
-        if (!(yield* make(folder, options)))
+        if (!(yield* make(folder, options))) {
+            lock.hasMissed = true
             throw taken()
+        }
     }
     try {
         // In the same turn, if that can be done: a busy event loop keeps no folder fresh.
@@ -88,10 +91,14 @@ function* mark (lock) {
 }
 
 /** @returns whether the folder is made, and so new that nobody can have taken it for abandoned since */
-function* make (folder, { stale }) {
+function* make (folder, { stale, fs }) {
     const began = performance.now()
     try {
-        yield [ "mkdir", folder ]
+        // An answer that waits for a busy thread pool or event loop does not tell how old the folder is.
+        if (fs === nodeFs)
+            fs.mkdirSync(folder)
+        else
+            yield [ "mkdir", folder ]
         return performance.now() - began < stale
     }
     catch (error) {
