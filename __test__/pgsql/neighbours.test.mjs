@@ -6,6 +6,7 @@ import { test } from "node:test"
 import { setTimeout as sleep } from "node:timers/promises"
 import assert from "node:assert/strict"
 import { watchLeaks } from "../support/leaks.mjs"
+import { startProxy } from "../support/proxy.mjs"
 import { LockManager } from "../../index.mjs"
 import { freshId, opened, rejection, watch } from "../conformance/world.mjs"
 import { noLeftovers, pgbouncer, postgres, took, waitFor } from "./patient.mjs"
@@ -183,6 +184,37 @@ test("calls that give up behind a full pool leave the pooler room for others", a
     const neighbour = await opened(t, pooler.url("foo", {}, { database: "template1" }))
     await neighbour.close()
     await direct.release()
+    await mutex.close()
+})
+
+test("few logins are left in a pooler that does not answer them, and calls go on when it answers again", async (t) => {
+    const server = await postgres(t, { database: "postgres" })
+    const proxy = await startProxy(await pgbouncer(t, server, { mode: "session" }), t)
+    const [ direct, mutex ] = [ await opened(t, server.url("foo")), await opened(t, server.url("foo", { connect_timeout: 10 }, proxy.port)) ]
+    await direct.acquire()
+    const { accepted } = proxy
+    proxy.swallowNew()
+    for (let call = 0; call < 30; call++)
+        await assert.rejects(mutex.acquire({ timeout: 100 }), { code: "ERR_TIMEOUT" })
+    assert.ok(proxy.accepted - accepted < 15, `${proxy.accepted - accepted} logins`)
+    await proxy.pass({ keep: true })
+    const next = mutex.acquire()
+    await waitFor(async () => await waiting(server) === 1, { timeout: 120_000 })
+    await direct.release()
+    await next
+    await mutex.close()
+})
+
+test("without room for a control session, a former session is ended all the same", async (t) => {
+    const server = await postgres(t, { database: "postgres" })
+    await server.admin.query("CREATE ROLE tight LOGIN CONNECTION LIMIT 2")
+    const mutex = await opened(t, server.url("foo", {}, { user: "tight" }))
+    await mutex.withLock(() => {})
+    const sessions = () => server.admin.query("SELECT pid FROM pg_stat_activity WHERE usename = 'tight' ORDER BY backend_start DESC")
+    await server.admin.query(`SELECT pg_terminate_backend(${Object.values((await sessions())[0])[0]})`)
+    await waitFor(async () => (await sessions()).length < 2)
+    await mutex.withLock(() => {})
+    await mutex.withLock({ shared: true }, () => mutex.query())
     await mutex.close()
 })
 

@@ -2,6 +2,7 @@
 
 mod key_data;
 
+use super::abandoned::Attempt;
 use super::login::{self, Instance, Login, SessionId};
 use super::sql;
 use super::wire::{self, Wire};
@@ -15,6 +16,7 @@ use futures_util::future::{BoxFuture, select_all};
 use key_data::pid_told_to;
 use std::future::pending;
 use std::net::SocketAddr;
+use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_postgres::config::SslMode;
@@ -90,15 +92,12 @@ pub async fn to_any_host<T>(login: &Login, open: impl AsyncFn(&Address, Duration
 /// that does not keep one server session per client.
 pub async fn connect(login: &Login, address: &Address, limit: Duration) -> Result<(Link, Introduction)> {
     let deadline = Instant::now() + limit;
-    let room = timeout_at(deadline, login.abandoned.room(address)).await;
-    room.map_err(|_| no_session(&address.to_string()))?;
-    let mut queued = Queued(login, address, None);
-    let link = queued.2.insert(dial(login, address, deadline).await?);
-    match timeout_at(deadline, meet(login, address, deadline, link)).await {
-        Ok(met) => queued
-            .2
-            .take()
-            .map_or_else(|| Err(login.silence()), |link| Ok((link, met?))),
+    let mut link = match login.is_pooled.get() {
+        true => dial_pooler(login, address, deadline).await?,
+        false => dial(login, address, deadline, None).await?,
+    };
+    match timeout_at(deadline, meet(login, address, deadline, &mut link)).await {
+        Ok(met) => met.map(|introduction| (link, introduction)),
         Err(_) if login.is_pooled.get() => Err(no_session(&link.peer)),
         Err(_) => Err(login::silent(&link.peer, limit).because(
             "it accepted the connection; a connection pooler whose sessions are all in use does that as well",
@@ -106,21 +105,25 @@ pub async fn connect(login: &Login, address: &Address, limit: Duration) -> Resul
     }
 }
 
-/// A connection until its first answer, which a pooler gives when it has a session for it.
-struct Queued<'a>(&'a Login, &'a Address, Option<Link>);
-
-impl Drop for Queued<'_> {
-    fn drop(&mut self) {
-        let Self(login, address, link) = self;
-        if let Some(link) = link.take().filter(|_| login.is_pooled.get() && !login.is_closed.get()) {
-            login.abandoned.keep(address, async move {
-                tokio::select! {
-                    _ = link.client.batch_execute("") => {}
-                    _ = link.pump => {}
-                }
-            });
-        }
-    }
+/// Connects, and waits for the first answer, which a pooler gives when it has a session for us.
+async fn dial_pooler(login: &Login, address: &Address, deadline: Instant) -> Result<Link> {
+    let peer = address.to_string();
+    let attempt = timeout_at(deadline, login.attempts.begin(address)).await;
+    let attempt = attempt.map_err(|_| no_session(&peer))?;
+    let mut link = dial(login, address, deadline, Some(&attempt)).await?;
+    attempt.asked.set(Some(Instant::now()));
+    let served = attempt.step(async move {
+        let answer = tokio::select! {
+            biased;
+            answer = link.client.batch_execute("") => answer,
+            Err(failure) = &mut link.pump => Err(failure),
+        };
+        answer.map(|()| link)
+    });
+    let link = timeout_at(deadline, served).await.map_err(|_| no_session(&peer))?;
+    let link = link.map_err(|failure| login::describe(login, &peer, &failure))?;
+    login.attempts.served(&attempt);
+    Ok(link)
 }
 
 async fn meet(login: &Login, address: &Address, deadline: Instant, link: &mut Link) -> Result<Introduction> {
@@ -240,7 +243,7 @@ async fn refuse_shared_sessions(
     id: SessionId,
 ) -> Result<()> {
     let second = async {
-        let mut other = dial(login, address, deadline).await?;
+        let mut other = dial(login, address, deadline, None).await?;
         introduce(login, &mut other).await.map(|first| (other, first.id))
     };
     // A pool of one lets a second connection wait until the first is closed.
@@ -258,7 +261,7 @@ async fn refuse_shared_sessions(
 }
 
 /// Connects and authenticates, at whichever address of the host answers.
-async fn dial(login: &Login, address: &Address, deadline: Instant) -> Result<Link> {
+async fn dial(login: &Login, address: &Address, deadline: Instant, pooled: Option<&Rc<Attempt>>) -> Result<Link> {
     let config = login.current().await?;
     let found = wire::look_up(address, deadline - Instant::now()).await;
     let mut found = found.map_err(|error| unreachable(address).because(error))?;
@@ -268,7 +271,16 @@ async fn dial(login: &Login, address: &Address, deadline: Instant) -> Result<Lin
         found.rotate_left(at + usize::from(has_failed));
     }
     let from = async |first: usize| {
-        let attempt = |skipped| log_in(login, address, &found[first + skipped..], config.clone(), deadline);
+        let attempt = |skipped| {
+            log_in(
+                login,
+                address,
+                &found[first + skipped..],
+                config.clone(),
+                deadline,
+                pooled,
+            )
+        };
         staggered(found.len() - first, deadline - Instant::now(), attempt).await
     };
     let mut outcome = from(0).await;
@@ -318,6 +330,7 @@ async fn log_in(
     found: &[SocketAddr],
     mut config: Config,
     deadline: Instant,
+    pooled: Option<&Rc<Attempt>>,
 ) -> Result<Link> {
     let peer = address.to_string();
     let tls = connector(login, address).await?;
@@ -325,7 +338,7 @@ async fn log_in(
     let wire = wire::open(address, found, limit, login.terms.ttl).await;
     let (wire, reached) = wire.map_err(|error| unreachable(address).because(error))?;
     let came = wire.came.clone();
-    let handshake = async {
+    let handshake = async move {
         let Some(tls) = tls else {
             config.ssl_mode(SslMode::Disable);
             let (client, pump) = config.connect_raw(wire, NoTls).await?;
@@ -334,7 +347,11 @@ async fn log_in(
         let (client, pump) = config.connect_raw(wire, tls).await?;
         Ok((client, Box::pin(pump) as Pump))
     };
-    let outcome = timeout_at(deadline, handshake).await;
+    let outcome = match pooled {
+        // It may need a session to look up the password.
+        Some(attempt) => timeout_at(deadline, attempt.step(handshake)).await,
+        None => timeout_at(deadline, handshake).await,
+    };
     let last = reached.map(|reached| (address.clone(), (reached, !matches!(outcome, Ok(Ok(_))))));
     login.last_addresses.borrow_mut().extend(last);
     let stranger = came.first().is_some_and(|byte| !wire::is_postgresql(byte));

@@ -6,10 +6,11 @@ use super::session::{Parameter, Purpose, Session};
 use super::sql;
 use crate::backend::{SingleFlight, contained};
 use crate::error::{Error, Kind, Result};
+use futures_util::FutureExt;
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
 use std::time::Duration;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
@@ -17,8 +18,6 @@ use tokio_postgres::types::Type;
 const END: Duration = Duration::from_secs(1);
 /// How often a token is asked for again when the session was cut meanwhile, perhaps unnoticed.
 const RETRIES: u32 = 2;
-/// How long tokens wait for their session behind a pooler, which does not say that it has none.
-const QUEUED: Duration = Duration::from_secs(1);
 
 /// A session that is opened when it is needed, again after a cut, and closed when nobody needs it.
 pub struct Standing {
@@ -26,8 +25,6 @@ pub struct Standing {
     purpose: Purpose,
     session: RefCell<Option<Rc<Session>>>,
     opening: SingleFlight<Result<Rc<Session>>>,
-    /// When the last opening began.
-    begun: Cell<Instant>,
 }
 
 impl Standing {
@@ -37,7 +34,6 @@ impl Standing {
             purpose,
             session: RefCell::default(),
             opening: SingleFlight::default(),
-            begun: Cell::new(Instant::now()),
         })
     }
 
@@ -51,9 +47,6 @@ impl Standing {
         if let Some(session) = self.current() {
             return Ok(session);
         }
-        if !self.opening.is_under_way() {
-            self.begun.set(Instant::now());
-        }
         let this = self.clone();
         let opening = self.opening.join(async move {
             let session = contained(Session::open(&this.login, this.purpose)).await?;
@@ -65,6 +58,15 @@ impl Standing {
             Ok(session)
         });
         opening.await
+    }
+
+    /// The session, or a `stand_in` if none can be had.
+    async fn session_or(self: &Rc<Self>, stand_in: impl Fn() -> Option<Rc<Session>>) -> Result<Rc<Session>> {
+        tokio::select! {
+            biased;
+            opened = self.session() => opened.or_else(|error| stand_in().ok_or(error)),
+            Some(session) = self.login.attempts.queued().map(|()| stand_in()), if self.login.is_pooled.get() => Ok(session),
+        }
     }
 
     /// Gives the connection back. The next who needs it opens another.
@@ -87,13 +89,15 @@ pub struct Control {
     login: Rc<Login>,
     standing: Rc<Standing>,
     pub tokens: Rc<Standing>,
+    main: Rc<Standing>,
     patients: RefCell<Vec<Weak<Patient>>>,
     ending: SingleFlight<Result<()>>,
 }
 
 impl Control {
-    pub fn new(login: &Rc<Login>) -> Self {
+    pub fn new(login: &Rc<Login>, main: &Rc<Standing>) -> Self {
         Self {
+            main: main.clone(),
             login: login.clone(),
             standing: Standing::new(login, Purpose::Service),
             tokens: Standing::new(login, Purpose::Service),
@@ -113,11 +117,13 @@ impl Control {
     }
 
     /// Executes a statement, which depends on the server's version. Ends before whoever waits for `connect_timeout` gives up, and then cuts the session.
+    /// Where there is no room for a control session, another one stands in: former sessions have to be ended all the same.
     pub async fn ask(&self, sql: impl Fn(i32) -> String, parameters: &[Parameter<'_>]) -> Result<Vec<Row>> {
         let limit = self.login.options.patience();
         loop {
             let reused = self.standing.current().is_some();
-            let session = self.standing.session().await?;
+            let stand_in = || self.tokens.current().or_else(|| self.main.current());
+            let session = self.standing.session_or(stand_in).await?;
             let text = sql(session.server.version);
             match timeout(limit, uncancelled(async |_| session.rows(&text, parameters).await)).await {
                 Ok(Ok(rows)) => return Ok(rows),
@@ -126,7 +132,9 @@ impl Control {
                 Ok(Err(fault)) => return Err(fault.into()),
                 Err(_) => {
                     let error = login::silent(&session.peer, limit);
-                    session.cut(error.clone());
+                    if self.standing.current().is_some_and(|own| own.id == session.id) {
+                        session.cut(error.clone());
+                    }
                     return Err(error);
                 }
             }
@@ -242,16 +250,10 @@ impl Control {
     pub async fn draw(&self, count: usize, holder: impl Fn() -> Option<Rc<Session>>) -> Result<Vec<u64>> {
         let mut failures = 0;
         loop {
-            let stand_in = || self.standing.current().or_else(&holder);
-            let instead = async {
-                sleep_until(self.tokens.begun.get() + QUEUED).await;
-                stand_in()
-            };
-            let session = tokio::select! {
-                biased;
-                opened = self.tokens.session() => opened.or_else(|error| stand_in().ok_or(error))?,
-                Some(session) = instead, if self.login.is_pooled.get() => session,
-            };
+            let session = self
+                .tokens
+                .session_or(|| self.standing.current().or_else(&holder))
+                .await?;
             let all = uncancelled(async |_| session.tokens(count).await);
             match self.patiently(&session, all).await {
                 Ok(tokens) => return Ok(tokens),

@@ -1,6 +1,6 @@
 //! As whom, where and how to connect, resolved once per server; and what a failure there means to a lock.
 
-use super::abandoned::Abandoned;
+use super::abandoned::Attempts;
 use crate::backend::{Context, tls};
 use crate::core::lease::Terms;
 use crate::error::{Error, Kind, Result, chain};
@@ -63,7 +63,7 @@ pub struct Login {
     pub home: Cell<Option<Instance>>,
     /// Whether a connection pooler stands between us and the server: found out with the main session.
     pub is_pooled: Cell<bool>,
-    pub abandoned: Abandoned,
+    pub attempts: Attempts,
     /// Which of the `addresses` let us in last. It is tried first, so that a dead host costs its time only once.
     pub last_host: Cell<usize>,
     /// For each host, its address that was reached last, and whether it failed. The next connection begins there, or behind it.
@@ -105,7 +105,7 @@ impl Login {
             is_away: Cell::new(false),
             home: Cell::new(None),
             is_pooled: Cell::new(false),
-            abandoned: Abandoned::default(),
+            attempts: Attempts::default(),
             last_host: Cell::new(0),
             last_addresses: RefCell::default(),
             is_closed: Cell::new(false),

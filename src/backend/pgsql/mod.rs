@@ -266,7 +266,7 @@ impl Backend for Pgsql {
         }
         let _ = timeout_at(deadline, locks.control.end_left_behind()).await;
         locks.login.is_closed.set(true);
-        locks.login.abandoned.close();
+        locks.login.attempts.close();
         open.extend(locks.main.close());
         open.extend(locks.control.close());
         for session in open {
