@@ -37,6 +37,7 @@ export async function startFront (t, server, change, admit) {
         answer.on("close", () => onward.destroy())
         onward.end(body)
     })
+    front.keepAliveTimeout = 0
     await new Promise((resolve) => front.listen(0, "127.0.0.1", resolve))
     t.after(() => {
         front.closeAllConnections?.()

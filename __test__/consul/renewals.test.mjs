@@ -6,6 +6,7 @@ import { LockManager } from "../../index.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { consul } from "../support/servers.mjs"
+import { startFront } from "./front.mjs"
 
 watchLeaks()
 
@@ -45,5 +46,21 @@ test("a hold lasts while others are released, more than one in each round trip",
     }
     assert.equal(kept.signal.aborted, false)
     assert.deepEqual((await Promise.all(releases)).filter(Boolean), [])
+    await manager.close()
+})
+
+test("a hold lasts although one step of each renewal is slow, and no new connection can be made", async (t) => {
+    const server = await consul(t, { params })
+    let isSlow = false
+    const proxy = await startProxy(await startFront(t, server, ({ url }) => isSlow && url.startsWith("/v1/txn") ? sleep(150 * TTL) : undefined), t)
+    const manager = new LockManager(server.url("", {}, proxy.port))
+    t.after(() => manager.close())
+    const lock = await manager.lock("foo")
+    await proxy.refuse()
+    isSlow = true
+    await sleep(1200 * TTL) // the time itself is what is tested
+    assert.equal(lock.signal.aborted, false)
+    isSlow = false
+    await proxy.pass()
     await manager.close()
 })

@@ -119,6 +119,7 @@ const answering = (answer) => (socket) => socket.on("data", () => socket.write(a
 const UNFIT = {
     "answers with errors": answering("HTTP/1.1 503 Service Unavailable\r\ncontent-length: 0\r\n\r\n"),
     "knows no leader": answering("HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\n\"\""),
+    "is a gateway that forbids everything": answering("HTTP/1.1 403 Forbidden\r\ncontent-length: 6\r\n\r\n<html>"),
     "hangs up": (socket) => socket.destroy()
 }
 
@@ -128,6 +129,20 @@ for (const [ what, accept ] of Object.entries(UNFIT))
         const port = await listening(t, 0, "127.0.0.1", accept)
         await forwarding(t, server, port, "127.0.0.2")
         const url = server.url("foo", { connect_timeout: 30, ttl: 60 }, port).replace("127.0.0.1", "two.example")
+        const printed = await withHosts(t, HOSTS, `
+            const mutex = new (require(${packageFile}))(${JSON.stringify(url)})
+            mutex.open().then(() => mutex.withLock(() => console.log("held"))).then(() => mutex.close())`)
+        if (printed === undefined)
+            return t.skip("needs a mount namespace")
+        assert.equal(printed, "held")
+    })
+
+for (const name of [ "etcd", "consul" ])
+    test(`${name}: open() passes an address that accepts connections and says nothing`, async (t) => {
+        const server = await servers[name](t)
+        const port = await listening(t, 0, "127.0.0.1", () => {})
+        await forwarding(t, server, port, "127.0.0.2")
+        const url = server.url("foo", { connect_timeout: 24, ttl: 40 }, port).replace("127.0.0.1", "two.example")
         const printed = await withHosts(t, HOSTS, `
             const mutex = new (require(${packageFile}))(${JSON.stringify(url)})
             mutex.open().then(() => mutex.withLock(() => console.log("held"))).then(() => mutex.close())`)

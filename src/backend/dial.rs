@@ -4,7 +4,7 @@ use parking_lot::Mutex;
 use socket2::{SockRef, TcpKeepalive};
 use std::collections::BTreeMap;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -41,16 +41,67 @@ pub async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
-/// The look-ups of one name, and the last answer with the moment it came.
-struct LookUps {
+/// What this process knows of a host name: the last answer with the moment it came, and which addresses have failed.
+pub struct Host {
+    name: (String, u16),
     turns: Arc<Semaphore>,
     last: watch::Sender<Option<(Instant, Vec<SocketAddr>)>>,
+    /// The latest failure last.
+    failed: Mutex<Vec<IpAddr>>,
 }
 
-impl LookUps {
-    fn new() -> Arc<Self> {
-        let (turns, last) = (Arc::new(Semaphore::new(LOOK_UPS)), watch::Sender::new(None));
-        Arc::new(Self { turns, last })
+impl Host {
+    pub fn of(host: &str, port: u16) -> Arc<Self> {
+        static ALL: Mutex<BTreeMap<(String, u16), Arc<Host>>> = Mutex::new(BTreeMap::new());
+        let new = |name: &(String, u16)| {
+            Arc::new(Self {
+                name: name.clone(),
+                turns: Arc::new(Semaphore::new(LOOK_UPS)),
+                last: watch::Sender::new(None),
+                failed: Mutex::default(),
+            })
+        };
+        ALL.lock()
+            .entry((host.to_owned(), port))
+            .or_insert_with_key(new)
+            .clone()
+    }
+
+    /// Its addresses in the order of the system, but those that have failed behind the others, and in the order of their failures.
+    pub async fn resolve(self: &Arc<Self>) -> io::Result<Vec<SocketAddr>> {
+        let name = self.name.clone();
+        let found = self.clone().find(async move { Ok(lookup_host(name).await?.collect()) });
+        Ok(self.sorted(found.await?))
+    }
+
+    fn sorted(&self, mut found: Vec<SocketAddr>) -> Vec<SocketAddr> {
+        let mut failed = self.failed.lock();
+        failed.retain(|each| found.iter().any(|address| address.ip() == *each));
+        found.sort_by_key(|address| failed.iter().position(|each| *each == address.ip()));
+        found
+    }
+
+    /// Connects to the first of the addresses `found` that accepts. Those before it have failed.
+    pub async fn reach(&self, found: &[SocketAddr]) -> io::Result<TcpStream> {
+        let stream = race(found.to_vec()).await?;
+        let reached = stream.peer_addr()?.ip();
+        let passed = found.iter().map(SocketAddr::ip).take_while(|each| *each != reached);
+        passed.for_each(|each| self.blame(each));
+        Ok(stream)
+    }
+
+    /// This address has failed.
+    pub fn blame(&self, address: IpAddr) {
+        let mut failed = self.failed.lock();
+        failed.retain(|each| *each != address);
+        failed.push(address);
+    }
+
+    /// How many of its addresses have not failed so far.
+    pub fn untried(&self) -> usize {
+        let (last, failed) = (self.last.borrow(), self.failed.lock());
+        let all = last.iter().flat_map(|(_, found)| found);
+        all.filter(|address| !failed.contains(&address.ip())).count()
     }
 
     /// What `look_up` finds or, if it is slow, what another one has found of late. With a silent first name server each takes as long as `connect_timeout`,
@@ -84,23 +135,6 @@ impl LookUps {
     }
 }
 
-/// The addresses of a name, in the order of the system.
-pub async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
-    static ALL: Mutex<BTreeMap<(String, u16), Arc<LookUps>>> = Mutex::new(BTreeMap::new());
-    let name = (host.to_owned(), port);
-    let its = ALL.lock().entry(name.clone()).or_insert_with(LookUps::new).clone();
-    its.find(async move { Ok(lookup_host(name).await?.collect()) }).await
-}
-
-/// Each `turn` begins with another address, also where the name server rotates its answers: one that accepts a connection and says nothing is used only once.
-pub fn in_turn(mut found: Vec<SocketAddr>, turn: usize) -> Vec<SocketAddr> {
-    let prefers_v6 = found.first().is_some_and(SocketAddr::is_ipv6);
-    found.sort_unstable_by_key(|address| (address.is_ipv6() != prefers_v6, *address));
-    let count = found.len().max(1);
-    found.rotate_left(turn % count);
-    found
-}
-
 /// The first connection that comes about to any of these addresses: one that swallows what is sent there costs a moment only.
 pub async fn race(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
     let mut rest = addresses.into_iter();
@@ -129,19 +163,22 @@ mod tests {
     use tokio::sync::oneshot;
     use tokio::time::timeout;
 
-    fn of(ports: &[u16]) -> Vec<SocketAddr> {
-        Vec::from_iter(ports.iter().map(|port| SocketAddr::from(([127, 0, 0, 1], *port))))
+    fn of(hosts: &[u8]) -> Vec<SocketAddr> {
+        Vec::from_iter(hosts.iter().map(|host| SocketAddr::from(([127, 0, 0, *host], 1))))
     }
 
     #[test]
-    fn the_next_turn_is_another_address_however_the_name_server_rotates_them() {
-        assert_eq!(in_turn(of(&[2, 3, 1]), 0), of(&[1, 2, 3]));
-        assert_eq!(in_turn(of(&[3, 1, 2]), 1), of(&[2, 3, 1]));
+    fn addresses_that_have_failed_come_last_however_the_name_server_rotates_them() {
+        let host = Host::of("rotating", 1);
+        assert_eq!(host.sorted(of(&[2, 3, 1])), of(&[2, 3, 1]));
+        of(&[3, 2, 3]).iter().for_each(|address| host.blame(address.ip()));
+        assert_eq!(host.sorted(of(&[3, 1, 2])), of(&[1, 2, 3]));
+        assert_eq!(host.sorted(of(&[3, 2, 4])), of(&[4, 2, 3]));
     }
 
     #[tokio::test]
     async fn an_answer_that_came_too_late_serves_the_next_slow_look_up_while_it_is_recent() {
-        let (its, (answer, answered)) = (LookUps::new(), oneshot::channel());
+        let (its, (answer, answered)) = (Host::of("slow", 1), oneshot::channel());
         let late = its.clone().find(async { Ok(answered.await.unwrap()) });
         assert!(timeout(SLOW / 10, late).await.is_err());
         answer.send(of(&[1])).unwrap();

@@ -49,7 +49,7 @@ mod view;
 use super::{Ask, Attempt, Backend, Context, Owner, Refusal, Released, Snapshot, Snapshots, Taken};
 use crate::clock;
 use crate::core::lease::Terms;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Result};
 use crate::url::Server;
 use async_trait::async_trait;
 use http::Lane;
@@ -79,7 +79,7 @@ impl Consul {
     /// Sees that a Consul server with a leader answers, and that this process has sessions there.
     async fn greet(&self) -> Result<()> {
         let greeting = async {
-            session::insist(&self.link, || self.link.leader(Lane::Call)).await?;
+            session::insist(&self.link, || self.link.leader(Lane::Renewal)).await?;
             self.sessions().await?;
             self.watch();
             Ok(())
@@ -89,8 +89,7 @@ impl Consul {
     }
 
     fn no_answer(&self) -> Error {
-        let (peer, limit) = (&self.link.peer.name, self.link.patience);
-        Error::new(Kind::Connect, format!("Consul at {peer} did not answer in {limit:?}"))
+        self.link.peer.silence(self.link.patience).error
     }
 }
 

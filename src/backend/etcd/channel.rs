@@ -1,6 +1,6 @@
 //! How a connection to one address is made: TCP without delay, TLS, HTTP/2. And what a server is that is not etcd.
 
-use crate::backend::dial::{Stream, in_turn, race, resolve};
+use crate::backend::dial::{Host, Stream};
 use crate::backend::tls;
 use crate::error::{Error, Kind, Result};
 use crate::options::{RemoteOptions, Tls};
@@ -8,8 +8,10 @@ use crate::url::Address;
 use etcd_client::Channel;
 use futures_util::future::TryFutureExt;
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use rustls_pki_types::ServerName;
 use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -29,15 +31,17 @@ const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
 const HEAD: usize = 4;
 const SETTINGS: u8 = 4;
 
-/// A channel that connects with the first message and again whenever the connection was cut. Each `turn` begins with another
-/// address of a name that has several.
-pub fn lazy(address: &Address, options: &RemoteOptions, turn: usize) -> Result<Channel> {
+/// Which of the addresses of a name a connection was last made to.
+pub type Reached = Arc<Mutex<Option<IpAddr>>>;
+
+/// A channel that connects with the first message and again whenever the connection was cut.
+pub fn lazy(address: &Address, options: &RemoteOptions, reached: Reached) -> Result<Channel> {
     #[cfg(test)]
     if let Some(channel) = SIMULATED.with_borrow(|simulated| simulated.get(&address.port).cloned()) {
         return Ok(Channel::Custom(channel));
     }
     let authority = address.to_string();
-    let connector = connector(address, options, turn)?;
+    let connector = connector(address, options, reached)?;
     let unusable = || Error::new(Kind::InvalidUrl, format!("etcd cannot be addressed as {authority}"));
     // The endpoint itself must not know of TLS, or it insists on a connector of its own; the origin is what the server sees.
     let origin = if connector.secure.is_some() { "https" } else { "http" };
@@ -71,7 +75,7 @@ thread_local! {
     pub static SIMULATED: std::cell::RefCell<std::collections::HashMap<u16, super::interleavings::Wire>> = std::cell::RefCell::default();
 }
 
-fn connector(address: &Address, options: &RemoteOptions, turn: usize) -> Result<Connector> {
+fn connector(address: &Address, options: &RemoteOptions, reached: Reached) -> Result<Connector> {
     let secure = match options.tls {
         Tls::Off => None,
         Tls::Verify | Tls::Insecure | Tls::Chain | Tls::Prefer => {
@@ -84,7 +88,7 @@ fn connector(address: &Address, options: &RemoteOptions, turn: usize) -> Result<
     };
     Ok(Connector {
         address: address.clone(),
-        turn,
+        reached,
         secure,
     })
 }
@@ -92,7 +96,7 @@ fn connector(address: &Address, options: &RemoteOptions, turn: usize) -> Result<
 #[derive(Clone)]
 struct Connector {
     address: Address,
-    turn: usize,
+    reached: Reached,
     secure: Option<(Arc<tls::Lasting>, TlsConnector, ServerName<'static>)>,
 }
 
@@ -101,11 +105,9 @@ impl Connector {
         if let Some((files, ..)) = &self.secure {
             files.read().await.map_err(io::Error::other)?;
         }
-        let tcp = race(in_turn(
-            resolve(&self.address.host, self.address.port).await?,
-            self.turn,
-        ))
-        .await?;
+        let host = Host::of(&self.address.host, self.address.port);
+        let tcp = host.reach(&host.resolve().await?).await?;
+        *self.reached.lock() = Some(tcp.peer_addr()?.ip());
         Ok(match self.secure {
             None => Box::new(tcp),
             Some((_, connector, name)) => Box::new(connector.connect(name, tcp).await?),
@@ -133,7 +135,7 @@ async fn talk(address: &Address, options: &RemoteOptions) -> Option<Error> {
         let message = format!("etcd at {peer} hung up at the first words; perhaps it {does} (see option `tls`)");
         Some(Error::new(Kind::Connect, message).because(error))
     };
-    let mut stream = match connector(address, options, 0).ok()?.dial().await {
+    let mut stream = match connector(address, options, Reached::default()).ok()?.dial().await {
         Ok(stream) => stream,
         Err(error) => return hung_up(error),
     };

@@ -4,25 +4,29 @@
 //! a connection that was cut meanwhile is noticed only by using it. **Every exchange may therefore reach the server more
 //! than once**, also long after it was given up here; whoever composes one takes care that this does no harm.
 
-use super::channel::{lazy, with_headers};
+use super::channel::{Reached, lazy, with_headers};
 use super::fault::{self, Fault};
+use crate::backend::dial::Host;
 use crate::backend::{Context, Event, SingleFlight};
 use crate::clock;
 use crate::error::Kind;
-use crate::url::Server;
+use crate::url::{Address, Server};
 use etcd_client::{Channel, Client};
 use futures_util::future::LocalBoxFuture;
 use std::cell::{Cell, RefCell};
+use std::net::IpAddr;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 /// An administrator who changes users and roles makes tokens old several times in a row: so many new ones per exchange,
 const NEW_TOKENS: u32 = 5;
 /// with this pause before each.
 const TOKEN_PAUSE: Duration = Duration::from_millis(20);
+/// How many addresses of a name the first exchange tries.
+const MOST_TRIES: usize = 4;
 /// How long a server may take to check a password. One that goes silent meanwhile is given up sooner, by HTTP/2.
 const LONGEST_LOGIN: Duration = Duration::from_secs(120);
 
@@ -55,8 +59,10 @@ pub struct Link {
     logins: Vec<SingleFlight<Result<Arc<Connection>, Fault>>>,
     /// Index of the address in use.
     at: Cell<usize>,
-    /// How many connections were given up: each next one begins with another address of a name.
-    turn: Cell<usize>,
+    /// For each address, which of those of its name is in use.
+    reached: Vec<Reached>,
+    /// Whether `open()` waits for its first connection.
+    is_new: Cell<bool>,
     /// Counts connections, so that of several exchanges that fail together only one goes on to the next address.
     epoch: watch::Sender<u64>,
     down: Cell<bool>,
@@ -68,12 +74,13 @@ impl Link {
             me: me.clone(),
             server: server.clone(),
             limit,
+            is_new: Cell::new(context.is_some()),
             context,
             current: RefCell::new(None),
             kept: RefCell::new(None),
             logins: server.addresses.iter().map(|_| SingleFlight::default()).collect(),
             at: Cell::new(0),
-            turn: Cell::new(0),
+            reached: server.addresses.iter().map(|_| Reached::default()).collect(),
             epoch: watch::Sender::new(0),
             down: Cell::new(false),
         })
@@ -133,7 +140,10 @@ impl Link {
         let addresses = self.server.addresses.len();
         let (mut attempt, mut tokens) = (0, 0);
         let mut worst = None;
-        while attempt <= addresses {
+        let has_untried = |address: &Address| Host::of(&address.host, address.port).untried() > 0;
+        while attempt <= addresses
+            || attempt < MOST_TRIES && self.server.addresses.iter().any(has_untried) && self.is_new.get()
+        {
             let left = deadline.saturating_duration_since(Instant::now());
             // What is left may be too little to find out anything that is worth telling.
             if left <= self.limit / 10 {
@@ -199,7 +209,14 @@ impl Link {
         }
         let at = self.at.get();
         let (me, kept) = (self.me.clone(), self.kept.borrow().clone());
-        let login = log_in(self.server.clone(), at, self.turn.get(), self.limit, kept);
+        let login = log_in(
+            self.server.clone(),
+            at,
+            self.reached[at].clone(),
+            self.is_new.get(),
+            self.limit,
+            kept,
+        );
         let login = self.logins[at].join(async move {
             let connection = login.await?;
             if let Some(link) = me.upgrade() {
@@ -220,6 +237,7 @@ impl Link {
             self.epoch.send_modify(|epoch| *epoch += 1);
         }
         self.kept.take();
+        self.is_new.set(false);
         *self.current.borrow_mut() = Some(connection.clone());
     }
 
@@ -235,7 +253,10 @@ impl Link {
         let is_current = self.epoch() == epoch;
         if is_current {
             self.epoch.send_replace(epoch + 1);
-            self.turn.update(|turn| turn + further);
+            let address = &self.server.addresses[self.at.get()];
+            if let Some(failed) = self.reached[self.at.get()].lock().take_if(|_| further > 0) {
+                Host::of(&address.host, address.port).blame(failed);
+            }
             self.at.set((self.at.get() + further) % self.server.addresses.len());
             let bare = self.current.take().map(|connection| connection.bare.clone());
             self.kept.replace(bare.or(self.kept.take()).filter(|_| further == 0));
@@ -250,18 +271,19 @@ impl Link {
     }
 }
 
-/// Gets a token at the address `at`: on the connection that was `kept`, or on a new one, which is the link's number `turn`. A server that says nothing at
-/// all for `limit` is given up; one that does may take its time for the password.
+/// Gets a token at the address `at`: on the connection that was `kept`, or on a new one. A server that says nothing at all for `limit` is given
+/// up, and sooner for another address of its name if the link `is_new`. One that answers may take its time for the password.
 async fn log_in(
     server: Server,
     at: usize,
-    turn: usize,
+    reached: Reached,
+    is_new: bool,
     limit: Duration,
     kept: Option<Channel>,
 ) -> Result<Arc<Connection>, Fault> {
     let (address, credentials) = (&server.addresses[at], &server.credentials);
     let peer = address.to_string();
-    let bare = kept.map_or_else(|| lazy(address, &server.options, turn), Ok);
+    let bare = kept.map_or_else(|| lazy(address, &server.options, reached), Ok);
     let bare = bare.map_err(Fault::Unusable)?;
     let given = credentials
         .current(server.options.connect_timeout)
@@ -276,10 +298,28 @@ async fn log_in(
         client.map_err(|error| fault::sort(&error, &peer, credentials))
     };
     let mut token = None;
+    let may_choose = is_new && address.host.parse::<IpAddr>().is_err();
+    if given.user.is_some() || may_choose {
+        let overdue = async {
+            sleep(limit / 4).await;
+            if !may_choose || Host::of(&address.host, address.port).untried() < 2 {
+                sleep(limit - limit / 4).await;
+            }
+        };
+        let mut client = client_of(&bare).await?;
+        let answer = tokio::select! {
+            answer = client.status() => answer,
+            () = overdue => return Err(fault::silent(&peer, limit)),
+        };
+        // Any answer of etcd will do: what is wrong, the next exchange will tell.
+        if let Err(error) = answer
+            && let fault @ Fault::Unusable(_) = fault::sort(&error, &peer, credentials)
+            && may_choose
+        {
+            return Err(fault);
+        }
+    }
     if let Some(user) = given.user {
-        // Any answer will do: what is wrong, the login will tell.
-        let answered = timeout(limit, client_of(&bare).await?.status()).await;
-        let _ = answered.map_err(|_| fault::silent(&peer, limit))?;
         let password = given.password.as_ref().map_or("", |password| password.reveal());
         let mut auth = client_of(&with_headers(bare.clone(), None)).await?.auth_client();
         let login = timeout(LONGEST_LOGIN, auth.authenticate(user, password.to_owned())).await;

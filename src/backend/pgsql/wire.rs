@@ -1,7 +1,7 @@
 //! The socket below a session: how it is opened, what it tells about who answers, and how it ends.
 
 use crate::backend::bounded::Bounded;
-use crate::backend::dial::{Stream, race, resolve};
+use crate::backend::dial::{Host, Stream, race};
 use crate::url::Address;
 use socket2::{SockRef, TcpKeepalive};
 use std::io;
@@ -24,7 +24,7 @@ pub async fn look_up(address: &Address, limit: Duration) -> io::Result<Vec<Socke
     if address.host.starts_with('/') {
         return Ok(Vec::new());
     }
-    within(limit, resolve(&address.host, address.port)).await
+    within(limit, Host::of(&address.host, address.port).resolve()).await
 }
 
 /// Connects to one of the addresses `found` and tells which, or to the socket in a directory if the host begins with a slash. A connection

@@ -51,7 +51,7 @@ pub(super) async fn open(
     let addresses: Vec<Option<SocketAddr>> = if host.host.starts_with('/') {
         vec![None]
     } else {
-        let mut found = timeout_at(deadline, dial::resolve(&host.host, host.port))
+        let mut found = timeout_at(deadline, dial::Host::of(&host.host, host.port).resolve())
             .await
             .map_err(|_| peer.error(Kind::Connect, "its name was not resolved in time"))?
             .map_err(|error| peer.unreachable().because(error))?;

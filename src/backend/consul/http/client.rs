@@ -1,75 +1,73 @@
 //! The HTTP client: how it finds the server's addresses, and what it does before the first request.
 
-use crate::backend::dial::{in_turn, race, resolve};
+use crate::backend::dial::Host;
 use crate::backend::tls;
 use crate::error::{Error, Kind, Result};
 use crate::options::Tls;
-use crate::url::Server;
+use crate::url::{Address, Server};
+use parking_lot::Mutex;
 use reqwest::Client;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 use tower::BoxError;
 use tower::util::MapFutureLayer;
 
 /// Failures within this time count as one: where all addresses fail, each request would make a new connection.
 const TOGETHER: Duration = Duration::from_secs(1);
 
-/// The addresses of the server's name, the one that answered last before the others: where one of them swallows what it is sent, only
-/// the first connection pays for finding out. After a failure, the next one begins.
-#[derive(Debug, Default)]
-pub struct Addresses(parking_lot::Mutex<Order>);
-
-#[derive(Debug, Default, Clone, Copy)]
-struct Order {
-    first: Option<IpAddr>,
-    last: Option<IpAddr>,
-    turn: usize,
-    turned: Option<Instant>,
-    are_several: bool,
+/// The addresses of the server's name, the one that answered last before the others. After a failure, the next one begins.
+pub struct Addresses {
+    host: Arc<Host>,
+    in_use: Mutex<Option<IpAddr>>,
+    /// When one was last given up.
+    turned: Mutex<Option<Instant>>,
 }
 
 impl Addresses {
+    pub fn new(address: &Address) -> Arc<Self> {
+        Arc::new(Self {
+            host: Host::of(&address.host, address.port),
+            in_use: Mutex::default(),
+            turned: Mutex::default(),
+        })
+    }
+
     pub fn prefer(&self, address: Option<IpAddr>) {
         if address.is_some() {
-            self.0.lock().first = address;
+            *self.in_use.lock() = address;
         }
     }
 
-    /// This one has `failed`, or else whichever is in use. `false` if that is no news.
-    pub fn go_on(&self, failed: Option<IpAddr>) -> bool {
-        let mut order = self.0.lock();
-        if order.turned.is_some_and(|at| at.elapsed() < TOGETHER) {
-            return false;
+    /// A request has failed that was `sent` to `address`, or else to the one in use at that time. `false` if that is no news.
+    pub fn go_on(&self, address: Option<IpAddr>, sent: Instant) -> bool {
+        let (mut in_use, mut turned) = (self.in_use.lock(), self.turned.lock());
+        let is_since = turned.is_none_or(|at| at <= sent);
+        if let Some(failed) = address.or(in_use.filter(|_| is_since)) {
+            self.host.blame(failed);
+            in_use.take_if(|address| *address == failed);
         }
-        order.last = failed.or(order.first).or(order.last);
-        (order.first, order.turn, order.turned) = (None, order.turn.wrapping_add(1), Some(Instant::now()));
-        true
-    }
-
-    pub fn are_several(&self) -> bool {
-        self.0.lock().are_several
+        let is_news = is_since && turned.is_none_or(|at| at.elapsed() >= TOGETHER);
+        if is_news {
+            *turned = Some(Instant::now());
+        }
+        is_news
     }
 }
 
-/// With the server's port.
-struct Resolver(Arc<Addresses>, u16);
+struct Resolver(Arc<Addresses>);
 
 impl Resolve for Resolver {
-    fn resolve(&self, name: Name) -> Resolving {
-        let (addresses, port) = (self.0.clone(), self.1);
+    fn resolve(&self, _: Name) -> Resolving {
+        let addresses = self.0.clone();
         Box::pin(async move {
-            let Order {
-                mut first, last, turn, ..
-            } = *addresses.0.lock();
-            let mut found = resolve(name.as_str(), port).await?;
-            addresses.0.lock().are_several = found.len() > 1;
-            // After a failure: the client would give a dead address more time than a renewal has.
-            if first.is_none() && turn > 0 && found.len() > 1 {
-                found = in_turn(found, turn);
-                found.sort_by_key(|address| Some(address.ip()) == last);
-                first = Some(race(found.clone()).await?.peer_addr()?.ip());
+            let mut found = addresses.host.resolve().await?;
+            let mut first = (*addresses.in_use.lock()).filter(|first| found.iter().any(|each| each.ip() == *first));
+            // The client would give a dead address more time than a renewal has, and not tell which one is silent.
+            if first.is_none() && found.len() > 1 {
+                first = Some(addresses.host.reach(&found).await?.peer_addr()?.ip());
                 addresses.prefer(first);
             }
             found.sort_by_key(|address| Some(address.ip()) != first);
@@ -115,7 +113,7 @@ pub fn client(
         .connector_layer(MapFutureLayer::new(move |connecting| {
             with_files(files.clone(), connecting)
         }))
-        .dns_resolver(Arc::new(Resolver(addresses.clone(), server.addresses[0].port)))
+        .dns_resolver(Arc::new(Resolver(addresses.clone())))
         .connect_timeout(limit)
         .pool_max_idle_per_host(keep)
         .pool_idle_timeout(idle)

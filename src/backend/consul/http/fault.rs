@@ -61,8 +61,19 @@ pub fn foreign(reply: &Reply) -> Option<&'static str> {
         StatusCode::NOT_FOUND if reply.index == 0 && !reply.body.starts_with(b"Session id") => {
             Some("404 without an index")
         }
-        StatusCode::OK if reply.body.trim_ascii_start().starts_with(b"<") => Some("a web page"),
+        StatusCode::OK if reply.body.first().is_some_and(|first| !b"[{\"tfn".contains(first)) => Some("not JSON"),
         _ => None,
+    }
+}
+
+/// Whether the answer is that of an agent which works, so that another address would give the same.
+pub fn is_of_use(reply: &Reply) -> bool {
+    let says = |words: &str| reply.body.windows(words.len()).any(|part| part == words.as_bytes());
+    match reply.status {
+        StatusCode::OK | StatusCode::NOT_FOUND | StatusCode::CONFLICT => foreign(reply).is_none(),
+        StatusCode::FORBIDDEN => says("ACL") || says("Permission denied"),
+        StatusCode::TOO_MANY_REQUESTS => reply.body.is_empty() || says("concurrent connections"),
+        _ => false,
     }
 }
 
@@ -135,6 +146,11 @@ impl Peer {
         Fault::unanswered(error.because(self.masked(&why.to_string())))
     }
 
+    pub fn silence(&self, limit: Duration) -> Fault {
+        let message = format!("Consul at {} did not answer in {limit:?}", self.name);
+        Fault::unanswered(Error::new(Kind::Connect, message))
+    }
+
     /// What the HTTP client says.
     pub fn failure(&self, error: reqwest::Error, limit: Duration) -> Fault {
         let (peer, error) = (&self.name, error.without_url());
@@ -153,7 +169,7 @@ impl Peer {
         } else if error.is_connect() {
             (Kind::Connect, format!("Consul at {peer} cannot be reached"))
         } else if error.is_timeout() {
-            (Kind::Connect, format!("Consul at {peer} did not answer in {limit:?}"))
+            (Kind::Connect, self.silence(limit).error.message)
         } else {
             (Kind::Connect, format!("the connection to Consul at {peer} failed"))
         };

@@ -1,34 +1,48 @@
-//! Which connection a request goes over, how long it may take, and when it tries another one.
+//! Which connection a request goes over, and when it tries another one.
 //!
-//! The lasting connection may be the only one that can be had. It is given up only after a new one has been answered.
+//! The lasting connection may be the only one that can be had. It is given up only for a new one that has answered, which then takes its place.
+//! A renewal that is not answered soon is asked again on another connection, and the first answer counts: the server may be only slow.
 
 use super::client::client;
 use super::{CALLS, Fault, IDLE, Lane, Link, Reply};
 use crate::backend::bounded::LONGEST;
 use crate::error::Kind;
-use futures_util::FutureExt;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
 use reqwest::{Client, Method, RequestBuilder};
-use std::cell::RefCell;
 use std::net::IpAddr;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Instant, sleep, timeout};
+
+/// How often a renewal is sent at most. The pauses in between add up to the time that it has.
+const SENDINGS: usize = 5;
+/// While an agent answers with errors, one request in this time tries a new connection first.
+const ELSEWHERE: Duration = Duration::from_millis(100);
 
 /// What the last requests have shown. A renewal has no time to find it out at each step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Trouble {
     /// New connections hang, so renewals wait for the lasting one.
     New,
-    /// The lasting connection fails, and a new one may lead elsewhere: requests try a new connection first.
-    Lasting,
+    /// An agent is of no use, and a new connection may lead to another one. The next is tried from this moment on.
+    Agent(Instant),
+}
+
+enum Route {
+    /// With the right to it, or to wait for that.
+    Lasting(Option<OwnedSemaphorePermit>),
+    Brief,
+    New,
 }
 
 /// The connections that a request may use.
 pub struct Way {
     pub client: Client,
     /// The right to the lasting one.
-    turn: Option<Rc<OwnedSemaphorePermit>>,
+    pub turn: Option<Rc<OwnedSemaphorePermit>>,
 }
 
 impl Way {
@@ -57,99 +71,116 @@ async fn fetch(request: RequestBuilder) -> reqwest::Result<(Reply, Option<IpAddr
 }
 
 impl Link {
-    /// The lasting connection for whoever has the `turn`, else the others.
-    pub(super) fn way(&self, turn: Option<OwnedSemaphorePermit>) -> Way {
-        let client = if turn.is_some() { &self.lasting } else { &self.brief };
-        Way {
-            client: client.borrow().clone(),
-            turn: turn.map(Rc::new),
-        }
-    }
-
     /// One exchange that the server should answer at once. Statuses 200, 404 and 409 are replies, everything else is a [`Fault`].
     /// The time limit begins when the request leaves.
     pub async fn request(&self, lane: Lane, method: Method, path: &str, body: Vec<u8>) -> Result<Reply, Fault> {
-        let (_turn, limit) = match lane {
-            Lane::Call => (Some(self.calls.turn().await), self.patience),
-            Lane::Renewal => (None, self.renewal_patience),
+        let _turn = match lane {
+            Lane::Call => Some(self.calls.turn().await),
+            Lane::Renewal => None,
         };
-        let next_turn = async || self.lasting_turn.clone().acquire_owned().await.ok();
-        let turn = match (self.trouble.get(), lane) {
-            (Some(Trouble::Lasting), _) => None,
-            (Some(Trouble::New), Lane::Renewal) => timeout(limit / 2, next_turn()).await.ok().flatten(),
-            _ => self.lasting_turn.clone().try_acquire_owned().ok(),
-        };
-        let send = async |turn| {
-            self.exchange(&self.way(turn), method.clone(), path, body.clone(), limit)
-                .await
-        };
-        let by_brief = async || {
-            let reply = send(None).await?;
-            if self.trouble.take() == Some(Trouble::Lasting) {
-                self.renew_client(&self.lasting, 1, None);
-            }
-            Ok(reply)
-        };
-        let by_lasting = async |turn| {
-            let answer = send(turn).await;
-            if answer.as_ref().is_err_and(is_about_the_way) && self.addresses.are_several() {
-                self.trouble.set(Some(Trouble::Lasting));
-            } else if answer.is_ok() && self.trouble.get() == Some(Trouble::Lasting) {
-                self.trouble.set(None);
-            }
-            answer
-        };
-        let in_turn = async { by_lasting(next_turn().await).await };
-        let (begun, had_turn) = (Instant::now(), turn.is_some());
-        let answer = match had_turn {
-            true => by_lasting(turn).await,
-            false => by_brief().await,
-        };
-        match answer {
-            // Silence. A call may have the lasting connection, and wait there for all of connect_timeout; or new connections hang.
-            Err(_) if lane == Lane::Renewal && begun.elapsed() >= limit => {
-                let anew = async {
-                    let answer = by_brief().await;
-                    if answer.is_err() && !had_turn {
-                        // The other one has its time too.
-                        sleep_until(begun + 2 * limit).await;
+        let first = self.first_route(lane).await;
+        let (mut has_tried_lasting, mut sent) = (matches!(first, Route::Lasting(_)), Instant::now());
+        let send = |route| self.send_by(route, method.clone(), path, body.clone());
+        let mut under_way = FuturesUnordered::from_iter([send(first)]);
+        let mut count = 1;
+        loop {
+            let fault = tokio::select! {
+                biased;
+                Some((answer, by_lasting)) = under_way.next() => match answer {
+                    // It never left, for want of a connection: another one may be open. What a renewal asks may be asked twice.
+                    Err(fault) if is_about_the_way(&fault) && (!fault.unanswered || lane == Lane::Renewal) => Some(fault),
+                    answer => {
+                        if answer.is_ok() && by_lasting && !under_way.is_empty() {
+                            self.trouble.set(Some(Trouble::New));
+                        }
+                        return answer;
                     }
-                    answer
-                };
-                tokio::select! {
-                    answer = anew => answer,
-                    Ok(reply) = in_turn, if !had_turn => {
-                        self.trouble.set(Some(Trouble::New));
-                        Ok(reply)
-                    }
-                }
+                },
+                () = sleep(self.soon.get()), if lane == Lane::Renewal => None,
+            };
+            let is_silent = fault.is_none();
+            match fault {
+                Some(_) if !under_way.is_empty() => continue,
+                Some(fault) if count > 1 => return Err(fault),
+                None if count >= SENDINGS => return Err(self.peer.silence(self.soon.get() * SENDINGS as u32)),
+                None => self.go_on(None, sent),
+                Some(_) => {}
             }
-            // It never left, for want of a connection: another one may be open. What a renewal asks may be asked twice.
-            Err(fault) if is_about_the_way(&fault) && (!fault.unanswered || lane == Lane::Renewal) => match had_turn {
-                true => by_brief().await,
-                false => in_turn.await,
-            },
-            answer => answer,
+            if is_silent || has_tried_lasting {
+                under_way.push(send(Route::New));
+            }
+            if !has_tried_lasting {
+                under_way.push(send(Route::Lasting(None)));
+            }
+            (has_tried_lasting, sent, count) = (true, Instant::now(), count + 1);
         }
     }
 
+    async fn first_route(&self, lane: Lane) -> Route {
+        let turns = self.lasting_turn.borrow().clone();
+        let turn = match (self.trouble.get(), lane) {
+            (Some(Trouble::Agent(next)), _) if next <= Instant::now() => {
+                self.trouble.set(Some(Trouble::Agent(Instant::now() + ELSEWHERE)));
+                return Route::New;
+            }
+            (Some(Trouble::New), Lane::Renewal) => {
+                let turn = timeout(self.soon.get() / 2, turns.acquire_owned()).await;
+                turn.ok().and_then(Result::ok)
+            }
+            _ => turns.try_acquire_owned().ok(),
+        };
+        turn.map_or(Route::Brief, |turn| Route::Lasting(Some(turn)))
+    }
+
+    /// The answer, and whether it came on the lasting connection.
+    async fn send_by(&self, route: Route, method: Method, path: &str, body: Vec<u8>) -> (Result<Reply, Fault>, bool) {
+        let is_new = matches!(route, Route::New);
+        let (client, turn) = match route {
+            Route::Lasting(turn) => {
+                let (client, turns) = (self.lasting.borrow().clone(), self.lasting_turn.borrow().clone());
+                match turn {
+                    Some(turn) => (client, Some(turn)),
+                    None => (client, turns.acquire_owned().await.ok()),
+                }
+            }
+            Route::Brief => (self.brief.borrow().clone(), None),
+            Route::New => (self.new_client(1, None), None),
+        };
+        let way = Way {
+            client,
+            turn: turn.map(Rc::new),
+        };
+        let answer = self.exchange(&way, method, path, body, self.patience).await;
+        let by_lasting = way.turn.is_some();
+        if answer.is_ok() {
+            let is_over = |trouble: &Trouble| is_new || by_lasting != (*trouble == Trouble::New);
+            self.trouble.update(|trouble| trouble.filter(|it| !is_over(it)));
+            if is_new {
+                self.lasting.replace(way.client);
+                self.lasting_turn.replace(Arc::new(Semaphore::new(1)));
+            }
+        }
+        (answer, by_lasting)
+    }
+
     /// A connection has failed, and those that are idle may have gone the same way: the next requests get new ones, at another address if there is one.
-    pub(super) fn go_on(&self, failed: Option<IpAddr>) {
-        if self.addresses.go_on(failed) {
-            self.renew_client(&self.brief, CALLS, Some(IDLE));
+    pub(super) fn go_on(&self, address: Option<IpAddr>, sent: Instant) {
+        if self.addresses.go_on(address, sent) {
+            self.brief.replace(self.new_client(CALLS, Some(IDLE)));
         }
     }
 
     /// The agent at this address is of no use. Also if it is the only one: a balancer, or the name, may lead to another agent by now.
-    pub(super) fn leave_agent(&self, at: Option<IpAddr>) {
-        self.go_on(at);
-        self.trouble.set(Some(Trouble::Lasting));
+    pub(super) fn leave_agent(&self, address: Option<IpAddr>, sent: Instant) {
+        self.go_on(address, sent);
+        if !matches!(self.trouble.get(), Some(Trouble::Agent(_))) {
+            self.trouble.set(Some(Trouble::Agent(Instant::now())));
+        }
     }
 
-    fn renew_client(&self, old: &RefCell<Client>, keep: usize, idle: Option<Duration>) {
-        if let Ok(new) = client(&self.server, &self.addresses, keep, idle, self.patience) {
-            old.replace(new);
-        }
+    fn new_client(&self, keep: usize, idle: Option<Duration>) -> Client {
+        let new = client(&self.server, &self.addresses, keep, idle, self.patience);
+        new.unwrap_or_else(|_| self.lasting.borrow().clone())
     }
 }
 

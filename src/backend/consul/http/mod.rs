@@ -51,7 +51,7 @@ const LIMITED: Duration = Duration::from_millis(100);
 pub enum Lane {
     /// A call. There are a few at a time.
     Call,
-    /// A hold, whose renewal nothing may hold up.
+    /// A hold, whose renewal nothing may hold up. The request may be sent several times.
     Renewal,
 }
 
@@ -68,7 +68,7 @@ pub struct Reply {
 pub struct Link {
     /// One connection that is open from the first exchange on, also when the server has none left to give.
     lasting: RefCell<Client>,
-    lasting_turn: Arc<Semaphore>,
+    lasting_turn: RefCell<Arc<Semaphore>>,
     /// Those beside it while that one is busy, and for blocking queries.
     brief: RefCell<Client>,
     trouble: Cell<Option<Trouble>>,
@@ -89,8 +89,8 @@ pub struct Link {
     next_token: SingleFlight<Result<Option<Secret>>>,
     /// How long to wait for anything that should be answered at once.
     pub patience: Duration,
-    /// Shorter where the ttl is short, so that a renewal that got lost can be tried again in time.
-    renewal_patience: Duration,
+    /// After how long without an answer a renewal is sent again.
+    soon: Cell<Duration>,
     addresses: Arc<Addresses>,
     /// When the server last answered anything.
     pub answered: Cell<Option<Moment>>,
@@ -108,12 +108,11 @@ impl Link {
             "https"
         };
         let patience = server.options.patience();
-        let renewal_patience = patience.min(server.options.ttl / 8);
-        let addresses = Arc::new(Addresses::default());
+        let addresses = Addresses::new(&server.addresses[0]);
         let client = |keep, idle, limit| client(server, &addresses, keep, idle, limit);
         Ok(Self {
             lasting: RefCell::new(client(1, None, patience)?),
-            lasting_turn: Arc::new(Semaphore::new(1)),
+            lasting_turn: RefCell::new(Arc::new(Semaphore::new(1))),
             brief: RefCell::new(client(CALLS, Some(IDLE), patience)?),
             trouble: Cell::new(None),
             calls: Turns::new(CALLS),
@@ -136,7 +135,7 @@ impl Link {
             credentials: RefCell::new(server.credentials.clone()),
             next_token: SingleFlight::default(),
             patience,
-            renewal_patience,
+            soon: Cell::new((patience / 3).min(server.options.ttl / 8)),
             addresses,
             answered: Cell::new(None),
             #[cfg(test)]
@@ -148,14 +147,16 @@ impl Link {
     #[cfg(test)]
     pub fn simulate(&self, calls: crate::backend::interleavings::Calls<Reply>) {
         let _ = self.simulated.set(calls);
+        self.soon.set(Duration::from_secs(3600));
     }
 
     /// Whom the server takes for the leader of the cluster. A [`Fault`] if there is none.
     pub async fn leader(&self, lane: Lane) -> Result<String, Fault> {
+        let sent = Instant::now();
         let reply = self.request(lane, Method::GET, "/v1/status/leader", Vec::new()).await?;
         let leader: String = serde_json::from_slice(&reply.body).map_err(|error| self.peer.nonsense(error))?;
         if leader.is_empty() {
-            self.leave_agent(None);
+            self.leave_agent(None, sent);
             let message = format!("the Consul cluster of {} has no leader", self.peer.name);
             return Err(Fault::without_effect(Kind::Connect, message));
         }
@@ -205,7 +206,8 @@ impl Link {
         let path = format!("{path}&index={}&wait={}ms", index.max(1), wait.as_millis().max(1));
         // The server adds up to a sixteenth, so that not all clients come back at once.
         let limit = wait + wait / 16 + self.patience;
-        self.exchange(&self.way(None), Method::GET, &path, Vec::new(), limit)
+        let (client, turn) = (self.brief.borrow().clone(), None);
+        self.exchange(&Way { client, turn }, Method::GET, &path, Vec::new(), limit)
             .await
     }
 
@@ -255,20 +257,16 @@ impl Link {
             if !error.is_connect() && !error.is_timeout() {
                 self.narrow();
             }
-            // Also an address that hangs up, as a proxy without an upstream does.
-            if error.is_timeout() || self.addresses.are_several() {
-                self.go_on(None);
-            }
+            self.go_on(None, begun);
             self.peer.failure(error, limit)
         })?;
         let (status, body) = (reply.status, &reply.body);
-        if let Some(why) = fault::foreign(&reply) {
-            self.leave_agent(from);
-            return Err(self.peer.nonsense(why));
+        match fault::is_of_use(&reply) {
+            true => self.addresses.prefer(from),
+            false => self.leave_agent(from, begun),
         }
-        match status.is_server_error() || status.is_redirection() {
-            true => self.leave_agent(from),
-            false => self.addresses.prefer(from),
+        if let Some(why) = fault::foreign(&reply) {
+            return Err(self.peer.nonsense(why));
         }
         match status {
             StatusCode::OK | StatusCode::NOT_FOUND | StatusCode::CONFLICT => {
