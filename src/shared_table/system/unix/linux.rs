@@ -173,7 +173,8 @@ fn probe_pidfd() -> Arc<AtomicBool> {
     let (has_survived, (done, over)) = (Arc::<AtomicBool>::default(), mpsc::channel::<()>());
     let told = has_survived.clone();
     let _ = std::thread::Builder::new().stack_size(128 << 10).spawn(move || {
-        if has_pidfd() {
+        // Without /proc, the pid of another process may be one of another namespace.
+        if has_pidfd() && pid_space() != 0 {
             pidfd(std::process::id());
             told.store(true, Ordering::Relaxed);
         }
