@@ -124,6 +124,7 @@ impl Control {
             let reused = self.standing.current().is_some();
             let stand_in = || self.tokens.current().or_else(|| self.main.current());
             let session = self.standing.session_or(stand_in).await?;
+            let is_own = (self.standing.session.borrow().as_ref()).is_some_and(|own| Rc::ptr_eq(own, &session));
             let text = sql(session.server.version);
             match timeout(limit, uncancelled(async |_| session.rows(&text, parameters).await)).await {
                 Ok(Ok(rows)) => return Ok(rows),
@@ -132,7 +133,7 @@ impl Control {
                 Ok(Err(fault)) => return Err(fault.into()),
                 Err(_) => {
                     let error = login::silent(&session.peer, limit);
-                    if self.standing.current().is_some_and(|own| own.id == session.id) {
+                    if is_own {
                         session.cut(error.clone());
                     }
                     return Err(error);

@@ -88,6 +88,12 @@ pub struct Session {
     closing: Rc<Notify>,
 }
 
+impl Drop for Session {
+    fn drop(&mut self) {
+        self.closing.notify_one(); // Else the connection would stay for an answer that never comes.
+    }
+}
+
 impl Session {
     /// Opens a session at the first host that lets us in, ready for what it is for.
     pub async fn open(login: &Rc<Login>, purpose: Purpose) -> Result<Rc<Self>> {
