@@ -604,6 +604,18 @@ describe("what the original cannot do", () => {
         await release()
     })
 
+    test("no code of the program runs before a new folder is kept fresh", onLinux, async (t) => {
+        const { file, folder } = place(t)
+        const isKept = new Promise((resolve) => {
+            t.mock.method(fs, "mkdirSync", (path) => {
+                mkdirSync(path)
+                queueMicrotask(() => resolve(require("../../lib/native.js").lockFileIsKept(folder)))
+            }, { times: 1 })
+        })
+        await (await lockfile.lock(file))()
+        assert.equal(await isKept, true)
+    })
+
     test("a stale that is no number counts as the default", async (t) => {
         await (await lockfile.lock(place(t).file, { stale: "10s", update: "1s" }))()
     })

@@ -46,6 +46,8 @@ async function lock (file, given) {
     let until = began
     try {
         for (;;) {
+            // A try may need no I/O, and a caller that tries again and again must not stop the event loop.
+            await nextTurn()
             try {
                 await run(enter(held), options.fs)
                 break
@@ -65,19 +67,17 @@ async function lock (file, given) {
                 else {
                     // What fails here, as on a read-only mount or without descriptors, may work for those behind.
                     machine?.leave()
-                    await sleep(ms, options)
-                    until = 0
+                    await sleep(held.hasMissed ? Math.min(ms, LOOK) : ms, options)
+                    if (!held.hasMissed)
+                        until = 0
                 }
             }
         }
     }
     catch (error) {
         machine?.close()
-        // A caller that tries again at once must not keep a holder in this thread from releasing.
-        await nextTurn()
         throw error
     }
-    held.begin()
     return () => release(held, options)
 }
 
@@ -111,7 +111,6 @@ function lockSync (file, given) {
         held.machine?.close()
         throw error
     }
-    held.begin()
     return () => releaseSync(held, options)
 }
 

@@ -81,6 +81,8 @@ function* enter (lock) {
         yield* remove(folder)
         throw error
     }
+    // No code of the program runs before the folder is kept fresh.
+    lock.begin()
 }
 
 function* mark (lock) {
