@@ -71,9 +71,9 @@ impl Attempts {
 
     /// Resolves when the pool seems to be full, which a pooler does not say.
     pub async fn queued(&self) {
-        let is_queued = |each: &Rc<Attempt>| match each.asked.get() {
-            Some(asked) => asked.elapsed() >= QUEUED,
-            None => each.is_abandoned.get() && each.begun.elapsed() >= QUEUED,
+        let is_queued = |each: &Rc<Attempt>| match each.is_abandoned.get() {
+            true => each.begun.elapsed() >= QUEUED && !self.has_room(&each.address),
+            false => each.asked.get().is_some_and(|asked| asked.elapsed() >= QUEUED),
         };
         while !self.all().iter().any(is_queued) {
             sleep(LOOK).await;

@@ -62,10 +62,12 @@ impl Standing {
 
     /// The session, or a `stand_in` if none can be had.
     async fn session_or(self: &Rc<Self>, stand_in: impl Fn() -> Option<Rc<Session>>) -> Result<Rc<Session>> {
+        // Another host may have room.
+        let is_only_pool = self.login.is_pooled.get() && self.login.addresses.len() == 1;
         tokio::select! {
             biased;
             opened = self.session() => opened.or_else(|error| stand_in().ok_or(error)),
-            Some(session) = self.login.attempts.queued().map(|()| stand_in()), if self.login.is_pooled.get() => Ok(session),
+            Some(session) = self.login.attempts.queued().map(|()| stand_in()), if is_only_pool => Ok(session),
         }
     }
 
@@ -89,15 +91,13 @@ pub struct Control {
     login: Rc<Login>,
     standing: Rc<Standing>,
     pub tokens: Rc<Standing>,
-    main: Rc<Standing>,
     patients: RefCell<Vec<Weak<Patient>>>,
     ending: SingleFlight<Result<()>>,
 }
 
 impl Control {
-    pub fn new(login: &Rc<Login>, main: &Rc<Standing>) -> Self {
+    pub fn new(login: &Rc<Login>) -> Self {
         Self {
-            main: main.clone(),
             login: login.clone(),
             standing: Standing::new(login, Purpose::Service),
             tokens: Standing::new(login, Purpose::Service),
@@ -117,13 +117,12 @@ impl Control {
     }
 
     /// Executes a statement, which depends on the server's version. Ends before whoever waits for `connect_timeout` gives up, and then cuts the session.
-    /// Where there is no room for a control session, another one stands in: former sessions have to be ended all the same.
+    /// Where there is no room for a control session, that for tokens stands in. Never one that holds: its heartbeats would wait behind this.
     pub async fn ask(&self, sql: impl Fn(i32) -> String, parameters: &[Parameter<'_>]) -> Result<Vec<Row>> {
         let limit = self.login.options.patience();
         loop {
             let reused = self.standing.current().is_some();
-            let stand_in = || self.tokens.current().or_else(|| self.main.current());
-            let session = self.standing.session_or(stand_in).await?;
+            let session = self.standing.session_or(|| self.tokens.current()).await?;
             let is_own = (self.standing.session.borrow().as_ref()).is_some_and(|own| Rc::ptr_eq(own, &session));
             let text = sql(session.server.version);
             match timeout(limit, uncancelled(async |_| session.rows(&text, parameters).await)).await {

@@ -43,8 +43,7 @@ impl Locks {
     pub fn new(server: &Server, context: Context) -> Rc<Self> {
         let name = query::plain(&context.identity);
         let login = Rc::new(Login::new(server, context, name));
-        let main = Standing::new(&login, Purpose::Main);
-        let control = Rc::new(Control::new(&login, &main));
+        let control = Rc::new(Control::new(&login));
         let claims: Rc<Claims> = Rc::default();
         let idle = Idle::new(server);
         Rc::new_cyclic(|this: &Weak<Locks>| {
@@ -59,7 +58,7 @@ impl Locks {
                 }
             }));
             Locks {
-                main,
+                main: Standing::new(&login, Purpose::Main),
                 waiting: Waiting::new(&login, &control, &claims),
                 control,
                 login,
