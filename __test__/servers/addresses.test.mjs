@@ -137,12 +137,12 @@ for (const [ what, accept ] of Object.entries(UNFIT))
         assert.equal(printed, "held")
     })
 
-for (const name of [ "etcd", "consul" ])
-    test(`${name}: open() passes an address that accepts connections and says nothing`, async (t) => {
-        const server = await servers[name](t)
+for (const [ name, password ] of [ [ "etcd" ], [ "etcd", true ], [ "consul" ] ])
+    test(`${name}${password ? " with a user" : ""}: open() passes an address that accepts connections and says nothing`, async (t) => {
+        const server = await servers[name](t, { password })
         const port = await listening(t, 0, "127.0.0.1", () => {})
         await forwarding(t, server, port, "127.0.0.2")
-        const url = server.url("foo", { connect_timeout: 24, ttl: 40 }, port).replace("127.0.0.1", "two.example")
+        const url = server.url("foo", { connect_timeout: 30, ttl: 40 }, port).replace("127.0.0.1", "two.example")
         const printed = await withHosts(t, HOSTS, `
             const mutex = new (require(${packageFile}))(${JSON.stringify(url)})
             mutex.open().then(() => mutex.withLock(() => console.log("held"))).then(() => mutex.close())`)

@@ -97,11 +97,12 @@ impl Host {
         failed.push(address);
     }
 
-    /// How many of its addresses have not failed so far.
-    pub fn untried(&self) -> usize {
-        let (last, failed) = (self.last.borrow(), self.failed.lock());
+    /// How many servers it had at the last look-up, one at least. An IPv4 and an IPv6 address count as one.
+    pub fn count(&self) -> usize {
+        let last = self.last.borrow();
         let all = last.iter().flat_map(|(_, found)| found);
-        all.filter(|address| !failed.contains(&address.ip())).count()
+        let v4 = all.clone().filter(|address| address.is_ipv4()).count();
+        v4.max(all.count() - v4).max(1)
     }
 
     /// What `look_up` finds or, if it is slow, what another one has found of late. With a silent first name server each takes as long as `connect_timeout`,

@@ -10,11 +10,11 @@ use crate::backend::dial::Host;
 use crate::backend::{Context, Event, SingleFlight};
 use crate::clock;
 use crate::error::Kind;
-use crate::url::{Address, Server};
+use crate::url::Server;
 use etcd_client::{Channel, Client};
 use futures_util::future::LocalBoxFuture;
 use std::cell::{Cell, RefCell};
-use std::net::IpAddr;
+use std::collections::HashMap;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,13 +25,12 @@ use tokio::time::{Instant, sleep, timeout};
 const NEW_TOKENS: u32 = 5;
 /// with this pause before each.
 const TOKEN_PAUSE: Duration = Duration::from_millis(20);
-/// How many addresses of a name the first exchange tries.
-const MOST_TRIES: usize = 4;
 /// How long a server may take to check a password. One that goes silent meanwhile is given up sooner, by HTTP/2.
 const LONGEST_LOGIN: Duration = Duration::from_secs(120);
 
 /// What an exchange does with a connection.
 type Exchange<'a> = dyn Fn(Arc<Connection>) -> LocalBoxFuture<'a, Result<(), etcd_client::Error>> + 'a;
+type Login = SingleFlight<Result<Arc<Connection>, Fault>>;
 
 /// A connection to one address, with the token that its user has there.
 pub struct Connection {
@@ -40,6 +39,7 @@ pub struct Connection {
     pub channel: Channel,
     /// The same without the token.
     bare: Channel,
+    reached: Reached,
 }
 
 pub struct Link {
@@ -52,17 +52,16 @@ pub struct Link {
     context: Option<Context>,
     current: RefCell<Option<Arc<Connection>>>,
     /// One that only needs another token. A new connection may not be possible, as while DNS is away.
-    kept: RefCell<Option<Channel>>,
-    /// For each address, the connection that is being made. To check a password costs the server a tenth of a second of computing, which it does to
+    kept: RefCell<Option<Arc<Connection>>>,
+    /// For each address and each server of its name, the connection that is being made. To check a password costs the server a tenth of a second of computing, which it does to
     /// the end whether or not anybody waits for it. After a restart of the server, all processes ask at once: whoever gave up and asked anew each time
     /// would keep it busy for ever, and nobody would be let in.
-    logins: Vec<SingleFlight<Result<Arc<Connection>, Fault>>>,
+    logins: RefCell<HashMap<(usize, usize), (Login, Reached)>>,
     /// Index of the address in use.
     at: Cell<usize>,
-    /// For each address, which of those of its name is in use.
-    reached: Vec<Reached>,
-    /// Whether `open()` waits for its first connection.
-    is_new: Cell<bool>,
+    hosts: Vec<Arc<Host>>,
+    /// How often all addresses were tried.
+    round: Cell<usize>,
     /// Counts connections, so that of several exchanges that fail together only one goes on to the next address.
     epoch: watch::Sender<u64>,
     down: Cell<bool>,
@@ -74,13 +73,13 @@ impl Link {
             me: me.clone(),
             server: server.clone(),
             limit,
-            is_new: Cell::new(context.is_some()),
             context,
             current: RefCell::new(None),
             kept: RefCell::new(None),
-            logins: server.addresses.iter().map(|_| SingleFlight::default()).collect(),
+            logins: RefCell::default(),
             at: Cell::new(0),
-            reached: server.addresses.iter().map(|_| Reached::default()).collect(),
+            hosts: Vec::from_iter(server.addresses.iter().map(|each| Host::of(&each.host, each.port))),
+            round: Cell::new(0),
             epoch: watch::Sender::new(0),
             down: Cell::new(false),
         })
@@ -137,27 +136,37 @@ impl Link {
     /// The part of `call` that is the same for all exchanges, and compiled once.
     async fn repeat(&self, exchange: &Exchange<'_>) -> Result<(), Fault> {
         let deadline = Instant::now() + self.limit;
-        let addresses = self.server.addresses.len();
+        let servers = || self.hosts.iter().map(|host| host.count()).sum::<usize>();
         let (mut attempt, mut tokens) = (0, 0);
         let mut worst = None;
-        let has_untried = |address: &Address| Host::of(&address.host, address.port).untried() > 0;
-        while attempt <= addresses
-            || attempt < MOST_TRIES && self.server.addresses.iter().any(has_untried) && self.is_new.get()
-        {
+        while attempt <= servers() {
             let left = deadline.saturating_duration_since(Instant::now());
             // What is left may be too little to find out anything that is worth telling.
             if left <= self.limit / 10 {
                 break;
             }
             // Not an equal share: with many addresses, a node that is only slow would never be heard.
-            let share = if attempt + 1 < addresses { left / 2 } else { left };
+            let share = async {
+                sleep(left / 2).await;
+                // Only now: the first look-up comes with the first exchange.
+                if attempt + 1 < servers() {
+                    return left / 2;
+                }
+                sleep(left / 2).await;
+                left
+            };
             let epoch = self.epoch();
             let peer = self.peer();
             let once = async {
                 let answered = exchange(self.connection().await?).await;
                 answered.map_err(|error| fault::sort(&error, &self.peer(), &self.server.credentials))
             };
-            let fault = match timeout(share, once).await {
+            let outcome = tokio::select! {
+                biased;
+                answer = once => Ok(answer),
+                share = share => Err(share),
+            };
+            let fault = match outcome {
                 Ok(Ok(())) => {
                     if self.down.replace(false) {
                         self.tell(Event::Reconnected);
@@ -165,7 +174,7 @@ impl Link {
                     return Ok(());
                 }
                 Ok(Err(fault)) => fault,
-                Err(_) => fault::silent(&peer, share),
+                Err(share) => fault::silent(&peer, share),
             };
             match &fault {
                 Fault::OldToken(_) | Fault::Refused(_) if tokens < self.new_tokens(&fault) => {
@@ -209,22 +218,34 @@ impl Link {
         }
         let at = self.at.get();
         let (me, kept) = (self.me.clone(), self.kept.borrow().clone());
-        let login = log_in(
-            self.server.clone(),
-            at,
-            self.reached[at].clone(),
-            self.is_new.get(),
-            self.limit,
-            kept,
-        );
-        let login = self.logins[at].join(async move {
-            let connection = login.await?;
-            if let Some(link) = me.upgrade() {
-                link.begin(at, &connection);
+        let login = {
+            let mut logins = self.logins.borrow_mut();
+            let (flight, reached) = logins.entry(self.place()).or_default();
+            if !flight.is_under_way() {
+                *reached = kept.as_ref().map(|kept| kept.reached.clone()).unwrap_or_default();
             }
-            Ok(connection)
-        });
+            let login = log_in(
+                self.server.clone(),
+                at,
+                reached.clone(),
+                self.limit,
+                kept.map(|kept| kept.bare.clone()),
+            );
+            flight.join(async move {
+                let connection = login.await?;
+                if let Some(link) = me.upgrade() {
+                    link.begin(at, &connection);
+                }
+                Ok(connection)
+            })
+        };
         login.await
+    }
+
+    /// Which of the logins is the present one.
+    fn place(&self) -> (usize, usize) {
+        let at = self.at.get();
+        (at, self.round.get() % self.hosts[at].count())
     }
 
     /// Uses this connection to the address `at`, unless another one was quicker.
@@ -237,7 +258,6 @@ impl Link {
             self.epoch.send_modify(|epoch| *epoch += 1);
         }
         self.kept.take();
-        self.is_new.set(false);
         *self.current.borrow_mut() = Some(connection.clone());
     }
 
@@ -253,13 +273,18 @@ impl Link {
         let is_current = self.epoch() == epoch;
         if is_current {
             self.epoch.send_replace(epoch + 1);
-            let address = &self.server.addresses[self.at.get()];
-            if let Some(failed) = self.reached[self.at.get()].lock().take_if(|_| further > 0) {
-                Host::of(&address.host, address.port).blame(failed);
+            let last = self.current.take().or(self.kept.take());
+            if further == 0 {
+                self.kept.replace(last);
+                return true;
             }
-            self.at.set((self.at.get() + further) % self.server.addresses.len());
-            let bare = self.current.take().map(|connection| connection.bare.clone());
-            self.kept.replace(bare.or(self.kept.take()).filter(|_| further == 0));
+            let begun = || Some(self.logins.borrow().get(&self.place())?.1.clone());
+            let reached = last.map(|last| last.reached.clone()).or_else(begun);
+            if let Some(failed) = reached.and_then(|reached| *reached.lock()) {
+                self.hosts[self.at.get()].blame(failed);
+            }
+            self.at.update(|at| (at + further) % self.hosts.len());
+            self.round.update(|round| round + usize::from(self.at.get() == 0));
         }
         is_current
     }
@@ -271,19 +296,18 @@ impl Link {
     }
 }
 
-/// Gets a token at the address `at`: on the connection that was `kept`, or on a new one. A server that says nothing at all for `limit` is given
-/// up, and sooner for another address of its name if the link `is_new`. One that answers may take its time for the password.
+/// Gets a token at the address `at`: on the connection that was `kept`, or on a new one. A server that says nothing at
+/// all for `limit` is given up; one that does may take its time for the password.
 async fn log_in(
     server: Server,
     at: usize,
     reached: Reached,
-    is_new: bool,
     limit: Duration,
     kept: Option<Channel>,
 ) -> Result<Arc<Connection>, Fault> {
     let (address, credentials) = (&server.addresses[at], &server.credentials);
     let peer = address.to_string();
-    let bare = kept.map_or_else(|| lazy(address, &server.options, reached), Ok);
+    let bare = kept.map_or_else(|| lazy(address, &server.options, reached.clone()), Ok);
     let bare = bare.map_err(Fault::Unusable)?;
     let given = credentials
         .current(server.options.connect_timeout)
@@ -298,28 +322,10 @@ async fn log_in(
         client.map_err(|error| fault::sort(&error, &peer, credentials))
     };
     let mut token = None;
-    let may_choose = is_new && address.host.parse::<IpAddr>().is_err();
-    if given.user.is_some() || may_choose {
-        let overdue = async {
-            sleep(limit / 4).await;
-            if !may_choose || Host::of(&address.host, address.port).untried() < 2 {
-                sleep(limit - limit / 4).await;
-            }
-        };
-        let mut client = client_of(&bare).await?;
-        let answer = tokio::select! {
-            answer = client.status() => answer,
-            () = overdue => return Err(fault::silent(&peer, limit)),
-        };
-        // Any answer of etcd will do: what is wrong, the next exchange will tell.
-        if let Err(error) = answer
-            && let fault @ Fault::Unusable(_) = fault::sort(&error, &peer, credentials)
-            && may_choose
-        {
-            return Err(fault);
-        }
-    }
     if let Some(user) = given.user {
+        // Any answer will do: what is wrong, the login will tell.
+        let answered = timeout(limit, client_of(&bare).await?.status()).await;
+        let _ = answered.map_err(|_| fault::silent(&peer, limit))?;
         let password = given.password.as_ref().map_or("", |password| password.reveal());
         let mut auth = client_of(&with_headers(bare.clone(), None)).await?.auth_client();
         let login = timeout(LONGEST_LOGIN, auth.authenticate(user, password.to_owned())).await;
@@ -338,5 +344,10 @@ async fn log_in(
     let channel = with_headers(bare.clone(), token);
     let client = client_of(&channel).await?;
     // It has a dozen parts, and each exchange would have a copy of all.
-    Ok(Arc::new(Connection { client, channel, bare }))
+    Ok(Arc::new(Connection {
+        client,
+        channel,
+        bare,
+        reached,
+    }))
 }

@@ -96,13 +96,12 @@ impl Link {
                         return answer;
                     }
                 },
-                () = sleep(self.soon.get()), if lane == Lane::Renewal => None,
+                () = sleep(self.soon.get()), if lane == Lane::Renewal && count < SENDINGS => None,
             };
             let is_silent = fault.is_none();
             match fault {
                 Some(_) if !under_way.is_empty() => continue,
                 Some(fault) if count > 1 => return Err(fault),
-                None if count >= SENDINGS => return Err(self.peer.silence(self.soon.get() * SENDINGS as u32)),
                 None => self.go_on(None, sent),
                 Some(_) => {}
             }
