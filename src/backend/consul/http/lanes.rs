@@ -10,6 +10,7 @@ use crate::error::Kind;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use reqwest::{Client, Method, RequestBuilder};
+use std::cell::Cell;
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -42,10 +43,17 @@ enum Route {
 pub struct Way {
     pub client: Client,
     /// The right to the lasting one.
-    pub turn: Option<Rc<OwnedSemaphorePermit>>,
+    turn: Option<Rc<OwnedSemaphorePermit>>,
+    /// Who has answered.
+    pub from: Cell<Option<IpAddr>>,
 }
 
 impl Way {
+    pub fn new(client: Client, turn: Option<OwnedSemaphorePermit>) -> Self {
+        let (turn, from) = (turn.map(Rc::new), Cell::new(None));
+        Self { client, turn, from }
+    }
+
     /// The answer, and who gave it. On the lasting connection the exchange goes on if its caller leaves: to drop it would close the connection.
     pub async fn send(&self, request: RequestBuilder) -> reqwest::Result<(Reply, Option<IpAddr>)> {
         let Some(turn) = self.turn.clone() else {
@@ -102,7 +110,8 @@ impl Link {
             match fault {
                 Some(_) if !under_way.is_empty() => continue,
                 Some(fault) if count > 1 => return Err(fault),
-                None => self.go_on(None, sent),
+                // Other connections may lead to an agent that answers.
+                None => self.go_on(self.lasting_at.get().filter(|_| count == 1), sent),
                 Some(_) => {}
             }
             if is_silent || has_tried_lasting {
@@ -145,15 +154,15 @@ impl Link {
             Route::Brief => (self.brief.borrow().clone(), None),
             Route::New => (self.new_client(1, None), None),
         };
-        let way = Way {
-            client,
-            turn: turn.map(Rc::new),
-        };
+        let way = Way::new(client, turn);
         let answer = self.exchange(&way, method, path, body, self.patience).await;
         let by_lasting = way.turn.is_some();
         if answer.is_ok() {
             let is_over = |trouble: &Trouble| is_new || by_lasting != (*trouble == Trouble::New);
             self.trouble.update(|trouble| trouble.filter(|it| !is_over(it)));
+            if is_new || by_lasting {
+                self.lasting_at.set(way.from.get());
+            }
             if is_new {
                 self.lasting.replace(way.client);
                 self.lasting_turn.replace(Arc::new(Semaphore::new(1)));

@@ -25,6 +25,7 @@ use lanes::{Trouble, Way};
 use reqwest::{Client, Method, StatusCode};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
+use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -69,6 +70,7 @@ pub struct Link {
     /// One connection that is open from the first exchange on, also when the server has none left to give.
     lasting: RefCell<Client>,
     lasting_turn: RefCell<Arc<Semaphore>>,
+    lasting_at: Cell<Option<IpAddr>>,
     /// Those beside it while that one is busy, and for blocking queries.
     brief: RefCell<Client>,
     trouble: Cell<Option<Trouble>>,
@@ -113,6 +115,7 @@ impl Link {
         Ok(Self {
             lasting: RefCell::new(client(1, None, patience)?),
             lasting_turn: RefCell::new(Arc::new(Semaphore::new(1))),
+            lasting_at: Cell::new(None),
             brief: RefCell::new(client(CALLS, Some(IDLE), patience)?),
             trouble: Cell::new(None),
             calls: Turns::new(CALLS),
@@ -206,9 +209,8 @@ impl Link {
         let path = format!("{path}&index={}&wait={}ms", index.max(1), wait.as_millis().max(1));
         // The server adds up to a sixteenth, so that not all clients come back at once.
         let limit = wait + wait / 16 + self.patience;
-        let (client, turn) = (self.brief.borrow().clone(), None);
-        self.exchange(&Way { client, turn }, Method::GET, &path, Vec::new(), limit)
-            .await
+        let way = Way::new(self.brief.borrow().clone(), None);
+        self.exchange(&way, Method::GET, &path, Vec::new(), limit).await
     }
 
     async fn exchange(
@@ -260,6 +262,7 @@ impl Link {
             self.go_on(None, begun);
             self.peer.failure(error, limit)
         })?;
+        way.from.set(from);
         let (status, body) = (reply.status, &reply.body);
         match fault::is_of_use(&reply) {
             true => self.addresses.prefer(from),
