@@ -97,6 +97,8 @@ impl Link {
                 Some((answer, by_lasting)) = under_way.next() => match answer {
                     // It never left, for want of a connection: another one may be open. What a renewal asks may be asked twice.
                     Err(fault) if is_about_the_way(&fault) && (!fault.unanswered || lane == Lane::Renewal) => Some(fault),
+                    // That may be a gateway's word, and an agent may still answer another sending.
+                    Err(fault) if !under_way.is_empty() && fault.denied.is_empty() => continue,
                     answer => {
                         if answer.is_ok() && by_lasting && !under_way.is_empty() {
                             self.trouble.set(Some(Trouble::New));
