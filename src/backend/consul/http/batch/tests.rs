@@ -26,7 +26,10 @@ fn answers(count: usize, refused: &str) -> (Vec<bool>, usize) {
     let link = Rc::new(link.unwrap());
     let (calls, mut asked) = mpsc::unbounded_channel::<crate::backend::interleavings::Call<Reply>>();
     link.simulate(calls);
-    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .build()
+        .unwrap();
     LocalSet::new().block_on(&runtime, async {
         let mut messages = 0;
         let serve = async {
