@@ -13,6 +13,8 @@ const port = require("./port.js")
 const { MachineLock } = require("./machine.js")
 const { clearTimeout, setImmediate, setTimeout } = require("./timing.js")
 
+const hashOf = (text) => createHash("sha256").update(text).digest("hex")
+
 /**
  * A lock `lpm:` for a lock folder. Whoever takes the folder takes this first, so the processes of one user wait in line and without polling. Beside the lock
  * table there is a note about each folder that the addon keeps. If the note is there, but nobody keeps the folder, its maker is dead.
@@ -39,12 +41,14 @@ class FolderLock {
     constructor (folder) {
         // Services and containers with file systems of their own have other folders by the same path.
         const { dev, ino, birthtimeNs } = fs.statSync(path.dirname(folder), { bigint: true })
-        const hash = createHash("sha256").update(`${dev} ${ino} ${path.basename(folder)}`).digest("hex")
+        const hash = hashOf(`${dev} ${ino} ${path.basename(folder)}`)
+        // One mount of NFS or FUSE can show several folders with the same number, and has no such times.
+        const which = birthtimeNs || hashOf(fs.realpathSync.native(path.dirname(folder))).slice(0, 16)
         this.isHeld  = false
         this.#folder = folder
         // A new folder often gets the number of one that was deleted, in which somebody may still try to lock the file. The note is found without the time,
         // which changes when a container writes to a folder of its image for the first time.
-        this.#lock   = new MachineLock("lpm:files", `file-${hash}-${birthtimeNs}`, folder)
+        this.#lock   = new MachineLock("lpm:files", `file-${hash}-${which}`, folder)
         this.#lock.ended = () => this.#forgetRequest()
         this.#lock.openNow()
         this.#note   = path.join(path.dirname(this.#lock.path), "files", hash)
@@ -194,7 +198,9 @@ function keepFresh (folder, { update, stale }, compromised) {
     end()
 }
 
-/** Resolves in the next turn of the event loop, also under fake timers. */
-const nextTurn = () => new Promise((resolve) => { setImmediate(resolve) })
+let lastTurn = Promise.resolve()
+
+/** Resolves in a turn of the event loop that no other caller gets, also under fake timers: the timers that keep folders fresh run in between. */
+const nextTurn = () => lastTurn = lastTurn.then(() => new Promise((resolve) => { setImmediate(resolve) }))
 
 module.exports = { FolderLock, clearFolder, keepFresh, nextTurn }

@@ -616,6 +616,29 @@ describe("what the original cannot do", () => {
         assert.equal(await isKept, true)
     })
 
+    test("of many calls at once, each tries in a turn of its own", async (t) => {
+        const [ one, other ] = [ place(t), place(t) ]
+        const steps = []
+        t.mock.method(fs, "mkdirSync", (path, options) => {
+            if (path.endsWith(".lock")) {
+                steps.push("try")
+                setImmediate(() => steps.push("turn"))
+            }
+            return mkdirSync(path, options)
+        })
+        const releases = await Promise.all([ one, other ].map(({ file }) => lockfile.lock(file, { realpath: false })))
+        await Promise.all(releases.map((release) => release()))
+        assert.notEqual(steps[1], "try", steps.join())
+    })
+
+    test("files of one name are two locks, although their folders show the same number", onLinux, (t) => {
+        const [ one, other ] = [ place(t), place(t) ]
+        const isParent = (path) => path === one.parent || path === other.parent
+        t.mock.method(fs, "statSync", (path, options) => Object.assign(statSync(path, options), isParent(path) && { ino: 1n, birthtimeNs: 0n }))
+        for (const release of [ lockfile.lockSync(one.file), lockfile.lockSync(other.file) ])
+            release()
+    })
+
     test("a stale that is no number counts as the default", async (t) => {
         await (await lockfile.lock(place(t).file, { stale: "10s", update: "1s" }))()
     })
