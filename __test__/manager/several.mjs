@@ -280,7 +280,8 @@ export function several (world) {
         const mutex = await opened(t, world.url(all[1]))
         await mutex.acquire()
         const waiting = rejection(one.lock(all))
-        await other.query()
+        // A thief that came before the first one is held would only be waited for.
+        await waitFor(async () => (await one.query()).pending.some(({ name }) => name === all[1]) && one.isHeld(all[0]), { what: "the first to be held" })
         const thief = await other.lock(all[0], { steal: true })
         assert.equal((await waiting).code, "ERR_LOCK_LOST")
         await mutex.release()
