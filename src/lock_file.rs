@@ -1,13 +1,15 @@
 //! Lock folders in the manner of proper-lockfile, kept fresh: whoever made the folder `<file>.lock` holds the lock, and shows by the folder's
-//! modification time that it lives. A thread for each folder does so here: neither a busy event loop nor another, hanging file system delays it.
+//! modification time that it lives. One thread does so here for all folders, so a busy event loop does not delay it. Nor does a file system that
+//! is slow or hangs: while all threads wait for one, another is started.
 
 use crate::error::{Error, Kind};
-use parking_lot::{Condvar, Mutex};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::fs::{File, FileTimes, Metadata, OpenOptions, TryLockError};
 use std::io;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -26,8 +28,70 @@ pub struct LockFile {
 struct Kept {
     path: PathBuf,
     folder: File,
-    is_over: Mutex<bool>,
-    over: Condvar,
+    is_over: AtomicBool,
+}
+
+/// The next update of a folder.
+struct Update {
+    kept: Arc<Kept>,
+    pace: Pace,
+    due: Instant,
+    /// When the last one succeeded, and what the folder was after it.
+    updated: Instant,
+    last: Metadata,
+    compromised: Box<dyn FnOnce(Error) + Send>,
+}
+
+struct Schedule {
+    /// Those that are not under way.
+    updates: Vec<Update>,
+    /// How many threads are not in an update.
+    idle: usize,
+}
+
+static SCHEDULE: Mutex<Schedule> = Mutex::new(Schedule {
+    updates: Vec::new(),
+    idle: 0,
+});
+static CHANGED: Condvar = Condvar::new();
+
+impl Schedule {
+    fn provide_thread(&mut self) -> io::Result<()> {
+        if self.idle == 0 {
+            let thread = thread::Builder::new().name("ipc-mutex file".into());
+            thread.stack_size(STACK).spawn(work)?;
+            self.idle = 1;
+        }
+        Ok(())
+    }
+}
+
+/// Does the updates that are due. Ends when there is none, unless it is the only idle thread.
+fn work() {
+    let mut schedule = SCHEDULE.lock();
+    loop {
+        let dues = schedule.updates.iter().map(|update| update.due);
+        match dues.zip(0..).min() {
+            Some((due, at)) if due <= Instant::now() => {
+                let update = schedule.updates.swap_remove(at);
+                schedule.idle -= 1;
+                if !schedule.updates.is_empty() {
+                    // Without another thread, the others have to wait for this update.
+                    let _ = schedule.provide_thread();
+                }
+                let next = MutexGuard::unlocked(&mut schedule, || update.run());
+                schedule.updates.extend(next.filter(|next| !next.kept.is_over()));
+                schedule.idle += 1;
+            }
+            _ if schedule.idle > 1 => {
+                schedule.idle -= 1;
+                CHANGED.notify_one();
+                return;
+            }
+            Some((due, _)) => drop(CHANGED.wait_until(&mut schedule, due)),
+            None => CHANGED.wait(&mut schedule),
+        }
+    }
 }
 
 /// How often to set the time, and after which time without success others take the folder for abandoned.
@@ -50,7 +114,7 @@ impl LockFile {
     /// Keeps a folder fresh that this process has just made.
     ///
     /// # Errors
-    /// If the folder cannot be opened or no thread started. `compromised` is called once, from that thread, if the folder stops being this one or
+    /// If the folder cannot be opened or no thread started. `compromised` is called once, from another thread, if the folder stops being this one or
     /// could not be updated for as long as others wait.
     pub fn keep(path: &Path, pace: Pace, compromised: impl FnOnce(Error) + Send + 'static) -> io::Result<Self> {
         let folder = open(path)?;
@@ -58,15 +122,20 @@ impl LockFile {
         let kept = Arc::new(Kept {
             path: path.to_owned(),
             folder,
-            is_over: Mutex::new(false),
-            over: Condvar::new(),
+            is_over: AtomicBool::new(false),
         });
-        let last = kept.folder.metadata()?;
-        let worker = Arc::clone(&kept);
-        thread::Builder::new()
-            .name("ipc-mutex file".into())
-            .stack_size(STACK)
-            .spawn(move || worker.run(last, pace, compromised))?;
+        let (last, updated) = (kept.folder.metadata()?, Instant::now());
+        let mut schedule = SCHEDULE.lock();
+        schedule.provide_thread()?;
+        schedule.updates.push(Update {
+            kept: Arc::clone(&kept),
+            pace,
+            due: updated + pace.after(&last),
+            updated,
+            last,
+            compromised: Box::new(compromised),
+        });
+        CHANGED.notify_one();
         Ok(Self {
             kept,
             process: std::process::id(),
@@ -86,8 +155,9 @@ impl LockFile {
 
 impl Drop for LockFile {
     fn drop(&mut self) {
-        *self.kept.is_over.lock() = true;
-        self.kept.over.notify_all();
+        self.kept.is_over.store(true, Ordering::SeqCst);
+        let mut schedule = SCHEDULE.lock();
+        schedule.updates.retain(|update| !Arc::ptr_eq(&update.kept, &self.kept));
     }
 }
 
@@ -138,36 +208,31 @@ fn clear_found(path: &Path, modified: u64) -> io::Result<()> {
     Ok(())
 }
 
-impl Kept {
-    fn run(&self, mut last: Metadata, pace: Pace, compromised: impl FnOnce(Error)) {
-        let mut updated = Instant::now();
-        let mut pause = pace.after(&last);
-        loop {
-            if self.is_over_after(pause) {
-                return;
+impl Update {
+    /// Gives the next one, unless the folder is lost.
+    fn run(mut self) -> Option<Self> {
+        let pause = match self.kept.update(&mut self.last) {
+            Ok(()) => {
+                self.updated = Instant::now();
+                self.pace.after(&self.last)
             }
-            pause = match self.update(&mut last) {
-                Ok(()) => {
-                    updated = Instant::now();
-                    pace.after(&last)
+            Err(Failed::Passing(_)) if self.updated.elapsed() <= self.pace.stale => AGAIN,
+            Err(Failed::Passing(error) | Failed::Gone(error)) => {
+                // Who releases the lock removes the folder: that is no news.
+                if !self.kept.is_over() {
+                    (self.compromised)(error);
                 }
-                Err(Failed::Passing(_)) if updated.elapsed() <= pace.stale => AGAIN,
-                Err(Failed::Passing(error) | Failed::Gone(error)) => {
-                    // Who releases the lock removes the folder: that is no news.
-                    if !*self.is_over.lock() {
-                        compromised(error);
-                    }
-                    return;
-                }
-            };
-        }
+                return None;
+            }
+        };
+        self.due = Instant::now() + pause;
+        Some(self)
     }
+}
 
-    fn is_over_after(&self, pause: Duration) -> bool {
-        let until = Instant::now() + pause;
-        let mut is_over = self.is_over.lock();
-        while !*is_over && !self.over.wait_until(&mut is_over, until).timed_out() {}
-        *is_over
+impl Kept {
+    fn is_over(&self) -> bool {
+        self.is_over.load(Ordering::SeqCst)
     }
 
     /// Sets the time, if the folder is this one and nobody else has set its time.
@@ -216,125 +281,4 @@ fn time(of: &Metadata) -> (i64, i64) {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use std::sync::mpsc::{self, Receiver};
-
-    struct World {
-        parent: PathBuf,
-        path: PathBuf,
-        file: Option<LockFile>,
-        news: Receiver<Error>,
-    }
-
-    #[test]
-    fn the_pause_before_an_update_counts_from_the_time_of_the_folder() {
-        let (update, path) = (
-            Duration::from_secs(4000),
-            std::env::temp_dir().join(format!("ipc-mutex-pace-{}", std::process::id())),
-        );
-        let (pace, file) = (
-            Pace {
-                update,
-                stale: 2 * update,
-            },
-            File::create(&path).unwrap(),
-        );
-        std::fs::remove_file(path).unwrap();
-        for (age, pauses) in [(update / 2, 1900..=2001), (2 * update, 1000..=1000)] {
-            file.set_modified(SystemTime::now() - age).unwrap();
-            assert!(pauses.contains(&pace.after(&file.metadata().unwrap()).as_secs()));
-        }
-    }
-
-    fn world(name: &str, update: u64) -> World {
-        let parent = std::env::temp_dir().join(format!("ipc-mutex-lock-file-{name}-{}", std::process::id()));
-        let path = parent.join("a.lock");
-        std::fs::create_dir_all(&path).unwrap();
-        let (sender, news) = mpsc::channel();
-        let pace = Pace {
-            update: Duration::from_millis(update),
-            stale: Duration::from_secs(3600),
-        };
-        let file = LockFile::keep(&path, pace, move |error| sender.send(error).unwrap()).unwrap();
-        World {
-            parent,
-            path,
-            file: Some(file),
-            news,
-        }
-    }
-
-    impl Drop for World {
-        fn drop(&mut self) {
-            self.file = None;
-            let _ = std::fs::remove_dir_all(&self.parent);
-        }
-    }
-
-    #[test]
-    fn the_time_goes_on_by_itself() {
-        let world = world("fresh", 5);
-        let first = world.path.metadata().unwrap();
-        while time(&world.path.metadata().unwrap()) <= time(&first) {
-            thread::yield_now();
-        }
-        assert!(world.news.try_recv().is_err());
-    }
-
-    #[test]
-    fn a_folder_that_is_gone_or_not_ours_is_told_once() {
-        let world = world("gone", 5);
-        std::fs::remove_dir(&world.path).unwrap();
-        assert!(world.news.recv().unwrap().message.contains("ENOENT"));
-        assert!(world.news.recv().is_err());
-
-        let world = self::world("other", 5);
-        // The new folder is there at once: only the open one's number tells them apart.
-        std::fs::create_dir(world.parent.join("b.lock")).unwrap();
-        std::fs::rename(world.parent.join("b.lock"), &world.path).unwrap();
-        assert!(world.news.recv().unwrap().message.contains("stale threshold"));
-        world.file.as_ref().unwrap().remove();
-        assert!(world.path.exists(), "somebody else's folder was removed");
-    }
-
-    #[test]
-    fn a_time_that_somebody_else_set_is_told() {
-        let world = world("time", 5);
-        let other = File::open(&world.path).unwrap();
-        other
-            .set_times(FileTimes::new().set_modified(SystemTime::UNIX_EPOCH))
-            .unwrap();
-        assert!(world.news.recv().unwrap().message.contains("stale threshold"));
-    }
-
-    #[test]
-    fn only_the_folder_that_was_found_abandoned_is_cleared_away() {
-        let world = world("clear", 3_600_000);
-        let set = |path: &Path, time| File::open(path).unwrap().set_times(FileTimes::new().set_modified(time));
-        set(&world.path, SystemTime::UNIX_EPOCH).unwrap();
-        assert!(clear(&world.path, 0));
-        assert!(world.path.exists(), "the folder of a living process was removed");
-
-        let other = world.parent.join("b.lock");
-        std::fs::create_dir(&other).unwrap();
-        assert!(clear(&other, 0));
-        assert!(other.exists(), "a newer folder was removed");
-        set(&other, SystemTime::UNIX_EPOCH).unwrap();
-        assert!(clear(&other, 0));
-        assert!(!other.exists());
-        // Whoever was quicker may have made a new one, which the slower one must not remove in another way.
-        assert!(clear(&other, 0));
-    }
-
-    #[test]
-    fn a_released_folder_is_no_news() {
-        let mut world = world("released", 1);
-        let file = world.file.take().unwrap();
-        file.remove();
-        assert!(!world.path.exists());
-        drop(file);
-        // The thread ends and drops its end of the channel. It may have seen the removal first, between the two lines above.
-        assert!(world.news.recv().map_or(true, |error| error.message.contains("ENOENT")));
-    }
-}
+mod tests;

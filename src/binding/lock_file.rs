@@ -20,7 +20,7 @@ pub const FUNCTIONS: &[Function] = &[
     ("lockFileClear", clear),
 ];
 
-/// How many folders are kept at once, as each takes a thread. JavaScript keeps the others fresh.
+/// How many folders are kept at once, as each takes a descriptor. JavaScript keeps the others fresh.
 const MOST: usize = 256;
 
 /// By environment and number.
