@@ -737,3 +737,32 @@ test("the pause before an update counts from the time that the folder was given"
     assert.ok(steps.slice(0, second).filter((step) => step === "look").length >= 3, steps.join())
     await release()
 })
+
+test("many locks share a thread", onLinux, (t) => {
+    const { file } = place(t)
+    const threads = () => fs.readdirSync("/proc/self/task").length
+    const lock = (number) => lockfile.lockSync(`${file}${number}`, { realpath: false, stale: HOUR })
+    const releases = [ lock(0) ]
+    const before = threads()
+    while (releases.length < 100)
+        releases.push(lock(releases.length))
+    const more = threads() - before
+    releases.forEach((release) => release())
+    assert.ok(more < 10, `${more} more threads`)
+})
+
+test("a process that stood still between making the folder and keeping it does not hold the lock", onLinux, (t) => {
+    const { file, folder } = place(t)
+    const { utimesSync } = fs
+    const stale = 2000
+    const stopped = t.mock.method(fs, "utimesSync", (...args) => {
+        utimesSync(...args)
+        standStill(stale + 1)
+        // As a process of another user does.
+        rmdirSync(folder)
+        mkdirSync(folder)
+    })
+    assert.throws(() => lockfile.lockSync(file, { stale }), code("ELOCKED"))
+    stopped.mock.restore()
+    assert.ok(existsSync(folder), "the other's folder was removed")
+})

@@ -37,12 +37,21 @@ class Held {
         this.isRemoved = false
     }
 
-    /** The folder is made. */
-    begin () {
-        locks.set(this.folder, this)
+    /**
+     * The folder is made.
+     * @param {() => boolean} isNew whether nobody can have taken it for abandoned yet
+     * @returns whether the lock is held
+     */
+    begin (isNew) {
         const { options, folder } = this
         const lost = AsyncResource.bind((message) => this.#compromised(new Error(message)))
         const stop = options.fs === nodeFs ? keepFresh(folder, options, lost) : undefined
+        // Only from now on can others tell a stopped process from a dead one.
+        if (stop !== undefined && !isNew()) {
+            stop()
+            return false
+        }
+        locks.set(folder, this)
         this.isKept = stop !== undefined
         if (this.isKept) {
             this.#stop = stop
@@ -53,6 +62,7 @@ class Held {
             this.#updateAfter(this.#untilUpdate(), performance.now())
         }
         watchExit(this.isKept)
+        return true
     }
 
     /** The folder is about to be removed. If the process exits before that is done, the addon does it. Whoever waits is let in by `left`. */

@@ -55,20 +55,24 @@ function* look (folder, { stale }, machine) {
 function* enter (lock) {
     const { file, folder, machine, options } = lock
     const taken = () => failure("ELOCKED", "Lock file is already being held", { file })
+    const missed = () => {
+        lock.hasMissed = true
+        return taken()
+    }
     lock.hasMissed = false
     if (machine !== undefined && !machine.take())
         throw taken()
-    if (!(yield* make(folder, options))) {
+    let isNew = yield* make(folder, options)
+    if (!isNew()) {
         // If the other's folder has gone meanwhile, or was abandoned, there is one more try.
         const found = yield* look(folder, options, machine)
         if (found === "taken")
             throw taken()
         if (found !== "free" && !(options.fs === nodeFs && clearFolder(folder, found.mtimeMs)))
             yield* remove(folder)
-        if (!(yield* make(folder, options))) {
-            lock.hasMissed = true
-            throw taken()
-        }
+        isNew = yield* make(folder, options)
+        if (!isNew())
+            throw missed()
     }
     try {
         // In the same turn, if that can be done: a busy event loop keeps no folder fresh.
@@ -82,7 +86,8 @@ function* enter (lock) {
         throw error
     }
     // No code of the program runs before the folder is kept fresh.
-    lock.begin()
+    if (!lock.begin(isNew))
+        throw missed()
 }
 
 function* mark (lock) {
@@ -92,7 +97,7 @@ function* mark (lock) {
     Object.assign(lock, { ino, times: [ mtime ] })
 }
 
-/** @returns whether the folder is made, and so new that nobody can have taken it for abandoned since */
+/** @returns {() => boolean} tells whether the folder was made, and is so new that nobody can have taken it for abandoned since */
 function* make (folder, { stale, fs }) {
     const began = performance.now()
     try {
@@ -101,12 +106,12 @@ function* make (folder, { stale, fs }) {
             fs.mkdirSync(folder)
         else
             yield [ "mkdir", folder ]
-        return performance.now() - began < stale
+        return () => performance.now() - began < stale
     }
     catch (error) {
         if (error.code !== "EEXIST")
             throw error
-        return false
+        return () => false
     }
 }
 
