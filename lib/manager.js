@@ -5,7 +5,7 @@ const { debuglog, inspect } = require("node:util")
 const errors = require("./errors.js")
 const settings = require("./settings.js")
 const { createModel } = require("./models/index.js")
-const { microtask, now, setImmediate } = require("./timing.js")
+const { now } = require("./timing.js")
 
 const debug = debuglog("ipc-mutex")
 
@@ -38,6 +38,8 @@ const ANCHOR = "anchor"
  * room for 64 ids for each of its threads, and for as many texts, of which a name may need two.
  */
 const SPARE = Object.freeze({ spm: 0, mpm: 16, lpm: 16, rpm: 0 }), SPARE_PGSQL = 256
+/** On a server, so many are closed together: a step of its own after each name costs 2 % of a pair on Redis. */
+const SLACK = 16
 
 /** Locks by name, as far as the URL reaches. See index.d.ts. */
 class LockManager extends EventEmitter {
@@ -89,9 +91,7 @@ class LockManager extends EventEmitter {
         if (Session === undefined)
             load()
         const { isPgsql, model } = this.#place
-        // On a server, sessions close while it works on the next request, which mostly follows at once.
-        this.#sessions ??= new Sessions((name, idle) => this.#session(name, idle), isPgsql ? SPARE_PGSQL : SPARE[model],
-            model === "rpm" ? setImmediate : microtask)
+        this.#sessions ??= new Sessions((name, idle) => this.#session(name, idle), isPgsql ? SPARE_PGSQL : SPARE[model], model === "rpm" ? SLACK : 0)
         const anchor = new Session(this, this.#place.urlOf(ANCHOR), { model, id: ANCHOR }, undefined, false)
         anchor.model = createModel(anchor, this.#options)
         if (model !== "spm") {
@@ -164,8 +164,8 @@ class LockManager extends EventEmitter {
             const group = this.#detector?.group()
             const send = (its) => (each, rest) => this.#send(each, its, rest)
             const asking = group === undefined ? send : (its) => (...args) => group.ask(() => send(its)(...args))
-            // A thief takes each lock anyway. Of those who try the same names, one must get them: the first name decides who.
-            const ahead = this.#place.model === "rpm" && !given.steal ? { attempt: asking("TRY_LOCK"), from: kind === "LOCK" ? 0 : 1 } : undefined
+            // A thief takes each lock anyway.
+            const ahead = this.#place.model === "rpm" && !given.steal ? kind === "TRY_LOCK" || asking("TRY_LOCK") : undefined
             const taken = several.takeAll(inOrder(name, this.#place), given, asking(kind), ahead, group?.held)
             group?.promised(taken)
             return taken

@@ -1,11 +1,13 @@
 // How often a manager asks its server.
 import { test } from "node:test"
 import assert from "node:assert/strict"
+import { channel } from "node:diagnostics_channel"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { consul, etcd, postgres, redis } from "../support/servers.mjs"
 import { fastest } from "../servers/fastest.mjs"
 import { LockManager } from "./world.mjs"
+import { tryAll } from "../../lib/manager/several.js"
 
 watchLeaks({ grace: 120_000 })
 
@@ -13,7 +15,7 @@ watchLeaks({ grace: 120_000 })
 const DELAY = 100
 
 for (const [ name, start ] of Object.entries({ redis, postgres, etcd, consul }))
-    test(`${name}: several names that are free take as long as one, or as two if they are tried`, async (t) => {
+    test(`${name}: several names that are free take as long as one`, async (t) => {
         const server = await start(t)
         const proxy = await startProxy(server, t)
         const locks = new LockManager(server.url("", { connect_timeout: 30 }, proxy.port))
@@ -32,9 +34,41 @@ for (const [ name, start ] of Object.entries({ redis, postgres, etcd, consul }))
         const one = await fastest(0, () => took(names[0]))
         const all = await fastest(2 * one, () => took(names))
         assert.ok(all < 4 * one, `${all} ms for ${names.length} names, ${one} ms for one`)
-        const tried = await fastest(3 * one, () => took(names, "tryLock"))
-        assert.ok(tried < 6 * one, `${tried} ms to try ${names.length} names, ${one} ms for one`)
+        const tried = await fastest(2 * one, () => took(names, "tryLock"))
+        assert.ok(tried < 4 * one, `${tried} ms to try ${names.length} names, ${one} ms for one`)
     })
+
+test("tryLock() asks for all names before the first answer", async (t) => {
+    const locks = new LockManager((await redis(t)).url("", { connect_timeout: 30 }))
+    t.after(() => locks.close())
+    await locks.open()
+    const start = channel("tracing:ipc-mutex:acquire:start")
+    const asked = t.mock.fn()
+    start.subscribe(asked)
+    const call = locks.tryLock([ "a", "b", "c" ])
+    start.unsubscribe(asked)
+    await (await call).release()
+    assert.equal(asked.mock.callCount(), 3)
+})
+
+test("of calls that try common names at once, one gets all of its own, in whatever order the server gets their requests", async () => {
+    let seed = 1
+    const below = (limit) => (seed = seed * 48271 % 2147483647) % limit
+    for (let run = 0; run < 1500; run++) {
+        const held = new Set(), underWay = []
+        const send = (step) => new Promise((resolve) => { underWay.push(() => resolve(step())) })
+        const attempt = (name) => send(() => held.has(name) ? null : held.add(name) && { release: () => send(() => held.delete(name)) })
+        const orders = [ [ "ab", "ab" ], [ "abc", "abc", "abc" ], [ "acd", "bcd" ] ][run % 3]
+        const calls = Promise.all(orders.map((order) => tryAll([ ...order ], attempt)))
+        while (underWay.length > 0) {
+            underWay.splice(below(underWay.length), 1)[0]()
+            await new Promise(setImmediate)
+        }
+        const won = (await calls).filter((locks) => locks !== null)
+        assert.deepEqual(won.map(({ length }) => length), [ orders[0].length ], `run ${run}`)
+        assert.equal(held.size, orders[0].length, `run ${run}`)
+    }
+})
 
 test("redis: what a lock costs does not grow with the number of others that the process holds", async (t) => {
     const server = await redis(t)

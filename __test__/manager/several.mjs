@@ -75,15 +75,17 @@ export function several (world) {
                 await (await one.lock(rest)).release()
             await lock.release()
         }
-        const set = await other.tryLock(all)
-        const [ first, ...behind ] = set.names
-        await set.release()
-        const lock = await one.lock(first)
-        // Else of two who try the same names, each could be in the other's way.
-        const [ failed, ...free ] = await Promise.all([ other.tryLock(all), ...behind.map((name) => one.tryLock(name)) ])
-        assert.equal(failed, null)
-        assert.ok(free.every((each) => each !== null), "a call that cannot get the first name keeps nobody from the others")
-        await Promise.all([ lock, ...free ].map((each) => each.release()))
+    })
+
+    test("several: of those who try the same free names at once, one gets them", async (t) => {
+        const managers = [ manager(t, world), manager(t, world), manager(t, world) ]
+        await Promise.all(managers.map((each) => each.open()))
+        for (let round = 0; round < 5; round++) {
+            const all = names()
+            const sets = (await Promise.all(managers.map((each) => each.tryLock(all)))).filter((set) => set !== null)
+            assert.equal(sets.length, 1)
+            await sets[0].release()
+        }
     })
 
     test("several: whatever the order of the names, nobody waits for each other", async (t) => {

@@ -1,6 +1,7 @@
 "use strict"
 
 const { Members } = require("../members.js")
+const { microtask } = require("../timing.js")
 
 /** @typedef {import("../session.js").Session} Session */
 
@@ -11,7 +12,7 @@ const { Members } = require("../members.js")
 class Sessions {
     #create
     #limit
-    #soon
+    #slack
     /** By name. */
     #all = new Map()
     /** Those that nobody uses, longest unused first. */
@@ -23,12 +24,12 @@ class Sessions {
     /**
      * @param {(name: string, idle: (session: Session) => void) => Session} create opens one; it calls `idle` whenever its last user is gone
      * @param {number} limit how many that nobody uses at the moment stay open, for the next to use them
-     * @param {(call: () => void) => void} soon calls a function later, when the others are to be closed
+     * @param {number} slack how many more may gather before they are closed together
      */
-    constructor (create, limit, soon) {
+    constructor (create, limit, slack) {
         this.#create = create
         this.#limit  = limit
-        this.#soon   = soon
+        this.#slack  = slack
     }
 
     /**
@@ -61,9 +62,9 @@ class Sessions {
         // It may be there already, as a tracing subscriber that is told of the end can make a call that ends at once.
         this.#spare.delete(session)
         this.#spare.add(session)
-        if (this.#spare.size > this.#limit && !this.#isTrimming) {
+        if (this.#spare.size > this.#limit + this.#slack && !this.#isTrimming) {
             this.#isTrimming = true
-            this.#soon(this.#trim)
+            microtask(this.#trim)
         }
     }
 

@@ -12,6 +12,8 @@ const ignore = () => {}
 
 /** How long a call waits for the release of what it does not keep (milliseconds). As for one name, see `src/runtime/registry.rs`. */
 const LONGEST_GOODBYE = 1000
+/** How often a try begins anew because others who try were in its way. */
+const ROUNDS = 10
 
 /** Where something is released while the caller waits: for deadlock.js, that is no activity of the caller's flow. */
 const aside = new Context()
@@ -96,8 +98,8 @@ function giveBack (locks, patience = LONGEST_GOODBYE) {
  * @param {Array<string[]>} order see order.js
  * @param {{ timeout?: number, signal?: AbortSignal }} given for all together
  * @param {(name: string, given: object) => Promise<object | null>} take one
- * @param {{ attempt: typeof take, from: number }} [ahead] given where each question is an exchange with a server. Once `from` locks are held,
- *     `attempt` tries all others at once; those behind one that is taken are given back
+ * @param {typeof take | true} [ahead] given where each question is an exchange with a server: tries one; true if `take` does that. All that are not held yet
+ *     are tried at once, and those behind one that is taken are given back
  * @param {(flows: object[]) => void} [held] hears of the holds, as deadlock.js knows them; of none if the call fails
  * @returns {Promise<LockSet | null>} null if one of them was not to be had
  */
@@ -117,11 +119,18 @@ async function takeAll (order, given, take, ahead, held) {
             aborts.listen(lock.signal, () => { controller.abort(holdOf(lock).reason) })
     }
     const ask = (call, [ name ]) => call(name, { ...given, timeout: timeout && Math.max(0, end - now()), total: timeout, signal: controller.signal })
+    // Async: one that throws must not leave those before it without anybody who hears of their failure.
+    const attempt = async (names) => ask(ahead === true ? take : ahead, names)
     try {
+        if (ahead === true) {
+            const locks = await tryAll(order, attempt)
+            if (locks === null)
+                return null
+            locks.forEach(keep)
+        }
         while (taken.length < order.length) {
-            if (ahead !== undefined && taken.length >= ahead.from && taken.length + 1 < order.length) {
-                // Async: one that throws must not leave those before it without anybody who hears of their failure.
-                const { before, behind } = await takeFree(order.slice(taken.length).map(async (names) => ask(ahead.attempt, names)))
+            if (ahead !== undefined && taken.length + 1 < order.length) {
+                const { before, behind } = await takeFree(order.slice(taken.length).map(attempt))
                 released = behind.length === 0 ? undefined : aside.runInAsyncScope(giveBack, undefined, behind)
                 before.forEach(keep)
                 if (taken.length === order.length)
@@ -162,4 +171,30 @@ async function takeFree (attempts) {
     return first < 0 ? { before: locks, behind: [] } : { before: locks.slice(0, first), behind: locks.slice(first).filter((lock) => lock !== null) }
 }
 
-module.exports = { check, takeAll }
+/**
+ * Tries all locks at once. Calls that do so in the same moment may each get a part, and one of them must get all. So a call that has held a part gives up
+ * only if the missing lock is still taken after it has released that part: the last one to release finds it free, and begins anew. Then the first lock
+ * is tried alone, and decides between those who do.
+ * @returns {Promise<object[] | null>}
+ */
+async function tryAll (order, attempt) {
+    for (let round = 0; round < ROUNDS; round++) {
+        const results = await Promise.allSettled(order.slice(0, round === 0 ? undefined : 1).map(attempt))
+        if (results[0].value)
+            results.push(...await Promise.allSettled(order.slice(results.length).map(attempt)))
+        const locks = results.flatMap(({ value }) => value ?? [])
+        if (locks.length === order.length)
+            return locks
+        await giveBack(locks)
+        const failed = results.find(({ status }) => status === "rejected")
+        if (failed !== undefined)
+            throw failed.reason
+        const missing = locks.length === 0 ? null : await attempt(order[results.findIndex(({ value }) => value === null)])
+        if (missing === null)
+            break
+        await giveBack([ missing ])
+    }
+    return null
+}
+
+module.exports = { check, takeAll, tryAll }
