@@ -153,6 +153,19 @@ test("a hold outlasts locked catalogs, for which whoever connects has to wait, a
     await lock.release()
 })
 
+test("a hold outlasts locked catalogs if its session has to draw the first token, because no other can be opened", async (t) => {
+    const server = await postgres(t, { database: "postgres" })
+    const url = () => server.url(freshId(), { ttl: 30, connect_timeout: 4 })
+    const [ held, other ] = [ await opened(t, url()), await opened(t, url()) ]
+    await held.acquire()
+    // Its statements are prepared soon after it is opened.
+    await waitFor(async () => (await server.admin.query("SELECT 1 FROM pg_stat_activity WHERE query LIKE 'WITH w AS%' AND state = 'idle'")).length > 0)
+    await server.admin.query("BEGIN; LOCK TABLE pg_proc, pg_type IN ACCESS EXCLUSIVE MODE")
+    const lock = await other.lock({ timeout: 60_000 }).finally(() => server.admin.query("ROLLBACK"))
+    await lock.release()
+    await held.release()
+})
+
 test("a pooler that has too few sessions is named as the cause", async (t) => {
     const server = await postgres(t)
     const one = await pgbouncer(t, server, { mode: "session", config: [ "default_pool_size = 1" ] })

@@ -77,7 +77,7 @@ pub struct Session {
     client: RefCell<Option<Rc<Client>>>,
     came: Came,
     window: Semaphore,
-    /// Those that are prepared: a dozen at most.
+    /// Those that are prepared: about a dozen.
     statements: RefCell<Vec<(Call, Statement)>>,
     /// What it is called in `pg_stat_activity`, and because of which lock.
     named_for: RefCell<Option<(Key, String)>>,

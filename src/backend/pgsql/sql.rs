@@ -34,7 +34,7 @@ pub struct Call {
 }
 
 impl Call {
-    /// All that a session is asked which holds locks.
+    /// All that a session is asked which holds locks. It draws tokens where no other can be opened, as while a catalog is locked.
     pub fn all() -> impl Iterator<Item = Self> {
         use self::{Mode::*, Verb::*};
         let all = [
@@ -43,6 +43,8 @@ impl Call {
             (Free, Exclusive),
             (Free, Shared),
             (IsAwaited, Shared),
+            (Number, Exclusive),
+            (Token, Exclusive),
         ];
         let shaped = |(verb, mode)| [Shape::Big, Shape::Pair].map(|shape| Self { verb, mode, shape });
         all.into_iter().flat_map(shaped)
