@@ -11,7 +11,7 @@ const path = require("node:path")
 const native = require("./native.js")
 const port = require("./port.js")
 const { MachineLock } = require("./machine.js")
-const { clearTimeout, setImmediate, setTimeout } = require("./timing.js")
+const { clearTimeout, now, setImmediate, setTimeout } = require("./timing.js")
 
 const hashOf = (text) => createHash("sha256").update(text).digest("hex")
 
@@ -198,9 +198,16 @@ function keepFresh (folder, { update, stale }, compromised) {
     end()
 }
 
-let lastTurn = Promise.resolve()
+/** For how long tries follow each other in one turn of the event loop (milliseconds). */
+const SLICE = 5
+let lastTry = Promise.resolve(), sliceEnd = 0
 
-/** Resolves in a turn of the event loop that no other caller gets, also under fake timers: the timers that keep folders fresh run in between. */
-const nextTurn = () => lastTurn = lastTurn.then(() => new Promise((resolve) => { setImmediate(resolve) }))
+/** Resolves when a try may begin, in the order of the calls, also under fake timers. Between slices, the timers run that keep folders fresh. */
+const nextTry = () => lastTry = lastTry.then(async () => {
+    if (now() < sliceEnd)
+        return
+    await new Promise((resolve) => { setImmediate(resolve) })
+    sliceEnd = now() + SLICE
+})
 
-module.exports = { FolderLock, clearFolder, keepFresh, nextTurn }
+module.exports = { FolderLock, clearFolder, keepFresh, nextTry }

@@ -1,6 +1,6 @@
 //! Lock folders in the manner of proper-lockfile, kept fresh: whoever made the folder `<file>.lock` holds the lock, and shows by the folder's
-//! modification time that it lives. One thread does so here for all folders, so a busy event loop does not delay it. Nor does a file system that
-//! is slow or hangs: while all threads wait for one, another is started.
+//! modification time that it lives. Two threads do so here for all folders, so a busy event loop does not delay it. Nor does a file system
+//! that is slow or hangs: before all threads wait for one, another is started.
 
 use crate::error::{Error, Kind};
 use parking_lot::{Condvar, Mutex, MutexGuard};
@@ -8,13 +8,15 @@ use std::fs::{File, FileTimes, Metadata, OpenOptions, TryLockError};
 use std::io;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
 /// How soon a failed update is tried again.
 const AGAIN: Duration = Duration::from_secs(1);
+/// How many threads stay. No thread can begin while the program loads a library, so one goes on while the other waits for that.
+const LASTING: usize = 2;
 const STACK: usize = 128 << 10;
 
 /// A folder that is kept fresh until this is dropped. While it is open, no other folder can get its number, and the kernel's lock on it shows that this
@@ -47,50 +49,58 @@ struct Schedule {
     updates: Vec<Update>,
     /// How many threads are not in an update.
     idle: usize,
+    /// Whether one of them waits for a new thread.
+    is_growing: bool,
 }
 
 static SCHEDULE: Mutex<Schedule> = Mutex::new(Schedule {
     updates: Vec::new(),
     idle: 0,
+    is_growing: false,
 });
 static CHANGED: Condvar = Condvar::new();
 
-impl Schedule {
-    fn provide_thread(&mut self) -> io::Result<()> {
-        if self.idle == 0 {
-            let thread = thread::Builder::new().name("ipc-mutex file".into());
-            thread.stack_size(STACK).spawn(work)?;
-            self.idle = 1;
-        }
-        Ok(())
-    }
+/// Returns when the thread is at work.
+fn start_thread() -> io::Result<()> {
+    let (begun, has_begun) = mpsc::channel();
+    let thread = thread::Builder::new().name("ipc-mutex file".into());
+    thread.stack_size(STACK).spawn(move || {
+        // A thread's first wait needs the loader's lock too.
+        Condvar::new().wait_for(&mut Mutex::new(()).lock(), Duration::ZERO);
+        let mut schedule = SCHEDULE.lock();
+        schedule.idle += 1;
+        let _ = begun.send(());
+        work(schedule);
+    })?;
+    has_begun.recv().map_err(io::Error::other)
 }
 
-/// Does the updates that are due. Ends when there is none, unless it is the only idle thread.
-fn work() {
-    let mut schedule = SCHEDULE.lock();
+/// Does the updates that are due. Ends when there is none, if enough other threads are idle.
+fn work(mut schedule: MutexGuard<Schedule>) {
+    let mut may_grow = true;
     loop {
         let dues = schedule.updates.iter().map(|update| update.due);
         match dues.zip(0..).min() {
             Some((due, at)) if due <= Instant::now() => {
+                if may_grow && schedule.idle == 1 && schedule.updates.len() > 1 && !schedule.is_growing {
+                    (schedule.is_growing, may_grow) = (true, false);
+                    // Without another thread, the others have to wait for this update.
+                    let _ = MutexGuard::unlocked(&mut schedule, start_thread);
+                    schedule.is_growing = false;
+                    continue;
+                }
                 let update = schedule.updates.swap_remove(at);
                 schedule.idle -= 1;
-                if !schedule.updates.is_empty() {
-                    // Without another thread, the others have to wait for this update.
-                    let _ = schedule.provide_thread();
-                }
                 let next = MutexGuard::unlocked(&mut schedule, || update.run());
                 schedule.updates.extend(next.filter(|next| !next.kept.is_over()));
                 schedule.idle += 1;
+                CHANGED.notify_all();
             }
-            _ if schedule.idle > 1 => {
-                schedule.idle -= 1;
-                CHANGED.notify_one();
-                return;
-            }
+            _ if schedule.idle > LASTING => return schedule.idle -= 1,
             Some((due, _)) => drop(CHANGED.wait_until(&mut schedule, due)),
             None => CHANGED.wait(&mut schedule),
         }
+        may_grow = true;
     }
 }
 
@@ -117,17 +127,22 @@ impl LockFile {
     /// If the folder cannot be opened or no thread started. `compromised` is called once, from another thread, if the folder stops being this one or
     /// could not be updated for as long as others wait.
     pub fn keep(path: &Path, pace: Pace, compromised: impl FnOnce(Error) + Send + 'static) -> io::Result<Self> {
+        static STARTED: Mutex<usize> = Mutex::new(0);
         let folder = open(path)?;
         folder.try_lock()?;
+        let mut started = STARTED.lock();
+        while *started < LASTING {
+            start_thread()?;
+            *started += 1;
+        }
+        drop(started);
         let kept = Arc::new(Kept {
             path: path.to_owned(),
             folder,
             is_over: AtomicBool::new(false),
         });
         let (last, updated) = (kept.folder.metadata()?, Instant::now());
-        let mut schedule = SCHEDULE.lock();
-        schedule.provide_thread()?;
-        schedule.updates.push(Update {
+        SCHEDULE.lock().updates.push(Update {
             kept: Arc::clone(&kept),
             pace,
             due: updated + pace.after(&last),
@@ -135,7 +150,7 @@ impl LockFile {
             last,
             compromised: Box::new(compromised),
         });
-        CHANGED.notify_one();
+        CHANGED.notify_all();
         Ok(Self {
             kept,
             process: std::process::id(),

@@ -22,7 +22,7 @@ watchLeaks()
 const require = createRequire(import.meta.url)
 const OURS = "ipc-mutex/proper-lockfile", ORIGINAL = "proper-lockfile"
 const original = require(ORIGINAL)
-const { FolderLock } = require("../../lib/lock-file.js")
+const { FolderLock, keepFresh } = require("../../lib/lock-file.js")
 const { MachineLock } = require("../../lib/machine.js")
 const HOUR = 3_600_000
 const onLinux = { skip: process.platform !== "linux" && "the table of the machine exists on Linux only" }
@@ -738,7 +738,7 @@ test("the pause before an update counts from the time that the folder was given"
     await release()
 })
 
-test("many locks share a thread", onLinux, (t) => {
+test("many locks share their threads", onLinux, (t) => {
     const { file } = place(t)
     const threads = () => fs.readdirSync("/proc/self/task").length
     const lock = (number) => lockfile.lockSync(`${file}${number}`, { realpath: false, stale: HOUR })
@@ -751,18 +751,37 @@ test("many locks share a thread", onLinux, (t) => {
     assert.ok(more < 10, `${more} more threads`)
 })
 
-test("a process that stood still between making the folder and keeping it does not hold the lock", onLinux, (t) => {
-    const { file, folder } = place(t)
-    const { utimesSync } = fs
-    const stale = 2000
-    const stopped = t.mock.method(fs, "utimesSync", (...args) => {
-        utimesSync(...args)
-        standStill(stale + 1)
-        // As a process of another user does.
-        rmdirSync(folder)
-        mkdirSync(folder)
+for (const [ how, replace ] of Object.entries({ "has replaced": mkdirSync, "keeps": keptByOther }))
+    test(`a process that stood still just after making the folder does not hold the lock if another ${how} the folder`, onLinux, (t) => {
+        const { file, folder } = place(t)
+        const { utimesSync } = fs
+        const stale = 2000
+        const stopped = t.mock.method(fs, "utimesSync", (...args) => {
+            utimesSync(...args)
+            standStill(stale + 1)
+            rmdirSync(folder)
+            replace(folder, { t })
+        })
+        assert.throws(() => lockfile.lockSync(file, { stale }), code("ELOCKED"))
+        stopped.mock.restore()
+        assert.ok(existsSync(folder), "the other's folder was removed")
     })
-    assert.throws(() => lockfile.lockSync(file, { stale }), code("ELOCKED"))
-    stopped.mock.restore()
-    assert.ok(existsSync(folder), "the other's folder was removed")
+
+/** As a process of another user does. */
+function keptByOther (folder, { t }) {
+    mkdirSync(folder)
+    t.after(keepFresh(folder, { update: HOUR, stale: HOUR }, () => {}))
+}
+
+test("a free lock is not tried a turn of the event loop later for each caller before it", async (t) => {
+    const { file } = place(t)
+    const release = await lockfile.lock(file, { stale: HOUR })
+    const calls = 200
+    let turns = 0, isOver = false
+    const refused = Promise.allSettled(Array.from({ length: calls }, () => lockfile.lock(file, { realpath: false }))).then(() => { isOver = true })
+    for (; !isOver; turns++)
+        await nextTurn()
+    await refused
+    await release()
+    assert.ok(turns < calls, `${turns} turns`)
 })

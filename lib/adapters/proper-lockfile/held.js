@@ -47,8 +47,8 @@ class Held {
         const lost = AsyncResource.bind((message) => this.#compromised(new Error(message)))
         const stop = options.fs === nodeFs ? keepFresh(folder, options, lost) : undefined
         // Only from now on can others tell a stopped process from a dead one.
-        if (stop !== undefined && !isNew()) {
-            stop()
+        if (options.fs === nodeFs && !isNew()) {
+            stop?.()
             return false
         }
         locks.set(folder, this)

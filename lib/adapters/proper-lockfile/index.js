@@ -1,7 +1,7 @@
 "use strict"
 
 const nodeFs = require("node:fs")
-const { nextTurn } = require("../../lock-file.js")
+const { nextTry } = require("../../lock-file.js")
 const { Held, find, machineOf } = require("./held.js")
 const { delays, tally } = require("./delays.js")
 const { canonical, enter, failure, folderOf, give, look, run, runSync } = require("./steps.js")
@@ -47,7 +47,7 @@ async function lock (file, given) {
     try {
         for (;;) {
             // A try may need no I/O, and a caller that tries again and again must not stop the event loop.
-            await nextTurn()
+            await nextTry()
             try {
                 await run(enter(held), options.fs)
                 break
