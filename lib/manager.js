@@ -181,10 +181,13 @@ class LockManager extends EventEmitter {
 
     #sendNow (name, kind, given) {
         const session = this.#sessions.of(name)
-        const { size } = session.requests
-        // A thief does not wait.
-        if (kind === "LOCK" && !given.steal && size >= this.#options.maxPending)
-            throw errors.queueFull(name, size)
+        const { maxPending } = this.#options
+        // A thief does not wait, nor does a try.
+        if (kind === "LOCK" && !given.steal && session.requests.size >= maxPending) {
+            const { length } = [ ...session.requests ].filter(({ wait }) => wait)
+            if (length >= maxPending)
+                throw errors.queueFull(name, length)
+        }
         return session.ask(request[kind], given)
     }
 

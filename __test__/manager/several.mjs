@@ -88,6 +88,16 @@ export function several (world) {
         }
     })
 
+    test("several: maxPending lets the first calls wait, and refuses the later ones", async (t) => {
+        const [ locks, other ] = [ manager(t, world, { maxPending: 2 }), manager(t, world) ]
+        const all = names()
+        const [ set ] = await Promise.all([ other.lock(all), locks.open() ])
+        const calls = Array.from({ length: 5 }, () => locks.withLock(all, () => "got").catch(({ code }) => code))
+        assert.deepEqual(await Promise.all(calls.slice(2)), Array(3).fill("ERR_QUEUE_FULL"))
+        await set.release()
+        assert.deepEqual(await Promise.all(calls.slice(0, 2)), [ "got", "got" ])
+    })
+
     test("several: whatever the order of the names, nobody waits for each other", async (t) => {
         const managers = [ manager(t, world), manager(t, world), manager(t, world) ]
         const [ a, b, c ] = names()

@@ -14,6 +14,8 @@ const ignore = () => {}
 const LONGEST_GOODBYE = 1000
 /** How often a try begins anew because others who try were in its way. */
 const ROUNDS = 10
+/** How many locks are tried at once after one had to be waited for. Each further wait gives them back. */
+const AHEAD = 16
 
 /** Where something is released while the caller waits: for deadlock.js, that is no activity of the caller's flow. */
 const aside = new Context()
@@ -98,7 +100,7 @@ function giveBack (locks, patience = LONGEST_GOODBYE) {
  * @param {Array<string[]>} order see order.js
  * @param {{ timeout?: number, signal?: AbortSignal }} given for all together
  * @param {(name: string, given: object) => Promise<object | null>} take one
- * @param {typeof take | true} [ahead] given where each question is an exchange with a server: tries one; true if `take` does that. All that are not held yet
+ * @param {typeof take | true} [ahead] given where each question is an exchange with a server: tries one; true if `take` does that. Those that are not held yet
  *     are tried at once, and those behind one that is taken are given back
  * @param {(flows: object[]) => void} [held] hears of the holds, as deadlock.js knows them; of none if the call fails
  * @returns {Promise<LockSet | null>} null if one of them was not to be had
@@ -130,7 +132,7 @@ async function takeAll (order, given, take, ahead, held) {
         }
         while (taken.length < order.length) {
             if (ahead !== undefined && taken.length + 1 < order.length) {
-                const { before, behind } = await takeFree(order.slice(taken.length).map(attempt))
+                const { before, behind } = await takeFree(order.slice(taken.length, taken.length === 0 ? undefined : taken.length + AHEAD).map(attempt))
                 released = behind.length === 0 ? undefined : aside.runInAsyncScope(giveBack, undefined, behind)
                 before.forEach(keep)
                 if (taken.length === order.length)
@@ -185,14 +187,16 @@ async function tryAll (order, attempt) {
         const locks = results.flatMap(({ value }) => value ?? [])
         if (locks.length === order.length)
             return locks
-        await giveBack(locks)
         const failed = results.find(({ status }) => status === "rejected")
-        if (failed !== undefined)
+        if (failed !== undefined) {
+            await giveBack(locks)
             throw failed.reason
+        }
+        await releaseAll(locks).catch(ignore)
         const missing = locks.length === 0 ? null : await attempt(order[results.findIndex(({ value }) => value === null)])
         if (missing === null)
             break
-        await giveBack([ missing ])
+        await missing.release().catch(ignore)
     }
     return null
 }
