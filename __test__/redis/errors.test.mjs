@@ -300,3 +300,17 @@ test("a system without CA certificates has those of Node.js", async (t) => {
     const args = [ ...bare, process.execPath, "-e", program, ca, server.url("foo", { ca: undefined, tls: "true" }) ]
     assert.equal(spawnSync("unshare", args, { cwd: new URL("../..", import.meta.url), env: { PATH: process.env.PATH }, encoding: "utf8" }).stdout, "open\n")
 })
+
+test("a waiting reader whose questions are refused for want of memory takes the lock that it is granted", async (t) => {
+    const server = await redis(t)
+    const [ writer, reader ] = [ await opened(t, server.url("foo", { ttl: 9 })), await opened(t, server.url("foo", { ttl: 10 })) ]
+    const lock = await writer.lock()
+    const waiting = reader.lock({ shared: true, timeout: 60_000 })
+    await pending(writer, 1)
+    await waitFor(async () => (await server.admin.clients()).length >= 5, { what: "the reader's connection for renewals" })
+    await server.admin.command("CONFIG", "SET", "maxmemory", "1")
+    // It asks again when the hold may be over.
+    await waitFor(async () => /errorstat_OOM/.test(await server.admin.command("INFO", "errorstats")), { what: "a refusal" })
+    await lock.release()
+    await (await waiting).release()
+})

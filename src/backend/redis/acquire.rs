@@ -15,7 +15,10 @@ impl Redis {
     /// Takes the lock for `ask`, or waits for it.
     pub(super) async fn take(&self, ask: &Rc<Ask>) -> Result<Taken, Refusal> {
         let taken = match ask.attempt {
-            Attempt::Wait => self.wait_for(ask).await?,
+            Attempt::Wait => match self.wait_for(ask).await {
+                Ok(taken) => taken,
+                Err(refusal) => self.granted_meanwhile(ask).await.ok_or(refusal)?,
+            },
             Attempt::Try | Attempt::Steal => {
                 let asking = async { self.ask_once(ask, &*self.foreground.live().await?, None).await };
                 let answer = tokio::time::timeout(self.peer.patience(), asking).await;
@@ -61,6 +64,16 @@ impl Redis {
                 Standing::Busy => self.foreground.listen(&live).await.map_err(refusal)?,
                 Standing::Gone => return Err(self.peer.unexpected().into()),
             }
+        }
+    }
+
+    /// For a waiter that cannot ask. Renewals may go on keeping its place, and then a grant that nobody takes.
+    async fn granted_meanwhile(&self, ask: &Rc<Ask>) -> Option<Taken> {
+        let (live, call) = (self.renewal.current()?, self.calls.renew(std::slice::from_ref(ask)));
+        let (leased_at, value) = self.renewal.call(&live, &call).await.ok()?;
+        match answer::renewed(&value)?.first()? {
+            &Standing::Held { token } => Some(Taken { token, leased_at }),
+            _ => None,
         }
     }
 
