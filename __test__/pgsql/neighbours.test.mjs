@@ -166,6 +166,17 @@ test("a hold outlasts locked catalogs if its session has to draw the first token
     await held.release()
 })
 
+test("heartbeats go on when the server has to read a locked catalog again for the session that holds", async (t) => {
+    const server = await postgres(t, { database: "postgres" })
+    const lock = await (await opened(t, server.url(freshId(), { ttl: 6 }))).lock()
+    // All sessions forget what they know of this catalog.
+    await server.admin.query("VACUUM FULL pg_proc")
+    await server.admin.query("BEGIN; LOCK TABLE pg_proc IN ACCESS EXCLUSIVE MODE")
+    await sleep(7000) // longer than the ttl
+    await server.admin.query("ROLLBACK")
+    await lock.release()
+})
+
 test("a pooler that has too few sessions is named as the cause", async (t) => {
     const server = await postgres(t)
     const one = await pgbouncer(t, server, { mode: "session", config: [ "default_pool_size = 1" ] })

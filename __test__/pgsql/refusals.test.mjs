@@ -350,3 +350,18 @@ test("a pooler that knows pool_version, as only Pgpool-II does, is refused", asy
     const { port } = front.address()
     assert.match((await refusal(server.url("foo", {}, port), { port })).message, /Pgpool-II/)
 })
+
+test("with room for one connection, a try gets the lock again that was lost with a cut", async (t) => {
+    const server = await postgres(t, { password: true })
+    await server.admin.query(`ALTER ROLE ${server.user} CONNECTION LIMIT 1`)
+    const proxy = await startProxy(server, t)
+    const mutex = await opened(t, server.url("foo", {}, proxy.port))
+    let lock = await mutex.lock()
+    // Either the main session or the one that clears away is the first to get the place.
+    for (let round = 0; round < 8; round++) {
+        proxy.reset()
+        await waitFor(() => lock.signal.aborted)
+        await waitFor(async () => lock = await mutex.tryLock().catch(() => null), { what: "the lock" })
+    }
+    await lock.release()
+})

@@ -1,8 +1,8 @@
 //! Sessions that are opened when they are needed, and two of them that hold nothing: the control session looks after the others, so that
 //! no sign of life and no question waits behind work; the one for fencing tokens does the work that may take long, so that none of the others does.
 
-use super::login::{self, Fault, Login, SessionId, uncancelled};
-use super::session::{Parameter, Purpose, Session};
+use super::login::{self, Fault, Login, Purpose, SessionId, uncancelled};
+use super::session::{Parameter, Session};
 use super::sql;
 use crate::backend::{SingleFlight, contained};
 use crate::error::{Error, Kind, Result};
@@ -50,7 +50,10 @@ impl Standing {
         let this = self.clone();
         let opening = self.opening.join(async move {
             let session = contained(Session::open(&this.login, this.purpose)).await?;
-            this.session.replace(Some(session.clone()));
+            if let Some(former) = this.session.replace(Some(session.clone())) {
+                // What ended the main session may have silenced this one, and a good-bye would not show that.
+                former.cut(former.lost());
+            }
             // Whoever wanted it may have left long ago.
             if let Some(tell) = this.login.on_open.get() {
                 tell();
@@ -62,12 +65,17 @@ impl Standing {
 
     /// The session, or a `stand_in` if none can be had.
     async fn session_or(self: &Rc<Self>, stand_in: impl Fn() -> Option<Rc<Session>>) -> Result<Rc<Session>> {
-        // Another host may have room.
-        let is_only_pool = self.login.is_pooled.get() && self.login.addresses.len() == 1;
+        let login = &self.login;
+        // Another host may have room, and is given its time first.
+        let others = match login.addresses.len() {
+            1 => Duration::ZERO,
+            _ => login.options.connect_timeout * 3 / 4,
+        };
+        let queued = sleep(others).then(|()| login.attempts.queued());
         tokio::select! {
             biased;
             opened = self.session() => opened.or_else(|error| stand_in().ok_or(error)),
-            Some(session) = self.login.attempts.queued().map(|()| stand_in()), if is_only_pool => Ok(session),
+            Some(session) = queued.map(|()| stand_in()), if login.is_pooled.get() => Ok(session),
         }
     }
 
@@ -89,6 +97,7 @@ struct Patient {
 
 pub struct Control {
     login: Rc<Login>,
+    main: Rc<Standing>,
     standing: Rc<Standing>,
     pub tokens: Rc<Standing>,
     patients: RefCell<Vec<Weak<Patient>>>,
@@ -96,9 +105,10 @@ pub struct Control {
 }
 
 impl Control {
-    pub fn new(login: &Rc<Login>) -> Self {
+    pub fn new(login: &Rc<Login>, main: &Rc<Standing>) -> Self {
         Self {
             login: login.clone(),
+            main: main.clone(),
             standing: Standing::new(login, Purpose::Service),
             tokens: Standing::new(login, Purpose::Service),
             patients: RefCell::default(),
@@ -117,12 +127,24 @@ impl Control {
     }
 
     /// Executes a statement, which depends on the server's version. Ends before whoever waits for `connect_timeout` gives up, and then cuts the session.
-    /// Where there is no room for a control session, that for tokens stands in. Never one that holds: its heartbeats would wait behind this.
+    /// Where there is no room for a control session, that for tokens stands in.
     pub async fn ask(&self, sql: impl Fn(i32) -> String, parameters: &[Parameter<'_>]) -> Result<Vec<Row>> {
+        self.ask_or(&self.tokens, sql, parameters).await
+    }
+
+    async fn ask_or(
+        &self,
+        first: &Standing,
+        sql: impl Fn(i32) -> String,
+        parameters: &[Parameter<'_>],
+    ) -> Result<Vec<Row>> {
         let limit = self.login.options.patience();
         loop {
             let reused = self.standing.current().is_some();
-            let session = self.standing.session_or(|| self.tokens.current()).await?;
+            let session = self
+                .standing
+                .session_or(|| first.current().or_else(|| self.tokens.current()))
+                .await?;
             let is_own = (self.standing.session.borrow().as_ref()).is_some_and(|own| Rc::ptr_eq(own, &session));
             let text = sql(session.server.version);
             match timeout(limit, uncancelled(async |_| session.rows(&text, parameters).await)).await {
@@ -187,6 +209,7 @@ impl Control {
     }
 
     /// Which of these sessions a statement gives, by their places from 1 on. Behind a pooler, two of them can have the same process id.
+    /// Locks are out of reach until this is answered, and it is asked seldom, so the main session stands in first: it is known to answer.
     async fn among(&self, sql: &str, sessions: &[SessionId]) -> Result<Vec<SessionId>> {
         let pids: Vec<i32> = sessions.iter().map(|id| id.pid).collect();
         let started: Vec<i64> = sessions.iter().map(|id| id.started).collect();
@@ -198,7 +221,7 @@ impl Control {
             (&servers, Type::INT8_ARRAY),
             (&markers, Type::INT4_ARRAY),
         ];
-        let rows = self.ask(|_| sql.to_owned(), &parameters).await?;
+        let rows = self.ask_or(&self.main, |_| sql.to_owned(), &parameters).await?;
         let places = rows.iter().filter_map(|row| row.try_get::<_, i64>(0).ok());
         let at = |place| sessions.get(usize::try_from(place).ok()?.checked_sub(1)?).copied();
         Ok(places.filter_map(at).collect())

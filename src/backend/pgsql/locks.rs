@@ -5,10 +5,10 @@ mod readers;
 
 use super::control::{Control, Standing};
 use super::key::Keys;
-use super::login::{Fault, Login, SessionId, uncancelled};
+use super::login::{Fault, Login, Purpose, SessionId, uncancelled};
 use super::query;
 use super::request::{Claim, Claims, Phase, Request, State, withdrawn};
-use super::session::{Purpose, Session};
+use super::session::Session;
 use super::sql::Verb;
 use super::tokens::Tokens;
 use super::waiting::{Waiting, until_next_look};
@@ -43,7 +43,8 @@ impl Locks {
     pub fn new(server: &Server, context: Context) -> Rc<Self> {
         let name = query::plain(&context.identity);
         let login = Rc::new(Login::new(server, context, name));
-        let control = Rc::new(Control::new(&login));
+        let main = Standing::new(&login, Purpose::Main);
+        let control = Rc::new(Control::new(&login, &main));
         let claims: Rc<Claims> = Rc::default();
         let idle = Idle::new(server);
         Rc::new_cyclic(|this: &Weak<Locks>| {
@@ -58,7 +59,7 @@ impl Locks {
                 }
             }));
             Locks {
-                main: Standing::new(&login, Purpose::Main),
+                main,
                 waiting: Waiting::new(&login, &control, &claims),
                 control,
                 login,

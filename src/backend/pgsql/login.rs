@@ -171,6 +171,17 @@ pub enum Fault {
     Refused(Error),
 }
 
+/// What a session is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    /// To hold all locks that were free when they were asked for.
+    Main,
+    /// To wait for a lock, and to hold it.
+    Wait,
+    /// To look after others.
+    Service,
+}
+
 /// How often in a row a statement is executed again that was cancelled.
 const MOST_CANCELS: u32 = 100;
 
@@ -198,7 +209,7 @@ impl From<Fault> for Error {
 pub fn fault_of(login: &Login, peer: &str, failure: &Failure) -> Fault {
     let error = describe(login, peer, failure);
     match failure.code() {
-        Some(code) if *code == SqlState::QUERY_CANCELED => Fault::Cancelled(error),
+        Some(&SqlState::QUERY_CANCELED | &SqlState::LOCK_NOT_AVAILABLE) => Fault::Cancelled(error),
         Some(_) if is_shared(failure) => {
             login.is_shared.set(true);
             // The pooler's mode may have been changed: the next session is compared again.
@@ -293,7 +304,7 @@ fn kind_of(code: &str, message: &str) -> Kind {
         _ if code.starts_with("28") => Kind::Auth,
         // Shutdown and start-up, connections that were idle for too long, too many connections, connection exceptions: all of them pass. So does
         // a cancel, which also hits sessions that are only being opened: PostgreSQL 18 lists them for whoever cancels everything.
-        "57014" | "57P01" | "57P02" | "57P03" | "57P04" | "57P05" | "25P03" | "53300" => Kind::Connect,
+        "57014" | "57P01" | "57P02" | "57P03" | "57P04" | "57P05" | "25P03" | "53300" | "55P03" => Kind::Connect,
         _ if code.starts_with("08") => Kind::Connect,
         _ => Kind::Server,
     }

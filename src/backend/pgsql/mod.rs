@@ -37,8 +37,9 @@ mod wire;
 
 use self::key::{Key, Shape};
 use self::locks::Locks;
+use self::login::Purpose;
 use self::request::{Claim, Phase, Request, State};
-use self::session::{Purpose, Session};
+use self::session::Session;
 use super::background::Lasting;
 use super::{Ask, Attempt, Backend, Context, Owner, Refusal, Released, Snapshot, Snapshots, Stage, Taken};
 use crate::clock;

@@ -4,7 +4,7 @@
 
 use super::connect::{self, Introduction, Link};
 use super::key::{Key, Shape};
-use super::login::{self, Fault, Instance, Login, SessionId, uncancelled};
+use super::login::{self, Fault, Instance, Login, Purpose, SessionId, uncancelled};
 use super::sql::{self, Call, Verb};
 use crate::backend::Event;
 use crate::backend::bounded::Came;
@@ -40,17 +40,6 @@ const GOODBYE: Duration = Duration::from_millis(500);
 
 /// Who only takes a lock and gives it back does not pay for what makes longer holds safe.
 const SOON: Duration = Duration::from_millis(50);
-
-/// What a session is for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Purpose {
-    /// To hold all locks that were free when they were asked for.
-    Main,
-    /// To wait for a lock, and to hold it.
-    Wait,
-    /// To look after others.
-    Service,
-}
 
 /// Resolves with what `look` finds, which looks again with all news.
 pub async fn until<T>(news: &Notify, look: impl Fn() -> Option<T>) -> T {
@@ -162,12 +151,12 @@ impl Session {
 
     /// Makes its settings, and sure that it is where the others are.
     async fn settle(&self) -> Result<()> {
-        let (login, keeps_locks) = (&self.login, self.purpose != Purpose::Service);
+        let login = &self.login;
         if self.purpose != Purpose::Main && login.home.get().is_some_and(|home| home != self.server) {
             let message = format!("the server at {} is not the one that keeps the other locks", self.peer);
             return Err(Error::new(Kind::Connect, message));
         }
-        let mut settings = sql::settings(login.terms.ttl, keeps_locks);
+        let mut settings = sql::settings(login.terms.ttl, self.purpose);
         settings.extend(self.id.marker.map(|marker| sql::mark(self.id.pid, marker)));
         uncancelled(async |_| self.execute(&settings).await).await?;
         if login.is_closed.get() {

@@ -4,6 +4,7 @@
 //! touches them. Names are qualified, so that nobody's `search_path` can slip other functions in.
 
 use super::key::{Key, Shape};
+use super::login::Purpose;
 use crate::core::mode::Mode;
 
 /// What to do with a lock.
@@ -298,16 +299,21 @@ pub fn terminate(are_shared: bool) -> String {
 ///
 /// A role's own time limits would end a wait or the session of a hold. The TCP settings decide when the server gives up a
 /// client that has gone silent: later than that client gives up its holds, which is `ttl` after its last successful
-/// heartbeat, and soon after. Something in between may acknowledge what a dead client never sees: a session that `keeps_locks`
+/// heartbeat, and soon after. Something in between may acknowledge what a dead client never sees: a session that keeps locks
 /// is ended as well when it hears no statement for as long. `lock_timeout` is the net below [`begin_anew`], see [`wait`]; where each error
-/// ends its session (`exit_on_error`), an interruption would end the wait.
+/// ends its session (`exit_on_error`), an interruption would end the wait. On the main session it is short: heartbeats wait behind a statement that finds a catalog locked.
 /// Users that Vault makes are often set to become their application's role, which may neither see nor end their sessions.
-pub fn settings(ttl: std::time::Duration, keeps_locks: bool) -> String {
+pub fn settings(ttl: std::time::Duration, purpose: Purpose) -> String {
     let silent = ttl.as_millis().div_ceil(1000) + 1;
-    let idle = if keeps_locks { silent * 1000 } else { 0 };
+    let idle = if purpose == Purpose::Service { 0 } else { silent * 1000 };
+    let blocked = if purpose == Purpose::Main {
+        ttl.as_millis().div_ceil(50)
+    } else {
+        30_000
+    };
     let interval = (silent / 5).clamp(1, 10);
     let values = [
-        ("lock_timeout", "30000".to_owned()),
+        ("lock_timeout", blocked.to_string()),
         ("idle_session_timeout", idle.to_string()),
         ("idle_in_transaction_session_timeout", "0".to_owned()),
         ("transaction_timeout", "0".to_owned()),

@@ -5,10 +5,10 @@
 
 use super::control::Control;
 use super::key::Key;
-use super::login::{self, Login, uncancelled};
+use super::login::{self, Login, Purpose, uncancelled};
 use super::query;
 use super::request::{Claim, Claims, State};
-use super::session::{Purpose, Session};
+use super::session::Session;
 use super::sql;
 use crate::backend::{Event, Refusal};
 use crate::clock;
