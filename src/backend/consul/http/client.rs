@@ -57,11 +57,30 @@ impl Addresses {
     }
 }
 
-struct Resolver(Arc<Addresses>);
+/// A client, and where its connections lead as far as is known: a failure without an answer does not say so.
+#[derive(Clone)]
+pub struct Connections {
+    pub client: Client,
+    at: At,
+}
+
+impl Connections {
+    pub fn at(&self) -> Option<IpAddr> {
+        *self.at.lock()
+    }
+
+    pub fn answered(&self, from: Option<IpAddr>) {
+        *self.at.lock() = from;
+    }
+}
+
+type At = Arc<Mutex<Option<IpAddr>>>;
+
+struct Resolver(Arc<Addresses>, At);
 
 impl Resolve for Resolver {
     fn resolve(&self, _: Name) -> Resolving {
-        let addresses = self.0.clone();
+        let (addresses, at) = (self.0.clone(), self.1.clone());
         Box::pin(async move {
             let mut found = addresses.host.resolve().await?;
             let mut first = (*addresses.in_use.lock()).filter(|first| found.iter().any(|each| each.ip() == *first));
@@ -70,6 +89,7 @@ impl Resolve for Resolver {
                 first = Some(addresses.host.reach(&found).await?.peer_addr()?.ip());
                 addresses.prefer(first);
             }
+            *at.lock() = first;
             found.sort_by_key(|address| Some(address.ip()) != first);
             Ok(Box::new(found.into_iter()) as Addrs)
         })
@@ -100,7 +120,8 @@ pub fn client(
     keep: usize,
     idle: Option<Duration>,
     limit: Duration,
-) -> Result<Client> {
+) -> Result<Connections> {
+    let at = At::default();
     let files = tls::Lasting::new(&server.options);
     let builder = Client::builder().tls_backend_preconfigured(files.config()?);
     let files = (server.options.tls != Tls::Off).then_some(files);
@@ -113,7 +134,7 @@ pub fn client(
         .connector_layer(MapFutureLayer::new(move |connecting| {
             with_files(files.clone(), connecting)
         }))
-        .dns_resolver(Arc::new(Resolver(addresses.clone())))
+        .dns_resolver(Arc::new(Resolver(addresses.clone(), at.clone())))
         .connect_timeout(limit)
         .pool_max_idle_per_host(keep)
         .pool_idle_timeout(idle)
@@ -121,5 +142,6 @@ pub fn client(
         .no_proxy()
         .redirect(reqwest::redirect::Policy::none())
         .build()
+        .map(|client| Connections { client, at })
         .map_err(|error| Error::new(Kind::Connect, "the HTTP client cannot be set up").because(error))
 }

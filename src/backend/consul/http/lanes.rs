@@ -3,14 +3,13 @@
 //! The lasting connection may be the only one that can be had. It is given up only for a new one that has answered, which then takes its place.
 //! A renewal that is not answered soon is asked again on another connection, and the first answer counts: the server may be only slow.
 
-use super::client::client;
+use super::client::{Connections, client};
 use super::{CALLS, Fault, IDLE, Lane, Link, Reply};
 use crate::backend::bounded::LONGEST;
 use crate::error::Kind;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
-use reqwest::{Client, Method, RequestBuilder};
-use std::cell::Cell;
+use reqwest::{Method, RequestBuilder};
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -41,17 +40,15 @@ enum Route {
 
 /// The connections that a request may use.
 pub struct Way {
-    pub client: Client,
+    pub connections: Connections,
     /// The right to the lasting one.
     turn: Option<Rc<OwnedSemaphorePermit>>,
-    /// Who has answered.
-    pub from: Cell<Option<IpAddr>>,
 }
 
 impl Way {
-    pub fn new(client: Client, turn: Option<OwnedSemaphorePermit>) -> Self {
-        let (turn, from) = (turn.map(Rc::new), Cell::new(None));
-        Self { client, turn, from }
+    pub fn new(connections: Connections, turn: Option<OwnedSemaphorePermit>) -> Self {
+        let turn = turn.map(Rc::new);
+        Self { connections, turn }
     }
 
     /// The answer, and who gave it. On the lasting connection the exchange goes on if its caller leaves: to drop it would close the connection.
@@ -113,7 +110,7 @@ impl Link {
                 Some(_) if !under_way.is_empty() => continue,
                 Some(fault) if count > 1 => return Err(fault),
                 // Other connections may lead to an agent that answers.
-                None => self.go_on(self.lasting_at.get().filter(|_| count == 1), sent),
+                None => self.go_on(self.lasting.borrow().at().filter(|_| count == 1), sent),
                 Some(_) => {}
             }
             if is_silent || has_tried_lasting {
@@ -162,11 +159,8 @@ impl Link {
         if answer.is_ok() {
             let is_over = |trouble: &Trouble| is_new || by_lasting != (*trouble == Trouble::New);
             self.trouble.update(|trouble| trouble.filter(|it| !is_over(it)));
-            if is_new || by_lasting {
-                self.lasting_at.set(way.from.get());
-            }
             if is_new {
-                self.lasting.replace(way.client);
+                self.lasting.replace(way.connections);
                 self.lasting_turn.replace(Arc::new(Semaphore::new(1)));
             }
         }
@@ -188,7 +182,7 @@ impl Link {
         }
     }
 
-    fn new_client(&self, keep: usize, idle: Option<Duration>) -> Client {
+    fn new_client(&self, keep: usize, idle: Option<Duration>) -> Connections {
         let new = client(&self.server, &self.addresses, keep, idle, self.patience);
         new.unwrap_or_else(|_| self.lasting.borrow().clone())
     }

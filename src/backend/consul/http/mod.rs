@@ -19,13 +19,12 @@ use crate::options::{Credentials, Tls};
 use crate::secret::Secret;
 use crate::url::Server;
 use batch::Batch;
-use client::{Addresses, client, socket};
+use client::{Addresses, Connections, client, socket};
 use fault::Peer;
 use lanes::{Trouble, Way};
-use reqwest::{Client, Method, StatusCode};
+use reqwest::{Method, StatusCode};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
-use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -68,11 +67,10 @@ pub struct Reply {
 /// The connections of one process to one server.
 pub struct Link {
     /// One connection that is open from the first exchange on, also when the server has none left to give.
-    lasting: RefCell<Client>,
+    lasting: RefCell<Connections>,
     lasting_turn: RefCell<Arc<Semaphore>>,
-    lasting_at: Cell<Option<IpAddr>>,
     /// Those beside it while that one is busy, and for blocking queries.
-    brief: RefCell<Client>,
+    brief: RefCell<Connections>,
     trouble: Cell<Option<Trouble>>,
     calls: Rc<Turns>,
     waits: Rc<Turns>,
@@ -115,7 +113,6 @@ impl Link {
         Ok(Self {
             lasting: RefCell::new(client(1, None, patience)?),
             lasting_turn: RefCell::new(Arc::new(Semaphore::new(1))),
-            lasting_at: Cell::new(None),
             brief: RefCell::new(client(CALLS, Some(IDLE), patience)?),
             trouble: Cell::new(None),
             calls: Turns::new(CALLS),
@@ -247,7 +244,7 @@ impl Link {
         limit: Duration,
     ) -> Result<Reply, Fault> {
         let begun = Instant::now();
-        let mut request = (way.client)
+        let mut request = (way.connections.client)
             .request(method.clone(), format!("{}{path}", self.base))
             .timeout(limit)
             .body(asked.to_vec());
@@ -259,10 +256,10 @@ impl Link {
             if !error.is_connect() && !error.is_timeout() {
                 self.narrow();
             }
-            self.go_on(None, begun);
+            self.go_on(way.connections.at(), begun);
             self.peer.failure(error, limit)
         })?;
-        way.from.set(from);
+        way.connections.answered(from);
         let (status, body) = (reply.status, &reply.body);
         match fault::is_of_use(&reply) {
             true => self.addresses.prefer(from),
