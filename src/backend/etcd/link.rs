@@ -48,6 +48,8 @@ pub struct Link {
     server: Server,
     /// How long one exchange may take, all addresses included.
     pub limit: Duration,
+    /// How often in an exchange a silent address is left after half of the time.
+    halvings: usize,
     /// Where to tell that the connection is lost, and that it is back.
     context: Option<Context>,
     current: RefCell<Option<Arc<Connection>>>,
@@ -68,11 +70,12 @@ pub struct Link {
 }
 
 impl Link {
-    pub fn new(server: &Server, limit: Duration, context: Option<Context>) -> Rc<Self> {
+    pub fn new(server: &Server, limit: Duration, halvings: usize, context: Option<Context>) -> Rc<Self> {
         Rc::new_cyclic(|me| Self {
             me: me.clone(),
             server: server.clone(),
             limit,
+            halvings,
             context,
             current: RefCell::new(None),
             kept: RefCell::new(None),
@@ -138,7 +141,7 @@ impl Link {
         let deadline = Instant::now() + self.limit;
         let servers = || self.hosts.iter().map(|host| host.count()).sum::<usize>();
         let (mut attempt, mut tokens) = (0, 0);
-        let mut worst = None;
+        let (mut worst, mut halvings) = (None, self.halvings);
         while attempt <= servers() {
             let left = deadline.saturating_duration_since(Instant::now());
             // What is left may be too little to find out anything that is worth telling.
@@ -149,7 +152,8 @@ impl Link {
             let share = async {
                 sleep(left / 2).await;
                 // Only now: the first look-up comes with the first exchange.
-                if attempt + 1 < servers() {
+                if attempt + 1 < servers() && halvings > 0 {
+                    halvings -= 1;
                     return left / 2;
                 }
                 sleep(left / 2).await;
@@ -216,17 +220,17 @@ impl Link {
         if let Some(connection) = &*self.current.borrow() {
             return Ok(connection.clone());
         }
-        let at = self.at.get();
+        let place = self.place();
         let (me, kept) = (self.me.clone(), self.kept.borrow().clone());
         let login = {
             let mut logins = self.logins.borrow_mut();
-            let (flight, reached) = logins.entry(self.place()).or_default();
+            let (flight, reached) = logins.entry(place).or_default();
             if !flight.is_under_way() {
                 *reached = kept.as_ref().map(|kept| kept.reached.clone()).unwrap_or_default();
             }
             let login = log_in(
                 self.server.clone(),
-                at,
+                place.0,
                 reached.clone(),
                 self.limit,
                 kept.map(|kept| kept.bare.clone()),
@@ -234,7 +238,7 @@ impl Link {
             flight.join(async move {
                 let connection = login.await?;
                 if let Some(link) = me.upgrade() {
-                    link.begin(at, &connection);
+                    link.begin(place, &connection);
                 }
                 Ok(connection)
             })
@@ -248,12 +252,13 @@ impl Link {
         (at, self.round.get() % self.hosts[at].count())
     }
 
-    /// Uses this connection to the address `at`, unless another one was quicker.
-    fn begin(&self, at: usize, connection: &Arc<Connection>) {
+    /// Uses this connection of the login at `place`, unless another one was quicker.
+    fn begin(&self, place: (usize, usize), connection: &Arc<Connection>) {
         if self.current.borrow().is_some() {
             return;
         }
-        if self.at.replace(at) != at {
+        if self.place() != place {
+            self.at.set(place.0);
             // Who gives up waiting for another address does not mean this one.
             self.epoch.send_modify(|epoch| *epoch += 1);
         }

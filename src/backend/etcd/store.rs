@@ -137,8 +137,9 @@ impl Etcd {
         let puts = if has_user { TAKING } else { Semaphore::MAX_PERMITS };
         Rc::new_cyclic(|me| Etcd {
             me: me.clone(),
-            link: Link::new(server, patience, Some(context.clone())),
-            renewer: Link::new(server, patience.min(ttl / 3), None),
+            link: Link::new(server, patience, usize::MAX, Some(context.clone())),
+            // A quarter of its time may be too little to connect and log in, and the next renewal goes on at the next address.
+            renewer: Link::new(server, patience.min(ttl / 3), 1, None),
             context,
             ttl,
             has_user,
