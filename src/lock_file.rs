@@ -49,14 +49,11 @@ struct Schedule {
     updates: Vec<Update>,
     /// How many threads are not in an update.
     idle: usize,
-    /// Whether one of them waits for a new thread.
-    is_growing: bool,
 }
 
 static SCHEDULE: Mutex<Schedule> = Mutex::new(Schedule {
     updates: Vec::new(),
     idle: 0,
-    is_growing: false,
 });
 static CHANGED: Condvar = Condvar::new();
 
@@ -82,11 +79,9 @@ fn work(mut schedule: MutexGuard<Schedule>) {
         let dues = schedule.updates.iter().map(|update| update.due);
         match dues.zip(0..).min() {
             Some((due, at)) if due <= Instant::now() => {
-                if may_grow && schedule.idle == 1 && schedule.updates.len() > 1 && !schedule.is_growing {
-                    (schedule.is_growing, may_grow) = (true, false);
+                if may_grow && schedule.idle == 1 {
                     // Without another thread, the others have to wait for this update.
-                    let _ = MutexGuard::unlocked(&mut schedule, start_thread);
-                    schedule.is_growing = false;
+                    may_grow = MutexGuard::unlocked(&mut schedule, start_thread).is_ok();
                     continue;
                 }
                 let update = schedule.updates.swap_remove(at);

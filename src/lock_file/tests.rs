@@ -120,17 +120,27 @@ fn a_released_folder_is_no_news() {
 }
 
 #[test]
-fn a_thread_that_hangs_with_one_folder_does_not_delay_another() {
-    let (other, hanging) = (world("beside", 5), world("hanging", 3_600_000));
-    let path = hanging.parent.join("b.lock");
-    std::fs::create_dir(&path).unwrap();
-    let ((hangs, has_begun), (go_on, goes_on)) = (mpsc::channel(), mpsc::channel());
-    let update = Duration::from_millis(5);
-    let hang = move |_| hangs.send(()).map(|()| goes_on.recv().unwrap()).unwrap();
-    let _file = LockFile::keep(&path, Pace { update, stale: update }, hang).unwrap();
-    std::fs::remove_dir(path).unwrap();
-    has_begun.recv().unwrap();
+fn threads_that_hang_with_some_folders_do_not_delay_another() {
+    let (hanging, update) = (world("hanging", 3_600_000), Duration::from_millis(50));
+    let ((hangs, has_begun), gate) = (mpsc::channel(), Arc::new(Mutex::new(())));
+    let closed = gate.lock();
+    let lost = |number| {
+        let (path, hangs, gate) = (
+            hanging.parent.join(format!("{number}.lock")),
+            hangs.clone(),
+            gate.clone(),
+        );
+        std::fs::create_dir(&path).unwrap();
+        let hang = move |_| hangs.send(()).map(|()| drop(gate.lock())).unwrap();
+        let file = LockFile::keep(&path, Pace { update, stale: update }, hang).unwrap();
+        std::fs::remove_dir(path).unwrap();
+        file
+    };
+    for _ in &Vec::from_iter((0..8).map(lost)) {
+        has_begun.recv_timeout(Duration::from_secs(60)).unwrap();
+    }
+    let other = world("beside", 5);
     std::fs::remove_dir(&other.path).unwrap();
     other.news.recv_timeout(Duration::from_secs(60)).unwrap();
-    go_on.send(()).unwrap();
+    drop(closed);
 }
