@@ -55,6 +55,7 @@ class LockManager extends EventEmitter {
     #isClosed = false
     #closing
     #sessions
+    #tries
     /** Takes names without a session, where that is possible and nobody wants to hear of it. */
     #direct
 
@@ -165,7 +166,9 @@ class LockManager extends EventEmitter {
             const send = (its) => (each, rest) => this.#send(each, its, rest)
             const asking = group === undefined ? send : (its) => (...args) => group.ask(() => send(its)(...args))
             // A thief takes each lock anyway.
-            const ahead = this.#place.model === "rpm" && !given.steal ? kind === "TRY_LOCK" || asking("TRY_LOCK") : undefined
+            let ahead
+            if (this.#place.model === "rpm" && !given.steal)
+                ahead = kind === "LOCK" ? asking("TRY_LOCK") : this.#tries ??= new several.Tries((each) => this.#isFree(each))
             const taken = several.takeAll(inOrder(name, this.#place), given, asking(kind), ahead, group?.held)
             group?.promised(taken)
             return taken
@@ -173,6 +176,11 @@ class LockManager extends EventEmitter {
         catch (error) {
             return Promise.reject(error)
         }
+    }
+
+    async #isFree (name) {
+        const { held, pending } = await this.#anchor.model.query(this.#place.lockOf(name).id)
+        return held.length + pending.length === 0
     }
 
     #send (name, kind, given) {

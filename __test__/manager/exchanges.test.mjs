@@ -7,7 +7,7 @@ import { startProxy } from "../support/proxy.mjs"
 import { consul, etcd, postgres, redis } from "../support/servers.mjs"
 import { fastest } from "../servers/fastest.mjs"
 import { LockManager } from "./world.mjs"
-import { tryAll } from "../../lib/manager/several.js"
+import { Tries } from "../../lib/manager/several.js"
 
 watchLeaks({ grace: 120_000 })
 
@@ -59,7 +59,14 @@ test("of calls that try common names at once, one gets all of its own, in whatev
         const send = (step) => new Promise((resolve) => { underWay.push(() => resolve(step())) })
         const attempt = (name) => send(() => held.has(name) ? null : held.add(name) && { release: () => send(() => held.delete(name)) })
         const orders = [ [ "ab", "ab" ], [ "abc", "abc", "abc" ], [ "acd", "bcd" ] ][run % 3]
-        const calls = Promise.all(orders.map((order) => tryAll([ ...order ], attempt)))
+        const calls = Promise.all(orders.map(async (order) => {
+            const tries = new Tries((name) => send(() => !held.has(name)))
+            // Some have failed before.
+            if (below(2) === 0)
+                await tries.all([ ...order ], async () => null)
+            return tries.all([ ...order ], attempt)
+        }))
+        await new Promise(setImmediate)
         while (underWay.length > 0) {
             underWay.splice(below(underWay.length), 1)[0]()
             await new Promise(setImmediate)
@@ -68,6 +75,14 @@ test("of calls that try common names at once, one gets all of its own, in whatev
         assert.deepEqual(won.map(({ length }) => length), [ orders[0].length ], `run ${run}`)
         assert.equal(held.size, orders[0].length, `run ${run}`)
     }
+})
+
+test("after a try has failed, the next one leaves the other names alone unless it gets the first", async () => {
+    const tries = new Tries(async () => false), asked = []
+    const attempt = (lock) => async (name) => asked.push(name) && lock
+    for (const lock of [ null, null, {}, null ])
+        await tries.all([ "a", "b" ], attempt(lock))
+    assert.equal(asked.join(""), "ab" + "a" + "ab" + "ab")
 })
 
 test("redis: what a lock costs does not grow with the number of others that the process holds", async (t) => {

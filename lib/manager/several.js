@@ -14,6 +14,8 @@ const ignore = () => {}
 const LONGEST_GOODBYE = 1000
 /** How often a try begins anew because others who try were in its way. */
 const ROUNDS = 10
+/** How many failed tries a manager remembers. */
+const REMEMBERED = 1000
 /** How many locks are tried at once after one had to be waited for. Each further wait gives them back. */
 const AHEAD = 16
 
@@ -100,7 +102,7 @@ function giveBack (locks, patience = LONGEST_GOODBYE) {
  * @param {Array<string[]>} order see order.js
  * @param {{ timeout?: number, signal?: AbortSignal }} given for all together
  * @param {(name: string, given: object) => Promise<object | null>} take one
- * @param {typeof take | true} [ahead] given where each question is an exchange with a server: tries one; true if `take` does that. Those that are not held yet
+ * @param {typeof take | Tries} [ahead] given where each question is an exchange with a server: tries one, unless `take` does that. Those that are not held yet
  *     are tried at once, and those behind one that is taken are given back
  * @param {(flows: object[]) => void} [held] hears of the holds, as deadlock.js knows them; of none if the call fails
  * @returns {Promise<LockSet | null>} null if one of them was not to be had
@@ -122,10 +124,10 @@ async function takeAll (order, given, take, ahead, held) {
     }
     const ask = (call, [ name ]) => call(name, { ...given, timeout: timeout && Math.max(0, end - now()), total: timeout, signal: controller.signal })
     // Async: one that throws must not leave those before it without anybody who hears of their failure.
-    const attempt = async (names) => ask(ahead === true ? take : ahead, names)
+    const attempt = async (names) => ask(ahead instanceof Tries ? take : ahead, names)
     try {
-        if (ahead === true) {
-            const locks = await tryAll(order, attempt)
+        if (ahead instanceof Tries) {
+            const locks = await ahead.all(order, attempt)
             if (locks === null)
                 return null
             locks.forEach(keep)
@@ -174,31 +176,47 @@ async function takeFree (attempts) {
 }
 
 /**
- * Tries all locks at once. Calls that do so in the same moment may each get a part, and one of them must get all. So a call that has held a part gives up
- * only if the missing lock is still taken after it has released that part: the last one to release finds it free, and begins anew. Then the first lock
- * is tried alone, and decides between those who do.
- * @returns {Promise<object[] | null>}
+ * Tries several locks at a server, where calls that do so in the same moment may each get a part. One of them must get all.
+ *
+ * So a call that has held a part gives up only if the missing lock is still taken after it has released that part: the last one to release finds it free,
+ * and begins anew. And where a try has failed, the next one asks for the first lock alone before the others: losers who try again and again would
+ * always be in the way of the one that has it.
  */
-async function tryAll (order, attempt) {
-    for (let round = 0; round < ROUNDS; round++) {
-        const results = await Promise.allSettled(order.slice(0, round === 0 ? undefined : 1).map(attempt))
-        if (results[0].value)
-            results.push(...await Promise.allSettled(order.slice(results.length).map(attempt)))
-        const locks = results.flatMap(({ value }) => value ?? [])
-        if (locks.length === order.length)
-            return locks
-        const failed = results.find(({ status }) => status === "rejected")
-        if (failed !== undefined) {
-            await giveBack(locks)
-            throw failed.reason
-        }
-        await releaseAll(locks).catch(ignore)
-        const missing = locks.length === 0 ? null : await attempt(order[results.findIndex(({ value }) => value === null)])
-        if (missing === null)
-            break
-        await missing.release().catch(ignore)
+class Tries {
+    #isFree
+    /** The first names of tries that have failed, oldest first. */
+    #contended = new Set()
+
+    /** @param {(name: string) => Promise<boolean>} isFree looks at a lock without taking it */
+    constructor (isFree) {
+        this.#isFree = isFree
     }
-    return null
+
+    /** @returns {Promise<object[] | null>} */
+    async all (order, attempt) {
+        const [ [ first ] ] = order
+        for (let round = 0; round < ROUNDS; round++) {
+            const results = await Promise.allSettled(order.slice(0, this.#contended.has(first) ? 1 : undefined).map(attempt))
+            if (results[0].value)
+                results.push(...await Promise.allSettled(order.slice(results.length).map(attempt)))
+            const locks = results.flatMap(({ value }) => value ?? [])
+            this.#contended.delete(first)
+            if (locks.length === order.length)
+                return locks
+            if (this.#contended.add(first).size > REMEMBERED)
+                this.#contended.delete(this.#contended.values().next().value)
+            const failed = results.find(({ status }) => status === "rejected")
+            if (failed !== undefined) {
+                await giveBack(locks)
+                throw failed.reason
+            }
+            await releaseAll(locks).catch(ignore)
+            const [ missing ] = order[results.findIndex(({ value }) => value === null)]
+            if (locks.length === 0 || !await this.#isFree(missing).catch(ignore))
+                break
+        }
+        return null
+    }
 }
 
-module.exports = { check, takeAll, tryAll }
+module.exports = { Tries, check, takeAll }

@@ -112,8 +112,9 @@ class RpmModel {
         hold.lose(new MutexError("ERR_LOCK_LOST", "the lock was lost: it was not renewed in time, was stolen, or reached max_hold"))
     }
 
-    async query () {
-        return snapshot.parse(await port.call((number) => native.remoteQuery(port.attach(), number, this.mutex)))
+    /** @param {string} [id] of another lock of the server */
+    async query (id) {
+        return snapshot.parse(await port.call((number) => native.remoteQuery(port.attach(), number, this.mutex, id)))
     }
 
     /**

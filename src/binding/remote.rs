@@ -40,6 +40,13 @@ fn call(js: Js, env: Value, number: Value) -> Call {
     }
 }
 
+fn wanted(js: Js, mutex: Value, id: Value) -> Wanted {
+    Wanted {
+        mutex: MutexId(js.u32(mutex)),
+        id: js.string(id).map(Into::into),
+    }
+}
+
 /// Calls that concern an open mutex; without a runtime there is none.
 fn express(js: Js, call: impl FnOnce(&Express) -> Way) -> Value {
     let way = environment::running().map_or(Way::Runtime, |runtime| call(&runtime.express));
@@ -113,7 +120,7 @@ entry! {
             _ => Attempt::Try,
         };
         let line = line(js, args[6]);
-        let lock = Wanted { mutex: MutexId(js.u32(args[2])), id: js.string(args[7]).map(Into::into) };
+        let lock = wanted(js, args[2], args[7]);
         express(js, |express| express.request(lock, call, mode, attempt, js.bool(args[5]), line))
     }
 }
@@ -156,9 +163,9 @@ entry! {
 }
 
 entry! {
-    /// `remoteQuery(env, call, mutex)`.
-    query(3) |js, args| express(js, |express| {
-        express.query(MutexId(js.u32(args[2])), call(js, args[0], args[1]));
+    /// `remoteQuery(env, call, mutex, id)`: `id` as for a request.
+    query(4) |js, args| express(js, |express| {
+        express.query(wanted(js, args[2], args[3]), call(js, args[0], args[1]));
         Way::Runtime
     })
 }

@@ -70,7 +70,7 @@ pub enum Command {
     /// Frees what `request` holds; it hears `Done` or `Failed`.
     Release { request: Call },
     /// Who holds and who waits: `Snapshot` or `Failed`.
-    Query { mutex: MutexId, call: Call },
+    Query { lock: Wanted, call: Call },
     /// The same for all locks of the mutex's server: `Snapshots` or `Failed`.
     List {
         mutex: MutexId,

@@ -103,7 +103,7 @@ impl Registry {
             }
             Command::Cancel { request, call } => self.cancel(request, call),
             Command::Release { request } => self.release(request),
-            Command::Query { mutex, call } => self.query(mutex, call),
+            Command::Query { lock, call } => self.query(lock, call),
             Command::List { mutex, call, ids } => self.list(mutex, call, ids),
             Command::Close { mutex, call } => {
                 let this = self.clone();
@@ -229,12 +229,12 @@ impl Registry {
         });
     }
 
-    fn query(&self, mutex: MutexId, call: Call) {
+    fn query(&self, Wanted { mutex, id }: Wanted, call: Call) {
         let Some(open) = self.asked_of(mutex, call) else { return };
         let sink = self.sink.clone();
         tokio::task::spawn_local(async move {
             let limit = open.entry.server.options.connect_timeout;
-            let notice = match timeout(limit, showing::one(&open.entry, open.id.clone())).await {
+            let notice = match timeout(limit, showing::one(&open.entry, id.unwrap_or_else(|| open.id.clone()))).await {
                 Ok(Ok(snapshot)) => Notice::Snapshot(snapshot),
                 Ok(Err(error)) => Notice::Failed(error),
                 Err(_) => Notice::Failed(no_answer(&open.entry.server)),

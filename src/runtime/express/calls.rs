@@ -125,9 +125,12 @@ impl Express {
     }
 
     /// What is on its way in the lane goes to the runtime first, so that the answer comes after what was asked before.
-    pub fn query(&self, mutex: MutexId, call: Call) {
+    pub fn query(&self, lock: Wanted, call: Call) {
         let mut state = self.state.lock();
-        let inside = state.seats.get(&mutex).and_then(|seat| state.table.inside(&seat.key));
+        let inside = state.seats.get(&lock.mutex).and_then(|seat| {
+            let id = lock.id.as_ref().unwrap_or(&seat.key.id).clone();
+            state.table.inside(&Key { id, ..seat.key })
+        });
         if let Some(other) = inside
             && state
                 .table
@@ -136,7 +139,7 @@ impl Express {
         {
             state.adopt(other, true, &self.commands);
         }
-        self.send(Command::Query { mutex, call });
+        self.send(Command::Query { lock, call });
     }
 
     /// As `query`, for all locks of the mutex's server.
