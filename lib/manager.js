@@ -241,6 +241,8 @@ class LockManager extends EventEmitter {
 
     async query () {
         await this.open()
+        // Unless it has been closed meanwhile.
+        this.#ready()
         return webLocks.snapshot(await this.#anchor.model.queryAll([ ...this.#sessions ].map(({ id }) => id)))
     }
 

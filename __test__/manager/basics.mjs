@@ -185,6 +185,13 @@ export function basics (world) {
             assert.throws(() => locks.isHeld(name), { code: "ERR_INVALID_ARG_TYPE" })
     })
 
+    test("query() right before close() resolves, or rejects with ERR_CLOSED", async (t) => {
+        const locks = manager(t, world)
+        await locks.open()
+        const [ code ] = await Promise.all([ locks.query().then(() => "ERR_CLOSED", (error) => error.code), locks.close() ])
+        assert.equal(code, "ERR_CLOSED")
+    })
+
     test("maxPending limits the calls that wait for a name, in one manager", async (t) => {
         const [ locks, other ] = [ manager(t, world, { maxPending: 2 }), manager(t, world) ]
         const [ a, b ] = [ fresh(), fresh() ]

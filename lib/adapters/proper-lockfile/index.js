@@ -19,14 +19,14 @@ const LONGEST = 2 ** 31 - 1
 const staleOf = ({ stale }) => Math.max(stale || 0, SHORTEST_STALE) || STALE
 
 function lockOptions (given) {
-    const options = { stale: STALE, update: null, realpath: true, retries: 0, fs: nodeFs, onCompromised: (error) => { throw error }, ...given }
+    const options = { stale: STALE, update: null, retries: 0, onCompromised: (error) => { throw error }, ...otherOptions(given) }
     options.stale  = staleOf(options)
     const update   = Number(options.update ?? options.stale / 2) || 0
     options.update = Math.max(Math.min(update, options.stale / 2), SHORTEST_UPDATE)
     return options
 }
 
-const otherOptions = (given) => ({ realpath: true, fs: nodeFs, ...given })
+const otherOptions = (given) => ({ realpath: true, ...given, fs: given?.fs ?? nodeFs })
 
 function checkOptions (given) {
     const options = { stale: STALE, ...otherOptions(given) }
