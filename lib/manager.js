@@ -189,13 +189,10 @@ class LockManager extends EventEmitter {
 
     #sendNow (name, kind, given) {
         const session = this.#sessions.of(name)
-        const { maxPending } = this.#options
+        const waiting = session.requests.size - session.tries
         // A thief does not wait, nor does a try.
-        if (kind === "LOCK" && !given.steal && session.requests.size >= maxPending) {
-            const { length } = [ ...session.requests ].filter(({ wait }) => wait)
-            if (length >= maxPending)
-                throw errors.queueFull(name, length)
-        }
+        if (kind === "LOCK" && !given.steal && waiting >= this.#options.maxPending)
+            throw errors.queueFull(name, waiting)
         return session.ask(request[kind], given)
     }
 

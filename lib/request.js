@@ -156,6 +156,8 @@ class Request extends Member {
         this.#isSent = true
         this.session.detector?.asked(this)
         this.session.requests.add(this)
+        if (!this.wait)
+            this.session.tries++
         this.#watch?.add(this)
         this.ask()
         if (this.#state !== ASKED) {
@@ -252,6 +254,8 @@ class Request extends Member {
         if (this.#state !== ASKED)
             return false
         this.#state = state
+        if (!this.wait && this.among === this.session.requests)
+            this.session.tries--
         this.session.requests.delete(this)
         this.#watch?.delete(this)
         if (this.#timer !== undefined)

@@ -51,6 +51,8 @@ class Session extends Member {
         this.model       = undefined
         /** Those that are asked, in this order. */
         this.requests    = new Members()
+        /** How many of them do not wait. */
+        this.tries       = 0
         /** What `release()` will give back, oldest first; also what was lost, until it has said so. */
         this.unreleased  = []
     }

@@ -85,6 +85,14 @@ test("after a try has failed, the next one leaves the other names alone unless i
     assert.equal(asked.join(""), "ab" + "a" + "ab" + "ab")
 })
 
+test("that goes for the first name that was missing, and a look that fails is made up for by a try", async () => {
+    const tries = new Tries(() => Promise.reject(new Error("no connection"))), asked = []
+    const attempt = async (name) => asked.push(name) && name === "b" ? null : { release: async () => {} }
+    await tries.all([ "a", "b", "c" ], attempt)
+    await tries.all([ "0", "b", "c" ], attempt)
+    assert.equal(asked.join(""), "abc" + "b" + "0b" + "b")
+})
+
 test("redis: what a lock costs does not grow with the number of others that the process holds", async (t) => {
     const server = await redis(t)
     /** Milliseconds for so many locks at once, by the runtime: a new manager has no express lane yet. */

@@ -14,7 +14,7 @@ const ignore = () => {}
 const LONGEST_GOODBYE = 1000
 /** How often a try begins anew because others who try were in its way. */
 const ROUNDS = 10
-/** How many failed tries a manager remembers. */
+/** How many names that tries have missed a manager remembers. */
 const REMEMBERED = 1000
 /** How many locks are tried at once after one had to be waited for. Each further wait gives them back. */
 const AHEAD = 16
@@ -179,12 +179,12 @@ async function takeFree (attempts) {
  * Tries several locks at a server, where calls that do so in the same moment may each get a part. One of them must get all.
  *
  * So a call that has held a part gives up only if the missing lock is still taken after it has released that part: the last one to release finds it free,
- * and begins anew. And where a try has failed, the next one asks for the first lock alone before the others: losers who try again and again would
+ * and begins anew. And the next try goes no further than to a lock that was missing, until it has that one: losers who try again and again would
  * always be in the way of the one that has it.
  */
 class Tries {
     #isFree
-    /** The first names of tries that have failed, oldest first. */
+    /** The names that tries have missed, oldest first. */
     #contended = new Set()
 
     /** @param {(name: string) => Promise<boolean>} isFree looks at a lock without taking it */
@@ -194,25 +194,28 @@ class Tries {
 
     /** @returns {Promise<object[] | null>} */
     async all (order, attempt) {
-        const [ [ first ] ] = order
         for (let round = 0; round < ROUNDS; round++) {
-            const results = await Promise.allSettled(order.slice(0, this.#contended.has(first) ? 1 : undefined).map(attempt))
-            if (results[0].value)
+            const before = order.findIndex(([ name ]) => this.#contended.has(name)) + 1
+            const results = await Promise.allSettled(order.slice(0, before || undefined).map(attempt))
+            if (results.every(({ value }) => value))
                 results.push(...await Promise.allSettled(order.slice(results.length).map(attempt)))
             const locks = results.flatMap(({ value }) => value ?? [])
-            this.#contended.delete(first)
-            if (locks.length === order.length)
+            if (locks.length === order.length) {
+                order.forEach(([ name ]) => this.#contended.delete(name))
                 return locks
-            if (this.#contended.add(first).size > REMEMBERED)
-                this.#contended.delete(this.#contended.values().next().value)
+            }
             const failed = results.find(({ status }) => status === "rejected")
             if (failed !== undefined) {
                 await giveBack(locks)
                 throw failed.reason
             }
+            const missing = order[results.findIndex(({ value }) => value === null)]
+            if (this.#contended.add(missing[0]).size > REMEMBERED)
+                this.#contended.delete(this.#contended.values().next().value)
             await releaseAll(locks).catch(ignore)
-            const [ missing ] = order[results.findIndex(({ value }) => value === null)]
-            if (locks.length === 0 || !await this.#isFree(missing).catch(ignore))
+            // PostgreSQL may have no connection left for a look.
+            const probe = async () => (await attempt(missing))?.release().then(() => true, ignore)
+            if (locks.length === 0 || !await this.#isFree(missing[0]).catch(probe))
                 break
         }
         return null
