@@ -110,8 +110,7 @@ impl Pace {
     /// The pause before the next update. It counts from the time that the folder has: on a slow file server, setting it took a part of `stale` already.
     fn after(self, last: &Metadata) -> Duration {
         let age = last.modified().ok().and_then(|time| time.elapsed().ok());
-        // Never without a pause: a file system may round the time, or ignore it.
-        self.update.saturating_sub(age.unwrap_or_default()).max(self.update / 4)
+        self.update.saturating_sub(age.unwrap_or_default())
     }
 }
 
@@ -224,7 +223,8 @@ impl Update {
         let pause = match self.kept.update(&mut self.last) {
             Ok(()) => {
                 self.updated = Instant::now();
-                self.pace.after(&self.last)
+                // Never without a pause: a file system may round the time, or ignore it.
+                self.pace.after(&self.last).max(self.pace.update / 4)
             }
             Err(Failed::Passing(_)) if self.updated.elapsed() <= self.pace.stale => AGAIN,
             Err(Failed::Passing(error) | Failed::Gone(error)) => {

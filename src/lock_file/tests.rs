@@ -22,7 +22,7 @@ fn the_pause_before_an_update_counts_from_the_time_of_the_folder() {
         File::create(&path).unwrap(),
     );
     std::fs::remove_file(path).unwrap();
-    for (age, pauses) in [(update / 2, 1900..=2001), (2 * update, 1000..=1000)] {
+    for (age, pauses) in [(update / 2, 1900..=2001), (2 * update, 0..=0)] {
         file.set_modified(SystemTime::now() - age).unwrap();
         assert!(pauses.contains(&pace.after(&file.metadata().unwrap()).as_secs()));
     }
