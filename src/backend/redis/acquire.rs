@@ -15,24 +15,27 @@ impl Redis {
     /// Takes the lock for `ask`, or waits for it.
     pub(super) async fn take(&self, ask: &Rc<Ask>) -> Result<Taken, Refusal> {
         let taken = match ask.attempt {
-            Attempt::Wait => match self.wait_for(ask).await {
-                Ok(taken) => taken,
-                Err(refusal) => self.granted_meanwhile(ask).await.ok_or(refusal)?,
-            },
-            Attempt::Try | Attempt::Steal => {
-                let asking = async { self.ask_once(ask, &*self.foreground.live().await?, None).await };
-                let answer = tokio::time::timeout(self.peer.patience(), asking).await;
-                let (sent, _, standing) = answer.map_err(|_| self.peer.silent())??;
-                match standing {
-                    Standing::Held { token } => Taken { token, leased_at: sent },
-                    Standing::Busy => return Err(Refusal::Busy),
-                    _ => return Err(self.peer.unexpected().into()),
-                }
-            }
+            Attempt::Wait => self.wait_for(ask).await,
+            Attempt::Try | Attempt::Steal => self.take_at_once(ask).await,
+        };
+        let taken = match taken {
+            Err(refusal) if ask.attempt != Attempt::Try => self.granted_meanwhile(ask).await.ok_or(refusal)?,
+            taken => taken?,
         };
         // What keeps the hold is there before it is needed.
         self.renewal.prepare();
         Ok(taken)
+    }
+
+    async fn take_at_once(&self, ask: &Ask) -> Result<Taken, Refusal> {
+        let asking = async { self.ask_once(ask, &*self.foreground.live().await?, None).await };
+        let answer = tokio::time::timeout(self.peer.patience(), asking).await;
+        let (sent, _, standing) = answer.map_err(|_| self.peer.silent())??;
+        match standing {
+            Standing::Held { token } => Ok(Taken { token, leased_at: sent }),
+            Standing::Busy => Err(Refusal::Busy),
+            _ => Err(self.peer.unexpected().into()),
+        }
     }
 
     async fn wait_for(&self, ask: &Ask) -> Result<Taken, Refusal> {
@@ -67,7 +70,7 @@ impl Redis {
         }
     }
 
-    /// For a waiter that cannot ask. Renewals may go on keeping its place, and then a grant that nobody takes.
+    /// For a waiter or a thief that cannot ask. Renewals may go on keeping its place, and then a grant that nobody takes.
     async fn granted_meanwhile(&self, ask: &Rc<Ask>) -> Option<Taken> {
         let (live, call) = (self.renewal.current()?, self.calls.renew(std::slice::from_ref(ask)));
         let (leased_at, value) = self.renewal.call(&live, &call).await.ok()?;
