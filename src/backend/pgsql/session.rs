@@ -30,7 +30,7 @@ use tokio_postgres::{Client, Error as Failure, Row, Statement};
 pub type Parameter<'a> = (&'a (dyn ToSql + Sync), Type);
 
 /// How many statements about locks are on their way at a time: a heartbeat has to wait for so many, at most.
-const WINDOW: usize = 64;
+const WINDOW: u32 = 64;
 /// Timers do not count the time a machine is suspended; the clock of leases does, and is looked at this often.
 const CLOCK: Duration = Duration::from_secs(1);
 
@@ -66,6 +66,8 @@ pub struct Session {
     client: RefCell<Option<Rc<Client>>>,
     came: Came,
     window: Semaphore,
+    /// What a statement takes of it: all, after one was cancelled. While a catalog is locked each keeps the heartbeats waiting, and is repeated.
+    share: Cell<u32>,
     /// Those that are prepared: about a dozen.
     statements: RefCell<Vec<(Call, Statement)>>,
     /// What it is called in `pg_stat_activity`, and because of which lock.
@@ -115,7 +117,8 @@ impl Session {
             contended: Cell::new(None),
             client: RefCell::new(Some(Rc::new(link.client))),
             came: link.came,
-            window: Semaphore::new(WINDOW),
+            window: Semaphore::new(WINDOW as usize),
+            share: Cell::new(1),
             statements: RefCell::default(),
             named_for: RefCell::default(),
             end: OnceCell::new(),
@@ -198,13 +201,16 @@ impl Session {
     pub async fn call(&self, verb: Verb, mode: Mode, key: Key, pid: Option<i32>) -> Result<bool, Fault> {
         let shape = key.shape();
         // It is never closed.
-        let _turn = self.window.acquire().await;
+        let _turn = self.window.acquire_many(self.share.get()).await;
         let mut parameters: Vec<Parameter<'_>> = match &key {
             Key::Big(n) => vec![(n, Type::INT8)],
             Key::Pair(a, b) => vec![(a, Type::INT4), (b, Type::INT4)],
         };
         parameters.extend(pid.as_ref().map(|pid| -> Parameter<'_> { (pid, Type::INT4) }));
-        self.value(Call { verb, mode, shape }, &parameters).await
+        let answer = self.value(Call { verb, mode, shape }, &parameters).await;
+        let is_cancelled = matches!(answer, Err(Fault::Cancelled(_)));
+        self.share.set(if is_cancelled { WINDOW } else { 1 });
+        answer
     }
 
     /// Draws `count` fencing tokens, each larger than all before. The last is a commit, which takes as long as the server's disk and its synchronous standbys,
