@@ -12,7 +12,7 @@
 
 use super::fault::{self, Fault};
 use super::keys;
-use super::link::Connection;
+use super::login::Connection;
 use crate::options::Credentials;
 use crate::url::Server;
 use etcd_client::{KeyValue, ResponseHeader, Txn, TxnOp, TxnOpResponse, TxnResponse};

@@ -9,7 +9,8 @@
 //! Grants of leases, and transactions, are entries of the cluster's log: who has an answer knows that a majority has them.
 
 use super::fault::Fault;
-use super::link::{Connection, Link};
+use super::link::Link;
+use super::login::Connection;
 use super::store::probe;
 use crate::clock;
 use crate::core::time::Moment;

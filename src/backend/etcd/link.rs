@@ -4,14 +4,14 @@
 //! a connection that was cut meanwhile is noticed only by using it. **Every exchange may therefore reach the server more
 //! than once**, also long after it was given up here; whoever composes one takes care that this does no harm.
 
-use super::channel::{Reached, lazy, with_headers};
+use super::channel::Reached;
 use super::fault::{self, Fault};
+use super::login::{Connection, log_in};
 use crate::backend::dial::Host;
 use crate::backend::{Context, Event, SingleFlight};
 use crate::clock;
 use crate::error::Kind;
 use crate::url::Server;
-use etcd_client::{Channel, Client};
 use futures_util::future::LocalBoxFuture;
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -25,22 +25,12 @@ use tokio::time::{Instant, sleep, timeout};
 const NEW_TOKENS: u32 = 5;
 /// with this pause before each.
 const TOKEN_PAUSE: Duration = Duration::from_millis(20);
-/// How long a server may take to check a password. One that goes silent meanwhile is given up sooner, by HTTP/2.
-const LONGEST_LOGIN: Duration = Duration::from_secs(120);
+/// How long the connection of the other link is used before an own one is tried again.
+const BORROWED: Duration = Duration::from_secs(30);
 
 /// What an exchange does with a connection.
 type Exchange<'a> = dyn Fn(Arc<Connection>) -> LocalBoxFuture<'a, Result<(), etcd_client::Error>> + 'a;
 type Login = SingleFlight<Result<Arc<Connection>, Fault>>;
-
-/// A connection to one address, with the token that its user has there.
-pub struct Connection {
-    pub client: Client,
-    /// What the client uses, for what it cannot say.
-    pub channel: Channel,
-    /// The same without the token.
-    bare: Channel,
-    reached: Reached,
-}
 
 pub struct Link {
     /// Itself, for logins that outlast a call.
@@ -67,10 +57,22 @@ pub struct Link {
     /// Counts connections, so that of several exchanges that fail together only one goes on to the next address.
     epoch: watch::Sender<u64>,
     down: Cell<bool>,
+    /// The link for renewals. While that one works, it keeps the keys alive that this one cannot delete or look at; so it has to stand in.
+    lender: Option<Rc<Link>>,
+    borrowed: Cell<Option<Instant>>,
+    /// When an exchange last succeeded, and since when all have failed.
+    answered: Cell<Option<Instant>>,
+    failing: Cell<Option<Instant>>,
 }
 
 impl Link {
-    pub fn new(server: &Server, limit: Duration, halvings: usize, context: Option<Context>) -> Rc<Self> {
+    pub fn new(
+        server: &Server,
+        limit: Duration,
+        halvings: usize,
+        context: Option<Context>,
+        lender: Option<Rc<Link>>,
+    ) -> Rc<Self> {
         Rc::new_cyclic(|me| Self {
             me: me.clone(),
             server: server.clone(),
@@ -85,6 +87,10 @@ impl Link {
             round: Cell::new(0),
             epoch: watch::Sender::new(0),
             down: Cell::new(false),
+            lender,
+            borrowed: Cell::new(None),
+            answered: Cell::new(None),
+            failing: Cell::new(None),
         })
     }
 
@@ -131,9 +137,32 @@ impl Link {
                 Ok(())
             })
         };
-        self.repeat(&once).await?;
+        self.borrow_if_stuck();
+        let note = |_: &Fault| self.failing.update(|since| since.or(Some(Instant::now())));
+        self.repeat(&once).await.inspect_err(note)?;
         // It is there when an exchange succeeded.
         answer.take().ok_or_else(|| fault::silent(&self.peer(), self.limit))
+    }
+
+    /// Uses the lender's connection for a while, if there is no own one and the lender has been answered since exchanges began to fail.
+    fn borrow_if_stuck(&self) {
+        if self.borrowed.get().is_some_and(|since| since.elapsed() > BORROWED) {
+            self.borrowed.take();
+            self.forget(self.epoch(), 0);
+            self.kept.take();
+        }
+        if let Some(lender) = &self.lender
+            && !self.is_open()
+            && self
+                .failing
+                .get()
+                .is_some_and(|since| lender.answered.get() > Some(since))
+            && let Some(connection) = &*lender.current.borrow()
+        {
+            self.begin((lender.at.get(), usize::MAX), connection);
+            self.borrowed.set(Some(Instant::now()));
+            self.failing.take();
+        }
     }
 
     /// The part of `call` that is the same for all exchanges, and compiled once.
@@ -172,6 +201,8 @@ impl Link {
             };
             let fault = match outcome {
                 Ok(Ok(())) => {
+                    self.answered.set(Some(Instant::now()));
+                    self.failing.take();
                     if self.down.replace(false) {
                         self.tell(Event::Reconnected);
                     }
@@ -299,60 +330,4 @@ impl Link {
             context.tell(event);
         }
     }
-}
-
-/// Gets a token at the address `at`: on the connection that was `kept`, or on a new one. A server that says nothing at
-/// all for `limit` is given up; one that does may take its time for the password.
-async fn log_in(
-    server: Server,
-    at: usize,
-    reached: Reached,
-    limit: Duration,
-    kept: Option<Channel>,
-) -> Result<Arc<Connection>, Fault> {
-    let (address, credentials) = (&server.addresses[at], &server.credentials);
-    let peer = address.to_string();
-    let bare = kept.map_or_else(|| lazy(address, &server.options, reached.clone()), Ok);
-    let bare = bare.map_err(Fault::Unusable)?;
-    let given = credentials
-        .current(server.options.connect_timeout)
-        .await
-        .map_err(|error| match error.kind {
-            Kind::Connect => Fault::Unusable(error),
-            _ => Fault::Refused(error),
-        })?;
-    // By itself, etcd-client would balance over all addresses, dead ones included.
-    let client_of = async |channel: &Channel| {
-        let client = Client::from_channel(channel.clone(), None).await;
-        client.map_err(|error| fault::sort(&error, &peer, credentials))
-    };
-    let mut token = None;
-    if let Some(user) = given.user {
-        // Any answer will do: what is wrong, the login will tell.
-        let answered = timeout(limit, client_of(&bare).await?.status()).await;
-        let _ = answered.map_err(|_| fault::silent(&peer, limit))?;
-        let password = given.password.as_ref().map_or("", |password| password.reveal());
-        let mut auth = client_of(&with_headers(bare.clone(), None)).await?.auth_client();
-        let login = timeout(LONGEST_LOGIN, auth.authenticate(user, password.to_owned())).await;
-        token = match login.map_err(|_| fault::silent(&peer, LONGEST_LOGIN))? {
-            Ok(answer) => answer.token().parse().ok(),
-            Err(error) if fault::lets_all_in(&error) => None,
-            Err(error) => {
-                return Err(match fault::sort(&error, &peer, credentials) {
-                    // That would say of the caller's own message that it has done nothing.
-                    Fault::Forbidden(error) => Fault::Refused(error),
-                    fault => fault,
-                });
-            }
-        };
-    }
-    let channel = with_headers(bare.clone(), token);
-    let client = client_of(&channel).await?;
-    // It has a dozen parts, and each exchange would have a copy of all.
-    Ok(Arc::new(Connection {
-        client,
-        channel,
-        bare,
-        reached,
-    }))
 }

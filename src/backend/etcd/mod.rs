@@ -35,6 +35,7 @@ mod keys;
 mod lease;
 mod legacy;
 mod link;
+mod login;
 mod release;
 mod session;
 mod store;

@@ -6,7 +6,8 @@ use super::fault::{Fault, unreachable};
 use super::keys::{self, Pair};
 use super::lease::{Purpose, Renewal, grant, revoke, whole_seconds};
 use super::legacy::Contention;
-use super::link::{Connection, Link};
+use super::link::Link;
+use super::login::Connection;
 use super::watch::Hub;
 use crate::backend::{Ask, Background, Context, Owner};
 use crate::clock;
@@ -135,11 +136,18 @@ impl Etcd {
         let patience = server.options.patience();
         let has_user = bundle::has_user(server);
         let puts = if has_user { TAKING } else { Semaphore::MAX_PERMITS };
+        // A quarter of its time may be too little to connect and log in, and the next renewal goes on at the next address.
+        let renewer = Link::new(server, patience.min(ttl / 3), 1, None, None);
         Rc::new_cyclic(|me| Etcd {
             me: me.clone(),
-            link: Link::new(server, patience, usize::MAX, Some(context.clone())),
-            // A quarter of its time may be too little to connect and log in, and the next renewal goes on at the next address.
-            renewer: Link::new(server, patience.min(ttl / 3), 1, None),
+            link: Link::new(
+                server,
+                patience,
+                usize::MAX,
+                Some(context.clone()),
+                Some(renewer.clone()),
+            ),
+            renewer,
             context,
             ttl,
             has_user,

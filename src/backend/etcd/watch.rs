@@ -7,7 +7,8 @@
 
 use super::fault::{self, Fault};
 use super::keys::Pair;
-use super::link::{Connection, Link};
+use super::link::Link;
+use super::login::Connection;
 use etcd_client::{EventType, WatchOptions, WatchResponse};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
