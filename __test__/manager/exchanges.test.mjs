@@ -60,7 +60,7 @@ test("of calls that try common names at once, one gets all of its own, in whatev
         const attempt = (name) => send(() => held.has(name) ? null : held.add(name) && { release: () => send(() => held.delete(name)) })
         const orders = [ [ "ab", "ab" ], [ "abc", "abc", "abc" ], [ "acd", "bcd" ] ][run % 3]
         const calls = Promise.all(orders.map(async (order) => {
-            const tries = new Tries((name) => send(() => !held.has(name)))
+            const tries = new Tries((name) => send(() => !held.has(name)), new Set())
             // Some have failed before.
             if (below(2) === 0)
                 await tries.all([ ...order ], async () => null)
@@ -78,7 +78,7 @@ test("of calls that try common names at once, one gets all of its own, in whatev
 })
 
 test("after a try has failed, the next one leaves the other names alone unless it gets the first", async () => {
-    const tries = new Tries(async () => false), asked = []
+    const tries = new Tries(async () => false, new Set()), asked = []
     const attempt = (lock) => async (name) => asked.push(name) && lock
     for (const lock of [ null, null, {}, null ])
         await tries.all([ "a", "b" ], attempt(lock))
@@ -86,7 +86,7 @@ test("after a try has failed, the next one leaves the other names alone unless i
 })
 
 test("that goes for the first name that was missing, and a look that fails is made up for by a try", async () => {
-    const tries = new Tries(() => Promise.reject(new Error("no connection"))), asked = []
+    const tries = new Tries(() => Promise.reject(new Error("no connection")), new Set()), asked = []
     const attempt = async (name) => asked.push(name) && name === "b" ? null : { release: async () => {} }
     await tries.all([ "a", "b", "c" ], attempt)
     await tries.all([ "0", "b", "c" ], attempt)

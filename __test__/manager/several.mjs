@@ -88,14 +88,34 @@ export function several (world) {
         }
     })
 
-    test("several: maxPending lets the first calls wait, and refuses the later ones", async (t) => {
+    test("several: maxPending limits the calls that wait, and does not count what is only tried", async (t) => {
         const [ locks, other ] = [ manager(t, world, { maxPending: 2 }), manager(t, world) ]
         const all = names()
         const [ set ] = await Promise.all([ other.lock(all), locks.open() ])
-        const calls = Array.from({ length: 5 }, () => locks.withLock(all, () => "got").catch(({ code }) => code))
-        assert.deepEqual(await Promise.all(calls.slice(2)), Array(3).fill("ERR_QUEUE_FULL"))
+        const ends = []
+        const call = (given) => locks.withLock(given, () => "got").catch(({ code }) => code).then((end) => ends.push(end))
+        const calls = Array.from({ length: 5 }, () => call(all))
+        await waitFor(() => ends.length === 3)
         await set.release()
-        assert.deepEqual(await Promise.all(calls.slice(0, 2)), [ "got", "got" ])
+        await Promise.all(calls)
+        assert.deepEqual(ends, [ ...Array(3).fill("ERR_QUEUE_FULL"), "got", "got" ])
+        const tries = Array.from({ length: 3 }, async () => (await locks.tryLock(all[0]))?.release())
+        await Promise.all([ ...tries, locks.withLock(all[0], () => {}) ])
+    })
+
+    test("several: many names, of which some have to be waited for", async (t) => {
+        const [ locks, other ] = [ manager(t, world), manager(t, world) ]
+        const set = await other.lock(Array.from({ length: 40 }, () => fresh()))
+        await set.release()
+        const busy = [ set.names[0], set.names[20] ]
+        const held = [ await other.lock(busy[0]), await other.lock(busy[1]) ]
+        const call = locks.lock([ ...set.names ])
+        for (const [ at, lock ] of held.entries()) {
+            await waitFor(async () => (await other.query()).pending.some(({ name }) => name === busy[at]))
+            await lock.release()
+        }
+        assert.deepEqual((await call).names, set.names)
+        await (await call).release()
     })
 
     test("several: whatever the order of the names, nobody waits for each other", async (t) => {

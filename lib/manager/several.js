@@ -14,10 +14,13 @@ const ignore = () => {}
 const LONGEST_GOODBYE = 1000
 /** How often a try begins anew because others who try were in its way. */
 const ROUNDS = 10
-/** How many names that tries have missed a manager remembers. */
+/** How many names that tries have missed are remembered. */
 const REMEMBERED = 1000
-/** How many locks are tried at once after one had to be waited for. Each further wait gives them back. */
+/** How many locks are tried at once after one had to be waited for. Each further wait gives them back; without one, four times as many follow. */
 const AHEAD = 16
+
+/** The names that tries have missed, oldest first. For all managers: a program may make a new one for each try. */
+const missed = new Set()
 
 /** Where something is released while the caller waits: for deadlock.js, that is no activity of the caller's flow. */
 const aside = new Context()
@@ -116,6 +119,7 @@ async function takeAll (order, given, take, ahead, held) {
     const taken = []
     /** The release of those that were free, but behind one that was not. */
     let released
+    let width = order.length
     const giveUp = () => Promise.all([ released, giveBack(taken.map(({ lock }) => lock), Math.min(LONGEST_GOODBYE, end + LONGEST_GOODBYE - now())) ])
     const keep = (lock) => {
         taken.push({ names: order[taken.length], lock })
@@ -134,11 +138,13 @@ async function takeAll (order, given, take, ahead, held) {
         }
         while (taken.length < order.length) {
             if (ahead !== undefined && taken.length + 1 < order.length) {
-                const { before, behind } = await takeFree(order.slice(taken.length, taken.length === 0 ? undefined : taken.length + AHEAD).map(attempt))
+                const { before, behind } = await takeFree(order.slice(taken.length, taken.length + width).map(attempt))
                 released = behind.length === 0 ? undefined : aside.runInAsyncScope(giveBack, undefined, behind)
                 before.forEach(keep)
-                if (taken.length === order.length)
-                    break
+                const hasAll = before.length === width || taken.length === order.length
+                width = hasAll ? 4 * width : AHEAD
+                if (hasAll)
+                    continue
             }
             const lock = await ask(take, order[taken.length])
             await released
@@ -184,12 +190,12 @@ async function takeFree (attempts) {
  */
 class Tries {
     #isFree
-    /** The names that tries have missed, oldest first. */
-    #contended = new Set()
+    #contended
 
     /** @param {(name: string) => Promise<boolean>} isFree looks at a lock without taking it */
-    constructor (isFree) {
-        this.#isFree = isFree
+    constructor (isFree, contended = missed) {
+        this.#isFree    = isFree
+        this.#contended = contended
     }
 
     /** @returns {Promise<object[] | null>} */
