@@ -85,12 +85,12 @@ test("after a try has failed, the next one leaves the other names alone unless i
     assert.equal(asked.join(""), "ab" + "a" + "ab" + "ab")
 })
 
-test("that goes for the first name that was missing, and a look that fails is made up for by a try", async () => {
+test("that goes for whichever name was missing, and a look that fails is made up for by a try", async () => {
     const tries = new Tries(() => Promise.reject(new Error("no connection")), new Set()), asked = []
     const attempt = async (name) => asked.push(name) && name === "b" ? null : { release: async () => {} }
     await tries.all([ "a", "b", "c" ], attempt)
-    await tries.all([ "0", "b", "c" ], attempt)
-    assert.equal(asked.join(""), "abc" + "b" + "0b" + "b")
+    await tries.all([ "0", "b", "c", "d" ], attempt)
+    assert.equal(asked.join(""), "abc" + "b" + "0" + "bc" + "b")
 })
 
 test("redis: what a lock costs does not grow with the number of others that the process holds", async (t) => {

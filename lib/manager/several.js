@@ -185,8 +185,8 @@ async function takeFree (attempts) {
  * Tries several locks at a server, where calls that do so in the same moment may each get a part. One of them must get all.
  *
  * So a call that has held a part gives up only if the missing lock is still taken after it has released that part: the last one to release finds it free,
- * and begins anew. And the next try goes no further than to a lock that was missing, until it has that one: losers who try again and again would
- * always be in the way of the one that has it.
+ * and begins anew. And where a lock has been missed, the next try asks for one, two, four and so on, and stops at the first that is taken: losers who
+ * try again and again would always be in the way of the one that is ahead.
  */
 class Tries {
     #isFree
@@ -201,10 +201,10 @@ class Tries {
     /** @returns {Promise<object[] | null>} */
     async all (order, attempt) {
         for (let round = 0; round < ROUNDS; round++) {
-            const before = order.findIndex(([ name ]) => this.#contended.has(name)) + 1
-            const results = await Promise.allSettled(order.slice(0, before || undefined).map(attempt))
-            if (results.every(({ value }) => value))
-                results.push(...await Promise.allSettled(order.slice(results.length).map(attempt)))
+            const isContended = order.some(([ name ]) => this.#contended.has(name))
+            const results = []
+            while (results.length < order.length && results.every(({ value }) => value))
+                results.push(...await Promise.allSettled(order.slice(results.length, isContended ? 2 * results.length + 1 : undefined).map(attempt)))
             const locks = results.flatMap(({ value }) => value ?? [])
             if (locks.length === order.length) {
                 order.forEach(([ name ]) => this.#contended.delete(name))
