@@ -198,16 +198,21 @@ function keepFresh (folder, { update, stale }, compromised) {
     end()
 }
 
-/** For how long tries follow each other in one turn of the event loop (milliseconds). */
-const SLICE = 5
-let lastTry = Promise.resolve(), sliceEnd = 0
+/** For how long tries follow each other in one turn of the event loop, at most (milliseconds). */
+const SLICE = 200
+let lastTry = Promise.resolve(), sliceEnd = 0, slices = 0
 
 /** Resolves when a try may begin, in the order of the calls, also under fake timers. Between slices, the timers run that keep folders fresh. */
-const nextTry = () => lastTry = lastTry.then(async () => {
-    if (now() < sliceEnd)
-        return
-    await new Promise((resolve) => { setImmediate(resolve) })
-    sliceEnd = now() + SLICE
-})
+function nextTry () {
+    const asked = slices
+    return lastTry = lastTry.then(async () => {
+        // A slice serves those who asked before it began: whoever tries again and again does not use it up.
+        if (asked < slices && now() < sliceEnd)
+            return
+        await new Promise((resolve) => { setImmediate(resolve) })
+        slices++
+        sliceEnd = now() + SLICE
+    })
+}
 
 module.exports = { FolderLock, clearFolder, keepFresh, nextTry }

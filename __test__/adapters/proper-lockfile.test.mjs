@@ -785,3 +785,20 @@ test("a free lock is not tried a turn of the event loop later for each caller be
     await release()
     assert.ok(turns < calls, `${turns} turns`)
 })
+
+test("tries that were asked for together share a turn of the event loop, also if each takes some time", async (t) => {
+    const { file } = place(t)
+    const { mkdirSync: make } = fs
+    t.mock.method(fs, "mkdirSync", (path, options) => {
+        if (options === undefined)
+            standStill(6)
+        return make(path, options)
+    })
+    let turns = 0, releases
+    const calls = Array.from({ length: 30 }, (_, number) => lockfile.lock(`${file}${number}`, { realpath: false, stale: HOUR }))
+    const all = Promise.all(calls).then((each) => { releases = each })
+    for (; releases === undefined; turns++)
+        await Promise.race([ all, nextTurn() ])
+    await Promise.all(releases.map((release) => release()))
+    assert.ok(turns < calls.length, `${turns} turns`)
+})

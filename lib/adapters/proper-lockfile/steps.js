@@ -190,7 +190,8 @@ function runSync (steps, fs) {
     return step.value
 }
 
-async function run (steps, fs) {
+/** @param {() => Promise<void>} [turn] waited for after each call, as synchronous work may follow */
+async function run (steps, fs, turn) {
     let step = steps.next()
     while (!step.done) {
         const [ name, ...args ] = step.value
@@ -198,7 +199,7 @@ async function run (steps, fs) {
         try {
             result = await new Promise((resolve, reject) => {
                 fs[name](...args, (error, value) => error ? reject(error) : resolve(value))
-            })
+            }).finally(turn)
         }
         catch (error) {
             step = steps.throw(error)
