@@ -616,12 +616,13 @@ describe("what the original cannot do", () => {
         assert.equal(await isKept, true)
     })
 
-    test("of many calls at once, each tries in a turn of its own", async (t) => {
+    test("of many calls at once, the next one tries in another turn when a slice of 200 ms is used up", async (t) => {
         const [ one, other ] = [ place(t), place(t) ]
         const steps = []
         t.mock.method(fs, "mkdirSync", (path, options) => {
             if (path.endsWith(".lock")) {
                 steps.push("try")
+                standStill(201)
                 setImmediate(() => steps.push("turn"))
             }
             return mkdirSync(path, options)
