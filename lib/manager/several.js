@@ -185,8 +185,8 @@ async function takeFree (attempts) {
  * Tries several locks at a server, where calls that do so in the same moment may each get a part. One of them must get all.
  *
  * So a call that has held a part gives up only if the missing lock is still taken after it has released that part: the last one to release finds it free,
- * and begins anew. And where a lock has been missed, the next try asks for one, two, four and so on, and stops at the first that is taken: losers who
- * try again and again would always be in the way of the one that is ahead.
+ * and begins anew. And where a lock has been missed, the next try takes one after the other, so whoever is ahead stays ahead. With groups of any size,
+ * callers that try again and again can split one of them for ever.
  */
 class Tries {
     #isFree
@@ -204,7 +204,7 @@ class Tries {
             const isContended = order.some(([ name ]) => this.#contended.has(name))
             const results = []
             while (results.length < order.length && results.every(({ value }) => value))
-                results.push(...await Promise.allSettled(order.slice(results.length, isContended ? 2 * results.length + 1 : undefined).map(attempt)))
+                results.push(...await Promise.allSettled(order.slice(results.length, isContended ? results.length + 1 : undefined).map(attempt)))
             const locks = results.flatMap(({ value }) => value ?? [])
             if (locks.length === order.length) {
                 order.forEach(([ name ]) => this.#contended.delete(name))
