@@ -49,7 +49,7 @@ async function lock (file, given) {
             // A try may need no I/O, and a caller that tries again and again must not stop the event loop.
             await nextTry()
             try {
-                await run(enter(held), options.fs, options.fs === nodeFs ? nextTry : undefined)
+                await run(enter(held), options.fs)
                 break
             }
             catch (error) {

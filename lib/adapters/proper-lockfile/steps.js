@@ -190,8 +190,7 @@ function runSync (steps, fs) {
     return step.value
 }
 
-/** @param {() => Promise<void>} [turn] waited for after each call, as synchronous work may follow */
-async function run (steps, fs, turn) {
+async function run (steps, fs) {
     let step = steps.next()
     while (!step.done) {
         const [ name, ...args ] = step.value
@@ -199,7 +198,7 @@ async function run (steps, fs, turn) {
         try {
             result = await new Promise((resolve, reject) => {
                 fs[name](...args, (error, value) => error ? reject(error) : resolve(value))
-            }).finally(turn)
+            })
         }
         catch (error) {
             step = steps.throw(error)
