@@ -200,7 +200,8 @@ function keepFresh (folder, { update, stale }, compromised) {
 
 /** For how long tries follow each other in one turn of the event loop, at most (milliseconds). */
 const SLICE = 200
-let lastTry = Promise.resolve(), sliceEnd = 0, slices = 0
+// A native promise, also where a program has replaced the global class by one that takes a turn for each step.
+let lastTry = (async () => {})(), sliceEnd = 0, slices = 0
 
 /** Resolves when a try may begin, in the order of the calls, also under fake timers. Between slices, the timers run that keep folders fresh. */
 function nextTry () {
