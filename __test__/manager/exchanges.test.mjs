@@ -90,7 +90,7 @@ test("that goes for whichever name was missing, and a look that fails is made up
     const attempt = async (name) => asked.push(name) && name === "b" ? null : { release: async () => {} }
     await tries.all([ "a", "b", "c" ], attempt)
     await tries.all([ "0", "b", "c", "d" ], attempt)
-    assert.equal(asked.join(""), "abc" + "b" + "0b" + "b")
+    assert.equal(asked.join(""), "abc" + "b" + "0bbbb" + "b")
 })
 
 test("redis: what a lock costs does not grow with the number of others that the process holds", async (t) => {

@@ -14,6 +14,8 @@ const ignore = () => {}
 const LONGEST_GOODBYE = 1000
 /** How often a try begins anew because others who try were in its way. */
 const ROUNDS = 10
+/** How often a try that is ahead asks for the next lock: a waiting call may have it for a moment, only to give it back. */
+const ASKINGS = 4
 /** How many names that tries have missed are remembered. */
 const REMEMBERED = 1000
 /** How many locks are tried at once after one had to be waited for. Each further wait gives them back; without one, four times as many follow. */
@@ -200,11 +202,12 @@ class Tries {
 
     /** @returns {Promise<object[] | null>} */
     async all (order, attempt) {
+        const insist = async (names, left = ASKINGS) => await attempt(names) ?? (left > 1 ? insist(names, left - 1) : null)
         for (let round = 0; round < ROUNDS; round++) {
             const isContended = order.some(([ name ]) => this.#contended.has(name))
-            const results = []
-            while (results.length < order.length && results.every(({ value }) => value))
-                results.push(...await Promise.allSettled(order.slice(results.length, isContended ? results.length + 1 : undefined).map(attempt)))
+            const results = await Promise.allSettled(order.slice(0, isContended ? 1 : undefined).map(attempt))
+            while (results.length < order.length && results.at(-1).value)
+                results.push(...await Promise.allSettled([ insist(order[results.length]) ]))
             const locks = results.flatMap(({ value }) => value ?? [])
             if (locks.length === order.length) {
                 order.forEach(([ name ]) => this.#contended.delete(name))
