@@ -393,12 +393,15 @@ describe("what the original cannot do", () => {
             if (abandoned === "stale")
                 utimesSync(folder, 1, 1)
             t.mock.method(MachineLock.prototype, "request", () => { throw new Error("full") })
-            const { stat } = fs
             let releaseSync
-            t.mock.method(fs, "stat", (path, done) => stat(path, (...found) => {
-                releaseSync = lockfile.lockSync(file, options)
-                done(...found)
-            }), { times: 1 })
+            const look = t.mock.method(fs, "statSync", (path, ...rest) => {
+                const found = statSync(path, ...rest)
+                if (path === folder) {
+                    look.mock.restore()
+                    releaseSync = lockfile.lockSync(file, options)
+                }
+                return found
+            })
             await assert.rejects(lockfile.lock(file, options), code("ELOCKED"))
             releaseSync()
         })
@@ -616,21 +619,33 @@ describe("what the original cannot do", () => {
         assert.equal(await isKept, true)
     })
 
-    test("of many calls at once, the next one tries in another turn when a slice of 200 ms is used up", async (t) => {
-        const [ one, other ] = [ place(t), place(t) ]
-        const steps = []
-        t.mock.method(fs, "mkdirSync", (path, options) => {
-            if (path.endsWith(".lock")) {
-                steps.push("try")
-                standStill(201)
-                setImmediate(() => steps.push("turn"))
+    /** The synchronous work of a call: what it is called, where a slow file server shows, and what leads there. */
+    const SLOW = {
+        "making the folder": [ "mkdirSync", ({ folder }) => folder, "lock" ],
+        "taking over an abandoned folder": [ "utimesSync", ({ folder }) => folder, "lock", true ],
+        "finding the lock of the machine": [ "statSync", ({ parent }) => parent, "lock" ],
+        "check()": [ "statSync", ({ parent }) => parent, "check" ]
+    }
+    for (const [ what, [ method, pathOf, call, isAbandoned ] ] of Object.entries(SLOW))
+        test(`of many calls at once, the next one goes on in another turn when ${what} has used up a slice of 200 ms`, onLinux, async (t) => {
+            const places = Array.from({ length: 4 }, () => place(t))
+            for (const { folder } of isAbandoned ? places : []) {
+                mkdirSync(folder)
+                utimesSync(folder, 0, 0)
             }
-            return mkdirSync(path, options)
+            const steps = [], real = fs[method]
+            t.mock.method(fs, method, (path, ...rest) => {
+                if (places.map(pathOf).includes(path)) {
+                    steps.push("slow")
+                    standStill(201)
+                    setImmediate(() => steps.push("turn"))
+                }
+                return real(path, ...rest)
+            })
+            const releases = await Promise.all(places.map(({ file }) => lockfile[call](file, { realpath: false, stale: HOUR })))
+            await Promise.all(releases.map((release) => release && release()))
+            assert.match(steps.join(), /^(slow,turn,){3}slow/)
         })
-        const releases = await Promise.all([ one, other ].map(({ file }) => lockfile.lock(file, { realpath: false })))
-        await Promise.all(releases.map((release) => release()))
-        assert.notEqual(steps[1], "try", steps.join())
-    })
 
     test("files of one name are two locks, although their folders show the same number", onLinux, (t) => {
         const [ one, other ] = [ place(t), place(t) ]

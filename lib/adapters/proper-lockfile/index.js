@@ -37,7 +37,11 @@ function checkOptions (given) {
 /** @returns a function that releases the lock */
 async function lock (file, given) {
     const options = lockOptions(given)
-    const held = new Held(await run(canonical(file, options), options.fs), options, run)
+    const real = await run(canonical(file, options), options.fs)
+    // With the file system of Node.js a try is synchronous: no answer gets old while it waits for the event loop, and all of the work is within a slice.
+    const runTry = options.fs === nodeFs ? runSync : run
+    await nextTry()
+    const held = new Held(real, options, run)
     const { machine } = held
     const mainOf = tally()
     const pauses = delays(options.retries || 0)
@@ -46,10 +50,8 @@ async function lock (file, given) {
     let until = began
     try {
         for (;;) {
-            // A try may need no I/O, and a caller that tries again and again must not stop the event loop.
-            await nextTry()
             try {
-                await run(enter(held), options.fs)
+                await runTry(enter(held), options.fs)
                 break
             }
             catch (error) {
@@ -72,6 +74,7 @@ async function lock (file, given) {
                         until = 0
                 }
             }
+            await nextTry()
         }
     }
     catch (error) {
@@ -150,7 +153,7 @@ const release = (held, { fs }) => run(leave(held), fs)
 const releaseSync = (held, { fs }) => runSync(leave(held), fs)
 
 function* isTaken (file, options) {
-    const folder  = folderOf(yield* canonical(file, options), options)
+    const folder  = folderOf(file, options)
     const machine = machineOf(folder, options)
     try {
         return (yield* look(folder, options, machine)) === "taken"
@@ -162,13 +165,15 @@ function* isTaken (file, options) {
 
 async function check (file, given) {
     const options = checkOptions(given)
-    return run(isTaken(file, options), options.fs)
+    const real = await run(canonical(file, options), options.fs)
+    await nextTry()
+    return run(isTaken(real, options), options.fs)
 }
 
 function checkSync (file, given) {
     withoutRetries(given)
     const options = checkOptions(given)
-    return runSync(isTaken(file, options), options.fs)
+    return runSync(isTaken(runSync(canonical(file, options), options.fs), options), options.fs)
 }
 
 module.exports = lock

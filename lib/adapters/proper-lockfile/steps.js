@@ -75,11 +75,10 @@ function* enter (lock) {
             throw missed()
     }
     try {
-        // In the same turn, if that can be done: a busy event loop keeps no folder fresh.
-        if (options.fs === nodeFs)
-            runSync(mark(lock), nodeFs)
-        else
-            yield* mark(lock)
+        // The clock of a file server may be behind.
+        yield* touch(lock)
+        const { ino, mtime } = yield [ "stat", folder ]
+        Object.assign(lock, { ino, times: [ mtime ] })
     }
     catch (error) {
         yield* remove(folder)
@@ -90,22 +89,11 @@ function* enter (lock) {
         throw missed()
 }
 
-function* mark (lock) {
-    // The clock of a file server may be behind.
-    yield* touch(lock)
-    const { ino, mtime } = yield [ "stat", lock.folder ]
-    Object.assign(lock, { ino, times: [ mtime ] })
-}
-
 /** @returns {() => boolean} tells whether the folder was made, and is so new that nobody can have taken it for abandoned since */
-function* make (folder, { stale, fs }) {
+function* make (folder, { stale }) {
     const began = performance.now()
     try {
-        // An answer that waits for a busy thread pool or event loop does not tell how old the folder is.
-        if (fs === nodeFs)
-            fs.mkdirSync(folder)
-        else
-            yield [ "mkdir", folder ]
+        yield [ "mkdir", folder ]
         return () => performance.now() - began < stale
     }
     catch (error) {
