@@ -301,16 +301,21 @@ test("a system without CA certificates has those of Node.js", async (t) => {
     assert.equal(spawnSync("unshare", args, { cwd: new URL("../..", import.meta.url), env: { PATH: process.env.PATH }, encoding: "utf8" }).stdout, "open\n")
 })
 
-test("a waiting reader whose questions are refused for want of memory takes the lock that it is granted", async (t) => {
-    const server = await redis(t)
-    const [ writer, reader ] = [ await opened(t, server.url("foo", { ttl: 9 })), await opened(t, server.url("foo", { ttl: 10 })) ]
-    const lock = await writer.lock()
-    const waiting = reader.lock({ shared: true, timeout: 60_000 })
-    await pending(writer, 1)
-    await waitFor(async () => (await server.admin.clients()).length >= 5, { what: "the reader's connection for renewals" })
-    await server.admin.command("CONFIG", "SET", "maxmemory", "1")
-    // It asks again when the hold may be over.
-    await waitFor(async () => /errorstat_OOM/.test(await server.admin.command("INFO", "errorstats")), { what: "a refusal" })
-    await lock.release()
-    await (await waiting).release()
-})
+for (const hasRoom of [ true, false ])
+    test(`a waiting reader that is refused for want of memory takes the lock that it is granted, ${hasRoom ? "with" : "without"} a connection for renewals`, async (t) => {
+        const server = await redis(t)
+        const [ writer, reader ] = [ await opened(t, server.url("foo", { ttl: 9 })), await opened(t, server.url("foo", { ttl: 10 })) ]
+        const lock = await writer.lock()
+        await waitFor(async () => (await server.admin.clients()).length >= 4, { what: "the writer's connection for renewals" })
+        if (!hasRoom)
+            await server.admin.command("CONFIG", "SET", "maxclients", "1")
+        const waiting = reader.lock({ shared: true, timeout: 60_000 })
+        await pending(writer, 1)
+        if (hasRoom)
+            await waitFor(async () => (await server.admin.clients()).length >= 5, { what: "the reader's connection for renewals" })
+        await server.admin.command("CONFIG", "SET", "maxmemory", "1")
+        // It asks again when the hold may be over.
+        await waitFor(async () => /errorstat_OOM/.test(await server.admin.command("INFO", "errorstats")), { what: "a refusal" })
+        await lock.release()
+        await (await waiting).release()
+    })

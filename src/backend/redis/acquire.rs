@@ -72,8 +72,10 @@ impl Redis {
 
     /// For a waiter or a thief that cannot ask. Renewals may go on keeping its place, and then a grant that nobody takes.
     async fn granted_meanwhile(&self, ask: &Rc<Ask>) -> Option<Taken> {
-        let (live, call) = (self.renewal.current()?, self.calls.renew(std::slice::from_ref(ask)));
-        let (leased_at, value) = self.renewal.call(&live, &call).await.ok()?;
+        let mut links = [&self.renewal, &self.foreground].into_iter();
+        let (link, live) = links.find_map(|link| Some((link, link.current()?)))?;
+        let call = self.calls.renew(std::slice::from_ref(ask));
+        let (leased_at, value) = link.call(&live, &call).await.ok()?;
         match answer::renewed(&value)?.first()? {
             &Standing::Held { token } => Some(Taken { token, leased_at }),
             _ => None,
