@@ -149,3 +149,23 @@ test("a server that became full still frees what is given back, with and without
     for (const mutex of [ holder, reader, ...waiters ])
         await mutex.close()
 })
+
+test("if all nodes take more than half of connect_timeout, the answer of the first one counts", async (t) => {
+    const server = await etcd(t, { params })
+    const [ first, second ] = [ await startProxy(server, t), await startProxy(server, t) ]
+    const mutex = await opened(t, server.url("foo", { ttl: 300, connect_timeout: 16 }, { port: [ first.port, second.port ] }))
+    await (await mutex.lock()).release()
+    const before = second.accepted
+    first.freeze()
+    second.freeze()
+    const trying = mutex.tryLock()
+    await waitFor(() => second.accepted > before, { timeout: 60_000, what: "the second node to be asked" })
+    await first.pass()
+    const lock = await trying
+    await second.pass()
+    // The same transaction reaches the server once more, before or after this.
+    await lock.release()
+    await (await mutex.lock()).release()
+    await mutex.close()
+    await noLeftovers(server, { timeout: 60_000 })
+})

@@ -12,7 +12,8 @@ use crate::backend::{Context, Event, SingleFlight};
 use crate::clock;
 use crate::error::Kind;
 use crate::url::Server;
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{LocalBoxFuture, ready};
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::{Rc, Weak};
@@ -29,7 +30,8 @@ const TOKEN_PAUSE: Duration = Duration::from_millis(20);
 const BORROWED: Duration = Duration::from_secs(30);
 
 /// What an exchange does with a connection.
-type Exchange<'a> = dyn Fn(Arc<Connection>) -> LocalBoxFuture<'a, Result<(), etcd_client::Error>> + 'a;
+type Exchange<'a> = dyn Fn(Arc<Connection>) -> Sent<'a> + 'a;
+type Sent<'a> = LocalBoxFuture<'a, Result<(), etcd_client::Error>>;
 type Login = SingleFlight<Result<Arc<Connection>, Fault>>;
 
 pub struct Link {
@@ -130,7 +132,7 @@ impl Link {
         exchange: impl AsyncFn(Arc<Connection>) -> Result<T, etcd_client::Error>,
     ) -> Result<T, Fault> {
         let answer = RefCell::new(None);
-        let once = |connection| -> LocalBoxFuture<'_, Result<(), etcd_client::Error>> {
+        let once = |connection| -> Sent<'_> {
             let (exchange, answer) = (&exchange, &answer);
             Box::pin(async move {
                 *answer.borrow_mut() = Some(exchange(connection).await?);
@@ -171,6 +173,8 @@ impl Link {
         let servers = || self.hosts.iter().map(|host| host.count()).sum::<usize>();
         let (mut attempt, mut tokens) = (0, 0);
         let (mut worst, mut halvings) = (None, self.halvings);
+        // What was sent to addresses that were left for their silence. If all nodes are slow, it is answered first.
+        let mut overdue = FuturesUnordered::<Sent>::new();
         while attempt <= servers() {
             let left = deadline.saturating_duration_since(Instant::now());
             // What is left may be too little to find out anything that is worth telling.
@@ -190,13 +194,15 @@ impl Link {
             };
             let epoch = self.epoch();
             let peer = self.peer();
+            let mut sent = None;
             let once = async {
-                let answered = exchange(self.connection().await?).await;
+                let answered = sent.insert(exchange(self.connection().await?)).await;
                 answered.map_err(|error| fault::sort(&error, &self.peer(), &self.server.credentials))
             };
             let outcome = tokio::select! {
                 biased;
                 answer = once => Ok(answer),
+                true = overdue.by_ref().any(|answer| ready(answer.is_ok())) => Ok(Ok(())),
                 share = share => Err(share),
             };
             let fault = match outcome {
@@ -209,7 +215,10 @@ impl Link {
                     return Ok(());
                 }
                 Ok(Err(fault)) => fault,
-                Err(share) => fault::silent(&peer, share),
+                Err(share) => {
+                    overdue.extend(sent);
+                    fault::silent(&peer, share)
+                }
             };
             match &fault {
                 Fault::OldToken(_) | Fault::Refused(_) if tokens < self.new_tokens(&fault) => {
