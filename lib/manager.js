@@ -55,7 +55,6 @@ class LockManager extends EventEmitter {
     #isClosed = false
     #closing
     #sessions
-    #tries
     /** Takes names without a session, where that is possible and nobody wants to hear of it. */
     #direct
 
@@ -168,7 +167,7 @@ class LockManager extends EventEmitter {
             // A thief takes each lock anyway.
             let ahead
             if (this.#place.model === "rpm" && !given.steal)
-                ahead = kind === "LOCK" ? asking("TRY_LOCK") : this.#tries ??= new several.Tries((each) => this.#isFree(each))
+                ahead = kind === "LOCK" ? asking("TRY_LOCK") : new several.Tries()
             const taken = several.takeAll(inOrder(name, this.#place), given, asking(kind), ahead, group?.held)
             group?.promised(taken)
             return taken
@@ -176,11 +175,6 @@ class LockManager extends EventEmitter {
         catch (error) {
             return Promise.reject(error)
         }
-    }
-
-    async #isFree (name) {
-        const { held, pending } = await this.#anchor.model.query(this.#place.lockOf(name).id)
-        return held.length + pending.length === 0
     }
 
     #send (name, kind, given) {

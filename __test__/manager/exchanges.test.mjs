@@ -60,7 +60,7 @@ test("of calls that try common names at once, one gets all of its own, in whatev
         const attempt = (name) => send(() => held.has(name) ? null : held.add(name) && { release: () => send(() => held.delete(name)) })
         const orders = [ [ "ab", "ab" ], [ "abc", "abc", "abc" ], [ "acd", "bcd" ] ][run % 3]
         const calls = Promise.all(orders.map(async (order) => {
-            const tries = new Tries((name) => send(() => !held.has(name)), new Set())
+            const tries = new Tries(new Set())
             // Some have failed before.
             if (below(2) === 0)
                 await tries.all([ ...order ], async () => null)
@@ -77,20 +77,36 @@ test("of calls that try common names at once, one gets all of its own, in whatev
     }
 })
 
-test("after a try has failed, the next one leaves the other names alone unless it gets the first", async () => {
-    const tries = new Tries(async () => false, new Set()), asked = []
-    const attempt = (lock) => async (name) => asked.push(name) && lock
-    for (const lock of [ null, null, {}, null ])
-        await tries.all([ "a", "b" ], attempt(lock))
-    assert.equal(asked.join(""), "ab" + "a" + "ab" + "ab")
-})
+for (const taken of "abc")
+    test(`after a try has missed ${taken}, the next ones leave the other names alone while it is taken, and then ask for them at once`, async () => {
+        const tries = new Tries(new Set())
+        let asked = "", isTaken = true
+        const attempt = async (name) => {
+            asked += name
+            await new Promise(setImmediate)
+            asked += "."
+            return name === taken && isTaken ? null : { release: async () => {} }
+        }
+        assert.equal(await tries.all([ ..."abc" ], attempt), null)
+        asked = ""
+        for (const order of [ "abc", "0abcd" ])
+            assert.equal(await tries.all([ ...order ], attempt), null)
+        isTaken = false
+        for (let call = 0; call < 2; call++)
+            assert.equal((await tries.all([ ..."abc" ], attempt)).length, 3)
+        assert.equal(asked, `${taken}.`.repeat(3) + `${"abc".replace(taken, "")}..abc...`)
+    })
 
-test("that goes for whichever name was missing, and a look that fails is made up for by a try", async () => {
-    const tries = new Tries(() => Promise.reject(new Error("no connection")), new Set()), asked = []
-    const attempt = async (name) => asked.push(name) && name === "b" ? null : { release: async () => {} }
-    await tries.all([ "a", "b", "c" ], attempt)
-    await tries.all([ "0", "b", "c", "d" ], attempt)
-    assert.equal(asked.join(""), "abc" + "b" + "0bbbb" + "b")
+test("a try that fails for one name gives back what it has got, also what comes later", async () => {
+    const released = [], failure = new Error("refused")
+    const attempt = async (name) => {
+        if (name === "b")
+            throw failure
+        await new Promise(setImmediate)
+        return { release: async () => released.push(name) }
+    }
+    await assert.rejects(new Tries(new Set()).all([ ..."abc" ], attempt), failure)
+    assert.deepEqual(released, [ "c", "a" ])
 })
 
 test("redis: what a lock costs does not grow with the number of others that the process holds", async (t) => {

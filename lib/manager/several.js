@@ -14,7 +14,7 @@ const ignore = () => {}
 const LONGEST_GOODBYE = 1000
 /** How often a try begins anew because others who try were in its way. */
 const ROUNDS = 10
-/** How often a try that is ahead asks for the next lock: a waiting call may have it for a moment, only to give it back. */
+/** How often a try that is ahead asks again for the next lock: another call may have it for a moment, only to give it back. */
 const ASKINGS = 4
 /** How many names that tries have missed are remembered. */
 const REMEMBERED = 1000
@@ -83,13 +83,14 @@ const { check } = LockSet
 // As in lib/lock.js.
 delete LockSet.check
 
-/** Releases all, whatever one of them says; then says that. */
-async function releaseAll (locks) {
-    const results = await Promise.allSettled([ ...locks ].reverse().map((lock) => lock.release()))
-    const failed = results.find(({ status }) => status === "rejected")
+/** Waits for all, whatever one of them says; then says that. */
+async function settled (promises) {
+    const failed = (await Promise.allSettled(promises)).find(({ status }) => status === "rejected")
     if (failed !== undefined)
         throw failed.reason
 }
+
+const releaseAll = (locks) => settled([ ...locks ].reverse().map((lock) => lock.release()))
 
 /** Releases what a call does not keep. Resolves when that is done or `patience` milliseconds are over; a silent server is asked on in the background. */
 function giveBack (locks, patience = LONGEST_GOODBYE) {
@@ -186,48 +187,56 @@ async function takeFree (attempts) {
 /**
  * Tries several locks at a server, where calls that do so in the same moment may each get a part. One of them must get all.
  *
- * So a call that has held a part gives up only if the missing lock is still taken after it has released that part: the last one to release finds it free,
- * and begins anew. And where a lock has been missed, the next try takes one after the other, so whoever is ahead stays ahead. With groups of any size,
- * callers that try again and again can split one of them for ever.
+ * So whoever has the first locks keeps them and asks again, while the others give back what they have. A call gives up only when it misses a lock while it
+ * holds none: the last one to release finds its lock free, and begins anew. The next try begins with that lock too, so one that cannot succeed is in
+ * nobody's way.
  */
 class Tries {
-    #isFree
-    #contended
+    #missed
 
-    /** @param {(name: string) => Promise<boolean>} isFree looks at a lock without taking it */
-    constructor (isFree, contended = missed) {
-        this.#isFree    = isFree
-        this.#contended = contended
+    constructor (remembered = missed) {
+        this.#missed = remembered
     }
 
     /** @returns {Promise<object[] | null>} */
     async all (order, attempt) {
-        const insist = async (names, left = ASKINGS) => await attempt(names) ?? (left > 1 ? insist(names, left - 1) : null)
         for (let round = 0; round < ROUNDS; round++) {
-            const isContended = order.some(([ name ]) => this.#contended.has(name))
-            const results = await Promise.allSettled(order.slice(0, isContended ? 1 : undefined).map(attempt))
-            while (results.length < order.length && results.at(-1).value)
-                results.push(...await Promise.allSettled([ insist(order[results.length]) ]))
-            const locks = results.flatMap(({ value }) => value ?? [])
-            if (locks.length === order.length) {
-                order.forEach(([ name ]) => this.#contended.delete(name))
+            const locks = order.map(() => null)
+            const held = () => locks.filter((lock) => lock !== null)
+            const missing = await this.#fill(locks, order, attempt).catch(async (error) => {
+                await giveBack(held())
+                throw error
+            })
+            order.forEach(([ name ]) => this.#missed.delete(name))
+            if (missing < 0)
                 return locks
-            }
-            const failed = results.find(({ status }) => status === "rejected")
-            if (failed !== undefined) {
-                await giveBack(locks)
-                throw failed.reason
-            }
-            const missing = order[results.findIndex(({ value }) => value === null)]
-            if (this.#contended.add(missing[0]).size > REMEMBERED)
-                this.#contended.delete(this.#contended.values().next().value)
-            await releaseAll(locks).catch(ignore)
-            // PostgreSQL may have no connection left for a look.
-            const probe = async () => (await attempt(missing))?.release().then(() => true, ignore)
-            if (locks.length === 0 || !await this.#isFree(missing[0]).catch(probe))
+            if (this.#missed.add(order[missing][0]).size > REMEMBERED)
+                this.#missed.delete(this.#missed.values().next().value)
+            if (held().length === 0)
                 break
+            await releaseAll(held()).catch(ignore)
         }
         return null
+    }
+
+    /** Puts what it gets into `locks`. @returns {Promise<number>} the index of the lock that was not to be had, or -1 */
+    async #fill (locks, order, attempt) {
+        const get = async (at) => locks[at] ??= await attempt(order[at])
+        const suspect = order.findIndex(([ name ]) => this.#missed.has(name))
+        if (suspect >= 0 && await get(suspect) === null)
+            return suspect
+        for (;;) {
+            await settled(order.map((_, at) => get(at)))
+            const missing = locks.indexOf(null)
+            if (missing <= 0)
+                return missing
+            const behind = locks.slice(missing).filter((lock) => lock !== null)
+            locks.fill(null, missing)
+            await releaseAll(behind).catch(ignore)
+            for (let askings = 1; await get(missing) === null; askings++)
+                if (askings === ASKINGS)
+                    return missing
+        }
     }
 }
 
