@@ -495,21 +495,15 @@ describe("what the original cannot do", () => {
         const { file, folder } = place(t)
         const releaseSync = lockfile.lockSync(file)
         const { waiters } = lookAt(t, folder)
-        const { stat } = fs
         t.mock.method(fs, "mkdirSync", (path) => {
             mkdirSync(path)
             mkdirSync(path)
         }, { times: 1 })
-        const found = new Promise((resolve) => {
-            t.mock.method(fs, "stat", (path, done) => stat(path, (...answer) => {
-                done(...answer)
-                resolve()
-            }), { times: 1 })
-        })
         const waiting = lockfile.lock(file, { stale: HOUR, retries: { retries: 1, minTimeout: HOUR } })
         await waitFor(() => waiters() === 1, { what: "it to wait" })
         releaseSync()
-        await found
+        const looks = t.mock.method(fs, "statSync")
+        await waitFor(() => looks.mock.calls.some(({ arguments: [ path ] }) => path === folder), { what: "it to find the folder" })
         rmdirSync(folder)
         await (await waiting)()
     })
@@ -624,7 +618,8 @@ describe("what the original cannot do", () => {
         "making the folder": [ "mkdirSync", ({ folder }) => folder, "lock" ],
         "taking over an abandoned folder": [ "utimesSync", ({ folder }) => folder, "lock", true ],
         "finding the lock of the machine": [ "statSync", ({ parent }) => parent, "lock" ],
-        "check()": [ "statSync", ({ parent }) => parent, "check" ]
+        "check()": [ "statSync", ({ parent }) => parent, "check" ],
+        "check()'s look at the folder": [ "statSync", ({ folder }) => folder, "check", true ]
     }
     for (const [ what, [ method, pathOf, call, isAbandoned ] ] of Object.entries(SLOW))
         test(`of many calls at once, the next one goes on in another turn when ${what} has used up a slice of 200 ms`, onLinux, async (t) => {

@@ -34,12 +34,13 @@ function checkOptions (given) {
     return options
 }
 
+/** With the file system of Node.js a try is synchronous: no answer gets old while it waits for the event loop, and all of the work is within a slice. */
+const runTry = (steps, fs) => fs === nodeFs ? runSync(steps, fs) : run(steps, fs)
+
 /** @returns a function that releases the lock */
 async function lock (file, given) {
     const options = lockOptions(given)
     const real = await run(canonical(file, options), options.fs)
-    // With the file system of Node.js a try is synchronous: no answer gets old while it waits for the event loop, and all of the work is within a slice.
-    const runTry = options.fs === nodeFs ? runSync : run
     await nextTry()
     const held = new Held(real, options, run)
     const { machine } = held
@@ -92,7 +93,7 @@ async function pause (ms, { machine, folder, options }) {
     for (let left = ms; left > 0; left = end - performance.now()) {
         await sleep(machine === undefined ? left : Math.min(LOOK, left), options)
         // Nobody behind this one gets the lock now, so it must not sleep on when another user or machine has released.
-        if (machine !== undefined && await run(look(folder, options, machine), options.fs).catch(() => "taken") !== "taken")
+        if (machine !== undefined && await nextTry().then(() => runSync(look(folder, options, machine), nodeFs)).catch(() => "taken") !== "taken")
             return
     }
 }
@@ -167,7 +168,7 @@ async function check (file, given) {
     const options = checkOptions(given)
     const real = await run(canonical(file, options), options.fs)
     await nextTry()
-    return run(isTaken(real, options), options.fs)
+    return runTry(isTaken(real, options), options.fs)
 }
 
 function checkSync (file, given) {
