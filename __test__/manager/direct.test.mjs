@@ -1,6 +1,7 @@
 // withLock() of a name that nobody else wants: on `spm:` it changes shared memory and opens nothing. All else must be as for any other hold.
 import { test } from "node:test"
 import assert from "node:assert/strict"
+import native from "../../lib/native.js"
 import { watchLeaks } from "../support/leaks.mjs"
 import { aborted, fresh, manager, opened, rejection } from "./world.mjs"
 
@@ -106,4 +107,36 @@ test("a hold is told of from when on somebody listens", async (t) => {
     })
     await new Promise(setImmediate)
     assert.deepEqual(told.map((hold) => hold.name), [ name ])
+})
+
+test("a hold that is stolen while its token is read has a token, and that is below the thief's", async (t) => {
+    const [ one, other ] = [ manager(t, world), manager(t, world) ]
+    await Promise.all([ one.open(), other.open() ])
+    const name = fresh(), { localToken } = native
+    let thief, token
+    t.mock.method(native, "localToken", (ticket) => {
+        native.localToken.mock.restore()
+        thief = other.lock(name, { steal: true })
+        return localToken(ticket)
+    })
+    await rejection(one.withLock(name, (lock) => { ({ token } = lock) }))
+    assert.ok(token < (await thief).token, `${token}`)
+})
+
+test("a name is held although an earlier hold of it was stolen and has not ended", async (t) => {
+    const [ one, other ] = [ manager(t, world), manager(t, world) ]
+    await Promise.all([ one.open(), other.open() ])
+    for (const depth of [ 0, 1 ]) {
+        const name = fresh()
+        let end
+        const before = depth === 0 ? undefined : one.withLock(fresh(), () => {})
+        const hung = rejection(one.withLock(name, () => new Promise((resolve) => { end = resolve })))
+        await before
+        await new Promise(setImmediate)
+        await other.withLock(name, { steal: true }, () => {})
+        const isHeld = await one.withLock(name, () => one.isHeld(name))
+        end()
+        await hung
+        assert.equal(isHeld, true)
+    }
 })

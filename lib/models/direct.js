@@ -116,9 +116,9 @@ class Direct {
         return session.model.convert(ticket, token)
     }
 
-    /** @returns {NameHold | undefined} the hold of a name */
-    find (name) {
-        return this.#places.find(({ hold }) => hold?.name === name)?.hold
+    /** Whether the name is held here. A hold of it that was stolen may still have its place. */
+    holds (name) {
+        return this.#places.some(({ hold }) => hold?.name === name && hold.isHeld)
     }
 
     /** Makes everything that is held one of a session. */

@@ -235,7 +235,8 @@ class SpmModel {
      * @param {bigint} token of before it had a ticket
      */
     convert (ticket, token) {
-        const hold = this.session.hold(ticket, ticket === 0 ? token : native.localToken(ticket))
+        // The table has no token for it either if it was stolen just now.
+        const hold = this.session.hold(ticket, (ticket === 0 ? undefined : native.localToken(ticket)) ?? token)
         if (ticket === 0)
             hold.lose(errors.stolen(this.session.name))
         return hold
