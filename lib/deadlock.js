@@ -50,11 +50,20 @@ const holders = ({ request }) => (request.members ?? [ request ]).filter((each) 
 
 /** Those of a flow that still hold something: one that goes on for ever must not drag all along that it ever had. */
 function holding (flow) {
-    while (flow !== undefined && holders(flow).length === 0)
-        flow = flow.outer
-    if (flow !== undefined)
-        flow.outer = holding(flow.outer)
-    return flow
+    const start = { outer: flow }
+    for (let each = start; each !== undefined; each = each.outer)
+        while (each.outer !== undefined && holders(each.outer).length === 0)
+            each.outer = each.outer.outer
+    return start.outer
+}
+
+/** A suspicion, if the flow that runs holds one of these locks. */
+function suspect (asked, urls, shared) {
+    for (let flow = flows.get(executionAsyncResource()); flow !== undefined; flow = flow.outer) {
+        const holder = holders(flow).find((each) => urls.has(each.url) && !(each.shared && shared))
+        if (holder !== undefined)
+            return new Suspicion(asked, holder, flow.request)
+    }
 }
 
 const hook = createHook({
@@ -71,7 +80,7 @@ const hook = createHook({
         }
         else {
             const request = promised.get(trigger)
-            if (request !== undefined)
+            if (request !== undefined && !belongs(outer, request))
                 flows.set(resource, { request, outer: holding(outer) })
             else if (outer !== undefined)
                 flows.set(resource, outer)
@@ -179,7 +188,7 @@ class Suspicion {
         if (this.behind.active > 0)
             return
         waiting.delete(this)
-        this.#asked.withdraw(new MutexError("ERR_DEADLOCK", `lock "${flow.id}" is held by the caller itself, which acquired it ` +
+        this.#asked.withdraw(new MutexError("ERR_DEADLOCK", `lock "${this.holder.id}" is held by the caller itself, which acquired it ` +
             `at ${place(this.holder)}; acquiring it again at ${place(flow)} would wait forever`))
     }
 }
@@ -216,13 +225,15 @@ function obstacle () {
 /** The call for several locks that asks for one of them now. */
 let asking
 
-/** Several requests of one call: who waits for its promise goes on as the holder of all of them. */
+/** Several requests of one call: who waits for its promise goes on as the holder of all of them. To a suspicion, it is one request. */
 class Group {
-    /** Of the call. That of a later request no longer shows who made it. */
-    trace = traced()
+    /** The trace is that of the call: that of a later request no longer shows who made it. */
+    flow = { trace: traced(), isAsked: true }
     /** The requests, from when on all are granted. */
     members = []
     active = 0
+    /** Ends the call with an error. */
+    withdraw
     #number = 0
 
     /**
@@ -241,15 +252,36 @@ class Group {
         }
     }
 
-    /** @param {Promise<unknown>} promise that the caller gets */
-    promised (promise) {
+    /**
+     * Makes the call. Its own steps belong to no flow: they always wait for the next lock, whether or not the caller waits for them.
+     * @template T
+     * @param {() => Promise<T>} call
+     * @param {Set<string>} urls the locks that it waits for as long as it takes
+     * @param {boolean} shared
+     * @returns {Promise<T>}
+     */
+    run (call, urls, shared) {
+        const suspicion = suspect(this, urls, shared)
+        const over = () => {
+            this.flow.isAsked = false
+            this.flow.trace = undefined
+            this.ended()
+        }
+        const promise = new Context().runInAsyncScope(() => {
+            const promise = call()
+            promise.then(over, over)
+            return promise
+        })
         this.#number = numbers.get(promise) ?? 0
         promised.set(this.#number, this)
-        const over = () => { if (this.members.length === 0) this.#forget() }
-        promise.then(over, over)
+        if (suspicion !== undefined) {
+            suspicion.promised(this.#number)
+            fresh.push(suspicion)
+        }
+        return promise
     }
 
-    held = (members) => {
+    held (members) {
         this.members = members
         for (const member of members)
             member.group = this
@@ -258,11 +290,7 @@ class Group {
     /** One of them is over. */
     ended () {
         if (!this.members.some(({ isHeld }) => isHeld))
-            this.#forget()
-    }
-
-    #forget () {
-        promised.delete(this.#number)
+            promised.delete(this.#number)
     }
 }
 
@@ -299,16 +327,9 @@ class Detector {
     asked (request) {
         isAsking = true
         const { session: { url, id }, shared } = request
-        request.flow = { url, id, shared, trace: asking?.trace ?? traced(), isAsked: true, isHeld: false, active: 0, number: 0, suspicion: undefined }
-        if (!request.isPatient)
-            return
-        for (let flow = flows.get(executionAsyncResource()); flow !== undefined; flow = flow.outer) {
-            const holder = holders(flow).find((each) => each.url === url && !(each.shared && shared))
-            if (holder !== undefined) {
-                request.flow.suspicion = new Suspicion(request, holder, flow.request)
-                return
-            }
-        }
+        request.flow = { url, id, shared, trace: asking?.flow.trace ?? traced(), isAsked: true, isHeld: false, active: 0, number: 0, suspicion: undefined }
+        if (request.isPatient)
+            request.flow.suspicion = suspect(request, new Set([ url ]), shared)
     }
 
     /** For a call that asks for several locks. */
@@ -320,7 +341,7 @@ class Detector {
     promised ({ flow }, promise) {
         isAsking = false
         const number = numbers.get(promise)
-        if (number === undefined || !flow?.isAsked && !flow?.isHeld)
+        if (number === undefined || asking !== undefined || !flow?.isAsked && !flow?.isHeld)
             return
         flow.number = number
         promised.set(number, flow)

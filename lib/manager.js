@@ -168,9 +168,12 @@ class LockManager extends EventEmitter {
             let ahead
             if (this.#place.model === "rpm" && !given.steal)
                 ahead = kind === "LOCK" ? asking("TRY_LOCK") : new several.Tries()
-            const taken = several.takeAll(inOrder(name, this.#place), given, asking(kind), ahead, group?.held)
-            group?.promised(taken)
-            return taken
+            const order = inOrder(name, this.#place)
+            const call = () => several.takeAll(order, given, asking(kind), ahead, group)
+            if (group === undefined)
+                return call()
+            const isPatient = kind === "LOCK" && !given.steal && given.timeout === undefined
+            return group.run(call, new Set(isPatient ? order.map(([ each ]) => this.#place.lockOf(each).url) : []), given.shared)
         }
         catch (error) {
             return Promise.reject(error)
@@ -227,7 +230,7 @@ class LockManager extends EventEmitter {
     isHeld (name) {
         if (typeof name !== "string")
             throw settings.wrongType("name", "a string", name)
-        return this.#direct?.find(name)?.isHeld === true || this.#sessions?.find(name)?.isHeld === true
+        return this.#direct?.holds(name) || this.#sessions?.find(name)?.isHeld === true
     }
 
     async query () {

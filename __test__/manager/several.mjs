@@ -274,6 +274,21 @@ export function several (world) {
         await (await locks.lock(all)).release()
     })
 
+    test("several: a call that its caller does not wait for is no deadlock, whatever else the caller waits for", async (t) => {
+        const [ locks, other ] = [ manager(t, world, { detectDeadlocks: true }), manager(t, world) ]
+        const set = await other.lock(names())
+        const [ all, busy ] = [ set.names, await other.lock(fresh()) ]
+        await set.release()
+        const call = locks.withLock(all[1], async () => {
+            const background = locks.withLock(all, () => "got")
+            await locks.withLock(busy.name, () => {})
+            return { background }
+        })
+        await waitFor(async () => (await locks.query()).pending.filter(({ name }) => name === all[1] || name === busy.name).length === 2)
+        await busy.release()
+        assert.equal(await (await call).background, "got")
+    })
+
     test("several: the loss of one is told, the others stay held until the release", async (t) => {
         const [ one, other ] = [ manager(t, world), manager(t, world) ]
         const all = names()

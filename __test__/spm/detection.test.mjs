@@ -56,3 +56,13 @@ test("an open() that fails leaves none behind, and one that is repeated in vain 
         await mutex.close().catch(({ code }) => console.log(code))
         hooks()`), "ERR_CONNECT,0,ERR_ALREADY_OPEN,1,ERR_NOT_OPEN,0")
 })
+
+test("a flow may wait for one grant again and again, and hold more locks than a stack has room for calls", async () => {
+    assert.equal(await run(`
+        const locks = new Mutex.LockManager("spm:", { detectDeadlocks: true })
+        const granted = locks.lock("leader")
+        for (let job = 0; job < 30000; job++)
+            await granted
+        console.log((await locks.lock(Array.from({ length: 15000 }, (_, number) => "n" + number))).names.length)
+        await locks.close()`), "15000")
+})

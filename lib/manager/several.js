@@ -4,7 +4,6 @@ const { inspect } = require("node:util")
 const aborts = require("../aborts.js")
 const errors = require("../errors.js")
 const { asyncDispose, holdOf } = require("../lock.js")
-const { Context } = require("../notify.js")
 const realm = require("../realm.js")
 const { clearTimeout, now, setTimeout } = require("../timing.js")
 
@@ -23,9 +22,6 @@ const AHEAD = 16
 
 /** The names that tries have missed, oldest first. For all managers: a program may make a new one for each try. */
 const missed = new Set()
-
-/** Where something is released while the caller waits: for deadlock.js, that is no activity of the caller's flow. */
-const aside = new Context()
 
 /** The holds of several names, as one. See index.d.ts. */
 class LockSet {
@@ -110,15 +106,17 @@ function giveBack (locks, patience = LONGEST_GOODBYE) {
  * @param {(name: string, given: object) => Promise<object | null>} take one
  * @param {typeof take | Tries} [ahead] given where each question is an exchange with a server: tries one, unless `take` does that. Those that are not held yet
  *     are tried at once, and those behind one that is taken are given back
- * @param {(flows: object[]) => void} [held] hears of the holds, as deadlock.js knows them; of none if the call fails
+ * @param {object} [group] the call as deadlock.js knows it
  * @returns {Promise<LockSet | null>} null if one of them was not to be had
  */
-async function takeAll (order, given, take, ahead, held) {
+async function takeAll (order, given, take, ahead, group) {
     const { timeout } = given
     const end = now() + (timeout ?? Infinity)
     // Aborts for the caller's reason, or because one of those that are held is lost while others are waited for.
     const controller = new realm.AbortController()
     const unlisten = given.signal === undefined ? ignore : aborts.listen(given.signal, (reason) => { controller.abort(reason) })
+    if (group !== undefined)
+        group.withdraw = (error) => { controller.abort(error) }
     const taken = []
     /** The release of those that were free, but behind one that was not. */
     let released
@@ -142,7 +140,7 @@ async function takeAll (order, given, take, ahead, held) {
         while (taken.length < order.length) {
             if (ahead !== undefined && taken.length + 1 < order.length) {
                 const { before, behind } = await takeFree(order.slice(taken.length, taken.length + width).map(attempt))
-                released = behind.length === 0 ? undefined : aside.runInAsyncScope(giveBack, undefined, behind)
+                released = behind.length === 0 ? undefined : giveBack(behind)
                 before.forEach(keep)
                 const hasAll = before.length === width || taken.length === order.length
                 width = hasAll ? 4 * width : AHEAD
@@ -162,7 +160,7 @@ async function takeAll (order, given, take, ahead, held) {
         // What ended one call may have let in another one under the same signal.
         if (controller.signal.aborted)
             throw controller.signal.reason
-        held?.(taken.map(({ lock }) => holdOf(lock).flow))
+        group?.held(taken.map(({ lock }) => holdOf(lock).flow))
         return set
     }
     catch (error) {
