@@ -37,6 +37,21 @@ test("a process keeps its other locks when one is stolen, and those that wait fo
     await noLeftovers(server)
 })
 
+test("a process steals no more locks at a time than it may have connections for", async (t) => {
+    const server = await postgres(t, { password: true })
+    const ids = Array.from({ length: 4 }, freshId)
+    const open = (params) => Promise.all(ids.map((id) => opened(t, server.url(id, params))))
+    const [ holders, thieves ] = [ await open({ ttl: 4 }), await open({ ttl: 4, connect_timeout: 6, max_waiting: 1 }) ]
+    await Promise.all(holders.map((mutex) => mutex.lock()))
+    const stolen = await Promise.all(thieves.slice(1).map((mutex) => mutex.lock({ steal: true })))
+    await assert.rejects(thieves[0].lock({ steal: true }), { code: "ERR_SERVER", message: /cannot be stolen.*max_waiting/ })
+    const next = thieves[0].lock({ steal: true })
+    await stolen[0].release()
+    await next
+    await Promise.allSettled([ ...holders, ...thieves ].map((mutex) => mutex.close()))
+    await noLeftovers(server)
+})
+
 test("a holder that is none of ours keeps its lock, and the thief is told so", async (t) => {
     const server = await postgres(t, { password: true })
     const id = freshId()

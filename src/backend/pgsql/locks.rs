@@ -177,6 +177,7 @@ impl Locks {
                 return Err(Refusal::Busy);
             }
             if claim.steals {
+                self.waiting.admit_thief(claim).await?;
                 break;
             }
             // Who had to wait for the right to wait has looked at the lock once more: a connection may have become needless.

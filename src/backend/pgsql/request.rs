@@ -11,7 +11,7 @@ use crate::error::{Error, Kind};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
-use tokio::sync::{Mutex, Notify};
+use tokio::sync::{Mutex, Notify, OwnedSemaphorePermit};
 
 /// The steps of a request.
 #[derive(Debug, Clone)]
@@ -124,6 +124,8 @@ pub struct Claim {
     pub steals: bool,
     /// Counts it among those that keep a session of their own.
     pub counted: Cell<Option<Rc<()>>>,
+    /// A thief's right to such a session.
+    pub theft: Cell<Option<OwnedSemaphorePermit>>,
     /// When it was last asked whether a writer waits behind it, and the answer. Locked while that is asked.
     pub last_look: Mutex<Option<(Moment, bool)>>,
     state: Cell<State>,
@@ -140,6 +142,7 @@ impl Claim {
             mode: first.ask.mode,
             steals: first.ask.attempt == Attempt::Steal,
             counted: Cell::new(None),
+            theft: Cell::new(None),
             last_look: Mutex::default(),
             state: Cell::new(State::Trying),
             session: RefCell::default(),

@@ -19,7 +19,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep};
 use tokio_postgres::Row;
 
 /// How long a session that nobody needs stays open for the next wait.
@@ -56,6 +56,8 @@ pub struct Waiting {
     claims: Rc<Claims>,
     /// Each wait costs a connection, of which a server has 100 by default.
     pub slots: Arc<Semaphore>,
+    /// The same for thieves, who must not wait for those: one from the wait to the release.
+    thefts: Arc<Semaphore>,
     /// Sessions that hold nothing and execute nothing, and since when.
     idle: RefCell<Vec<(Instant, Rc<Session>)>>,
     is_watching: Cell<bool>,
@@ -71,6 +73,7 @@ impl Waiting {
             control: control.clone(),
             claims: claims.clone(),
             slots: Arc::new(Semaphore::new(slots.min(Semaphore::MAX_PERMITS))),
+            thefts: Arc::new(Semaphore::new(slots.saturating_mul(HELD).min(Semaphore::MAX_PERMITS))),
             idle: RefCell::default(),
             is_watching: Cell::new(false),
             granted: Rc::default(),
@@ -94,6 +97,25 @@ impl Waiting {
         let slot = self.slots.clone().try_acquire_owned().ok()?;
         session.contended.set(left.checked_sub(1).map(|left| (key, left)));
         Some(slot)
+    }
+
+    /// Resolves when a thief may have a session.
+    pub async fn admit_thief(&self, claim: &Claim) -> Result<(), Refusal> {
+        tokio::select! {
+            biased;
+            error = claim.ending() => return Err(error.into()),
+            Ok(theft) = self.thefts.clone().acquire_owned() => claim.theft.set(Some(theft)),
+            () = sleep(self.patience()) => {
+                let why = "this process has too many stolen locks, which need a connection each (see option `max_waiting`)";
+                return Err(Refusal::Failed(not_stolen(claim, why)));
+            }
+        }
+        Ok(())
+    }
+
+    /// How long a thief waits. The lease of a process that stands still is over by then.
+    fn patience(&self) -> Duration {
+        2 * self.login.terms.ttl + self.login.options.connect_timeout
     }
 
     /// Resolves when the server has granted the lock to a session of its own. On `Err` that session is at its end on this side, and to be ended
@@ -147,8 +169,6 @@ impl Waiting {
 
     async fn answer(&self, session: &Session, claim: &Rc<Claim>) -> Result<(), Refusal> {
         let ttl = self.login.terms.ttl;
-        // The lease of a process that stands still is over by then.
-        let patience = Instant::now() + 2 * ttl + self.login.options.connect_timeout;
         let granted = async {
             uncancelled(async |again| {
                 let wait = sql::wait(
@@ -171,7 +191,7 @@ impl Waiting {
             biased;
             granted = granted => Ok(granted?),
             error = claim.ending() => Err(error.into()),
-            () = sleep_until(patience), if claim.steals => Err(self.stubborn(session, claim).await),
+            () = sleep(self.patience()), if claim.steals => Err(self.stubborn(session, claim).await),
         }
     }
 
@@ -185,15 +205,10 @@ impl Waiting {
             Ok(holders) => holders,
             Err(error) => return error.into(),
         };
-        let name = claim
-            .members()
-            .first()
-            .map_or_else(String::new, |thief| thief.ask.name().to_owned());
-        let message = format!("lock \"{name}\" cannot be stolen: its holder does not let go of it");
         let cause = format!(
             "held by the server's sessions {holders:?}, which their role or one with pg_signal_backend can end by pg_terminate_backend()"
         );
-        Refusal::Failed(Error::new(Kind::Server, message).because(cause))
+        Refusal::Failed(not_stolen(claim, "its holder does not let go of it").because(cause))
     }
 
     /// Sees to it, while somebody waits here, that no wait of sessions like ours is in anybody's way, and that thieves get theirs.
@@ -297,4 +312,10 @@ impl Waiting {
             session
         })
     }
+}
+
+fn not_stolen(claim: &Claim, why: &str) -> Error {
+    let members = claim.members();
+    let name = members.first().map_or("", |thief| thief.ask.name());
+    Error::new(Kind::Server, format!("lock \"{name}\" cannot be stolen: {why}"))
 }
