@@ -162,9 +162,10 @@ test("if all nodes take more than half of connect_timeout, the answer of the fir
     await waitFor(() => second.accepted > before, { timeout: 60_000, what: "the second node to be asked" })
     await first.pass()
     const lock = await trying
-    await second.pass()
-    // The same transaction reaches the server once more, before or after this.
+    // The process is back at the first node.
     await lock.release()
+    // The same transaction may reach the server once more.
+    await second.pass()
     await (await mutex.lock()).release()
     await mutex.close()
     await noLeftovers(server, { timeout: 60_000 })

@@ -29,6 +29,9 @@ const TOKEN_PAUSE: Duration = Duration::from_millis(20);
 /// How long the connection of the other link is used before an own one is tried again.
 const BORROWED: Duration = Duration::from_secs(30);
 
+/// How long a node that was slow, but quicker than the next one, has all the time of each exchange. Each move costs a login.
+const SLOW: Duration = Duration::from_secs(30);
+
 /// What an exchange does with a connection.
 type Exchange<'a> = dyn Fn(Arc<Connection>) -> Sent<'a> + 'a;
 type Sent<'a> = LocalBoxFuture<'a, Result<(), etcd_client::Error>>;
@@ -42,6 +45,8 @@ pub struct Link {
     pub limit: Duration,
     /// How often in an exchange a silent address is left after half of the time.
     halvings: usize,
+    /// When an address that was left so was the first to answer all the same.
+    slow: Cell<Option<Instant>>,
     /// Where to tell that the connection is lost, and that it is back.
     context: Option<Context>,
     current: RefCell<Option<Arc<Connection>>>,
@@ -80,6 +85,7 @@ impl Link {
             server: server.clone(),
             limit,
             halvings,
+            slow: Cell::new(None),
             context,
             current: RefCell::new(None),
             kept: RefCell::new(None),
@@ -172,9 +178,10 @@ impl Link {
         let deadline = Instant::now() + self.limit;
         let servers = || self.hosts.iter().map(|host| host.count()).sum::<usize>();
         let (mut attempt, mut tokens) = (0, 0);
-        let (mut worst, mut halvings) = (None, self.halvings);
+        let is_slow = self.slow.get().is_some_and(|since| since.elapsed() < SLOW);
+        let (mut worst, mut halvings) = (None, if is_slow { 0 } else { self.halvings });
         // What was sent to addresses that were left for their silence. If all nodes are slow, it is answered first.
-        let mut overdue = FuturesUnordered::<Sent>::new();
+        let mut overdue = FuturesUnordered::new();
         while attempt <= servers() {
             let left = deadline.saturating_duration_since(Instant::now());
             // What is left may be too little to find out anything that is worth telling.
@@ -196,13 +203,19 @@ impl Link {
             let peer = self.peer();
             let mut sent = None;
             let once = async {
-                let answered = sent.insert(exchange(self.connection().await?)).await;
+                let connection = self.connection().await?;
+                let (_, _, answer) = sent.insert((self.place(), connection.clone(), exchange(connection)));
+                let answered = answer.await;
                 answered.map_err(|error| fault::sort(&error, &self.peer(), &self.server.credentials))
             };
+            let mut answers = overdue.by_ref().filter_map(ready);
             let outcome = tokio::select! {
                 biased;
                 answer = once => Ok(answer),
-                true = overdue.by_ref().any(|answer| ready(answer.is_ok())) => Ok(Ok(())),
+                Some((place, connection)) = answers.next() => {
+                    self.return_to(place, &connection);
+                    Ok(Ok(()))
+                }
                 share = share => Err(share),
             };
             let fault = match outcome {
@@ -216,7 +229,7 @@ impl Link {
                 }
                 Ok(Err(fault)) => fault,
                 Err(share) => {
-                    overdue.extend(sent);
+                    overdue.extend(sent.map(async |(place, to, answer)| answer.await.ok().map(|()| (place, to))));
                     fault::silent(&peer, share)
                 }
             };
@@ -304,6 +317,20 @@ impl Link {
         }
         self.kept.take();
         *self.current.borrow_mut() = Some(connection.clone());
+    }
+
+    /// Uses a connection again that was left for its silence.
+    fn return_to(&self, place: (usize, usize), connection: &Arc<Connection>) {
+        self.slow.set(Some(Instant::now()));
+        if !self
+            .current
+            .borrow()
+            .as_ref()
+            .is_some_and(|now| Arc::ptr_eq(now, connection))
+        {
+            self.forget(self.epoch(), 0);
+            self.begin(place, connection);
+        }
     }
 
     /// Forgets the connection `epoch` and turns to the next address.
