@@ -170,3 +170,17 @@ test("if all nodes take more than half of connect_timeout, the answer of the fir
     await mutex.close()
     await noLeftovers(server, { timeout: 60_000 })
 })
+
+test("a release uses the connection for renewals when its own is cut and no new one can be made", async (t) => {
+    const server = await etcd(t, { params })
+    const [ dead, proxy ] = [ await startProxy(server, t), await startProxy(server, t) ]
+    await dead.refuse()
+    // After a failed endpoint, the first renewal comes at once.
+    const mutex = await opened(t, server.url("foo", { ttl: 36, connect_timeout: 60 }, { port: [ dead.port, proxy.port ] }))
+    const lock = await mutex.lock()
+    await waitFor(() => proxy.connections() === 2, { timeout: 60_000, what: "the connection for renewals" })
+    await proxy.refuse()
+    proxy.resetOldest()
+    await lock.release()
+    await (await (await opened(t, server.url("foo"))).tryLock()).release()
+})

@@ -70,6 +70,12 @@ class Proxy {
             link.reset()
     }
 
+    /** Cuts the oldest connection with a reset; the others stay. */
+    resetOldest () {
+        const [ oldest ] = this.#links
+        oldest.reset()
+    }
+
     /** All connections stay open and nothing passes any more, either way; new ones are accepted and lead nowhere. */
     blackhole () {
         this.#change({ requests: false, replies: false, accepting: "swallow" })
