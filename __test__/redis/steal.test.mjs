@@ -6,7 +6,9 @@ import { startChild } from "../support/children.mjs"
 import { opened } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { legacy } from "../support/legacy.mjs"
+import { startProxy } from "../support/proxy.mjs"
 import { redis } from "../support/servers.mjs"
+import { waitFor } from "../support/waiting.mjs"
 
 watchLeaks()
 
@@ -57,4 +59,25 @@ test("a process of 1.1.2 loses its key to a thief", async (t) => {
     await thief.release()
     assert.equal(await other.tryAcquire("foo"), true)
     await other.release("foo")
+})
+
+test("a thief whose answer is lost, and who cannot connect again, takes the lock that its renewals keep", async (t) => {
+    const server = await redis(t)
+    const calls = await startProxy(server, t)
+    const front = await startProxy(calls, t)
+    // With max_hold there is no express lane, so there are only two connections.
+    const thief = await opened(t, server.url("foo", { ttl: 60, connect_timeout: 60, max_hold: 3600 }, front.port))
+    front.turnTo(server.port, { keep: true })
+    // From now on the server knows the script.
+    await (await thief.lock({ steal: true })).release()
+    await waitFor(() => front.connections() === 2, { what: "the connection for renewals" })
+    await front.refuse()
+    calls.dropReplies()
+    const stealing = thief.lock({ steal: true, timeout: 60_000 })
+    const watcher = await opened(t, server.url("foo", { connect_timeout: 60 }))
+    await waitFor(async () => (await watcher.query()).held.length === 1, { what: "the theft" })
+    calls.reset()
+    const lock = await stealing
+    await front.pass()
+    await lock.release()
 })
