@@ -177,6 +177,31 @@ test("heartbeats go on when the server has to read a locked catalog again for th
     await lock.release()
 })
 
+test("heartbeats do not wait behind all the calls that pile up at a locked catalog", async (t) => {
+    const server = await postgres(t, { database: "postgres" })
+    const proxy = await startProxy(server, t)
+    const [ held, first, ...others ] = await Promise.all(Array.from({ length: 66 }, () => opened(t, server.url(freshId(), { ttl: 30 }, proxy.port))))
+    let lost
+    held.on("lost", (error) => { lost = error })
+    await held.acquire()
+    // Its statements are prepared soon after it is opened.
+    await waitFor(async () => (await server.admin.query("SELECT 1 FROM pg_stat_activity WHERE query LIKE 'WITH w AS%' AND state = 'idle'")).length > 0)
+    let replies = ""
+    proxy.lie((data) => { replies += data.toString("latin1") })
+    await server.admin.query("VACUUM FULL pg_proc")
+    await server.admin.query("BEGIN; LOCK TABLE pg_proc IN ACCESS EXCLUSIVE MODE")
+    const calls = [ watch(first.acquire()) ]
+    // The call has been repeated, so the session knows of the locked catalog.
+    await waitFor(() => replies.split("55P03").length > 3, { what: "three lock timeouts" })
+    calls.push(...others.map((mutex) => watch(mutex.acquire())))
+    replies = ""
+    // A heartbeat is an empty query.
+    await waitFor(() => replies.includes("I\0\0\0\x04") || lost, { what: "the answer to a heartbeat" })
+    await server.admin.query("ROLLBACK")
+    await Promise.all(calls.map(({ promise }) => promise))
+    assert.ifError(lost)
+})
+
 test("a pooler that has too few sessions is named as the cause", async (t) => {
     const server = await postgres(t)
     const one = await pgbouncer(t, server, { mode: "session", config: [ "default_pool_size = 1" ] })
@@ -251,6 +276,20 @@ test("behind a pool without a session for fencing tokens, a lock does not wait f
     await mutex.query()
     await mutex.release()
     const lock = await mutex.lock({ timeout: 60_000 })
+    assert.ok(lock.token > 0)
+    await mutex.close()
+})
+
+test("behind two full poolers, a lock does not wait until both have used up their time", async (t) => {
+    const server = await postgres(t, { database: "postgres" })
+    const pooler = await pgbouncer(t, server, { mode: "session", config: [ "default_pool_size = 2" ] })
+    const second = await startProxy(pooler, t)
+    const mutex = await opened(t, pooler.url("foo", { connect_timeout: 18 }, { port: [ pooler.port, second.port ] }))
+    await mutex.acquire()
+    await mutex.query()
+    await mutex.release()
+    // The two attempts take 27 s. The control session stands in after half of that.
+    const lock = await mutex.lock({ timeout: 26_000 })
     assert.ok(lock.token > 0)
     await mutex.close()
 })

@@ -224,3 +224,17 @@ test("a token waits for its commit even if synchronous_commit is switched off af
     await waitFor(() => mutex.withLock({ timeout: 500 }, () => false).catch(() => commitWaits(server)), { what: "a commit to wait for the standby" })
     await server.configure("synchronous_standby_names", "")
 })
+
+test("a silent control session that is replaced after a cut of the main session is ended at the server", async (t) => {
+    const server = await postgres(t, { database: "postgres" })
+    const proxy = await startProxy(server, t)
+    const mutex = await opened(t, server.url(freshId(), {}, proxy.port))
+    mutex.on("lost", () => {})
+    await mutex.acquire()
+    await mutex.query()
+    const former = (await server.admin.sessions()).map(({ pid }) => pid)
+    assert.equal(former.length, 2)
+    proxy.forget()
+    proxy.resetOldest()
+    await waitFor(async () => (await server.admin.sessions()).every(({ pid }) => !former.includes(pid)), { what: "both sessions to end" })
+})
