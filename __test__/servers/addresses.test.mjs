@@ -137,6 +137,53 @@ for (const [ what, accept ] of Object.entries(UNFIT))
         assert.equal(printed, "held")
     })
 
+test("consul: a watch that fails at one address goes on at the other one, which has answered calls meanwhile", async (t) => {
+    const server = await servers.consul(t)
+    const watches = []
+    let cutsCalls = false, greet
+    const greeted = new Promise((resolve) => { greet = resolve })
+    /** Holds back blocking queries. */
+    const agent = (name) => (socket) => {
+        const onward = connect(server.port, "127.0.0.1").on("error", () => socket.destroy())
+        onward.pipe(socket).on("close", () => onward.destroy()).on("data", (data) => {
+            if (data.includes("&index="))
+                watches.push({ name, text: String(data), pass: () => onward.write(data), cut: () => socket.destroy() })
+            else if (name === "first" && cutsCalls)
+                socket.destroy()
+            else
+                onward.write(data)
+        })
+    }
+    const port = await listening(t, 0, "127.0.0.1", agent("first"))
+    await listening(t, port, "127.0.0.2", agent("second"))
+    const control = await listening(t, 0, "127.0.0.1", greet)
+    const url = server.url("foo", { connect_timeout: 60, ttl: 3600 }, port).replace("127.0.0.1", "two.example")
+    const ending = withHosts(t, HOSTS, `
+        const mutex = new (require(${packageFile}))(${JSON.stringify(url)})
+        mutex.open().then(() => mutex.lock()).then(() => {
+            const test = require("node:net").connect(${control}, "127.0.0.1").on("close", () => process.exit())
+            test.on("data", () => mutex.query().catch(() => mutex.query()).then(() => test.write(".")))
+        })`)
+    const program = await Promise.race([ ending, greeted ])
+    if (program === undefined)
+        return t.skip("needs a mount namespace")
+    const call = () => new Promise((resolve) => program.once("data", resolve).write("."))
+    const watch = (path, index) => waitFor(() => watches.filter(({ text }) => text.includes(path))[index], { timeout: 60_000, what: "a watch" })
+    // The test follows the watch of the process's own key. The others stay unanswered.
+    await watch("/foo/leader", 0)
+    const early = await watch("&recurse", 0)
+    cutsCalls = true
+    await call()
+    // Its answer draws the next watch to the first address again.
+    early.pass()
+    const late = await watch("&recurse", 1)
+    await call()
+    late.cut()
+    assert.deepEqual([ early.name, late.name, (await watch("&recurse", 2)).name ], [ "first", "first", "second" ])
+    program.end()
+    await ending
+})
+
 for (const [ name, password ] of [ [ "etcd" ], [ "etcd", true ], [ "consul" ] ])
     test(`${name}${password ? " with a user" : ""}: open() passes an address that accepts connections and says nothing`, async (t) => {
         const server = await servers[name](t, { password })
@@ -150,6 +197,27 @@ for (const [ name, password ] of [ [ "etcd" ], [ "etcd", true ], [ "consul" ] ])
             return t.skip("needs a mount namespace")
         assert.equal(printed, "held")
     })
+
+test("etcd: a login that succeeds late is kept when the one at the next address fails", async (t) => {
+    const server = await servers.etcd(t, { password: true, config: [ "--bcrypt-cost=4" ] })
+    const [ first, second ] = [ [], [] ]
+    // The first address answers one connection, and only after the process has turned to the second.
+    const port = await listening(t, 0, "127.0.0.1", (socket) => first.push(socket) > 1 && socket.destroy())
+    await listening(t, port, "127.0.0.2", (socket) => {
+        if (second.push(socket) > 1)
+            return socket.destroy()
+        const onward = connect(server.port, "127.0.0.1").on("error", () => {})
+        first[0].on("close", () => onward.destroy()).pipe(onward).pipe(first[0])
+        onward.on("data", (data) => /[a-z]{16}\.\d/i.test(data.toString("latin1")) && socket.destroy())
+    })
+    const url = server.url("foo", { connect_timeout: 28, ttl: 60 }, port).replace("127.0.0.1", "two.example")
+    const printed = await withHosts(t, HOSTS, `
+        const mutex = new (require(${packageFile}))(${JSON.stringify(url)})
+        mutex.open().then(() => mutex.close()).then(() => console.log("opened"))`)
+    if (printed === undefined)
+        return t.skip("needs a mount namespace")
+    assert.equal(printed, "opened")
+})
 
 test("pgsql: open() passes an address that accepts connections and closes them", async (t) => {
     const server = await servers.pgsql(t)
