@@ -813,3 +813,14 @@ test("tries that were asked for together share a turn of the event loop, also if
     await Promise.all(releases.map((release) => release()))
     assert.ok(turns < calls.length, `${turns} turns`)
 })
+
+test("a relative lockfilePath is that of the working directory at the call", async (t) => {
+    const [ one, other ] = [ place(t), place(t) ]
+    const before = process.cwd()
+    process.chdir(one.parent)
+    const locking = lockfile.lock(one.file, { realpath: false, lockfilePath: "relative.lock" })
+    process.chdir(other.parent)
+    const release = await locking.finally(() => process.chdir(before))
+    assert.equal(existsSync(join(one.parent, "relative.lock")), true)
+    await release()
+})

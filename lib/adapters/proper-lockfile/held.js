@@ -3,7 +3,7 @@
 const { AsyncResource } = require("node:async_hooks")
 const nodeFs = require("node:fs")
 const { FolderLock, keepFresh } = require("../../lock-file.js")
-const { failure, folderOf, give, refresh, runSync } = require("./steps.js")
+const { failure, give, refresh, runSync } = require("./steps.js")
 
 /** The locks of this thread, by the path of the folder: with `lockfilePath`, one file may have several. */
 const locks = new Map()
@@ -18,9 +18,9 @@ const machineOf = (folder, options) => options.fs === nodeFs ? FolderLock.open(f
 class Held {
     #stop = () => {}
 
-    constructor (file, options, run) {
+    constructor ({ file, folder }, options, run) {
         this.file    = file
-        this.folder  = folderOf(file, options)
+        this.folder  = folder
         this.options = options
         this.run     = run
         this.isOver  = false
@@ -155,8 +155,8 @@ function afterExitListeners (callback) {
 }
 
 /** The lock of a file: that which `lockfilePath` names, or else its latest. @throws `ENOTACQUIRED` */
-function find (file, options) {
-    const named = locks.get(folderOf(file, options))
+function find ({ file, folder }, options) {
+    const named = locks.get(folder)
     // A relative path may have been given in another working directory.
     const isMeant = (each) => each.file === file && (!options.lockfilePath || each.options.lockfilePath === options.lockfilePath)
     const lock = named?.file === file ? named : [ ...locks.values() ].findLast(isMeant)

@@ -4,7 +4,7 @@ const nodeFs = require("node:fs")
 const { nextTry } = require("../../lock-file.js")
 const { Held, find, machineOf } = require("./held.js")
 const { delays, tally } = require("./delays.js")
-const { canonical, enter, failure, folderOf, give, look, run, runSync } = require("./steps.js")
+const { enter, failure, give, locate, look, run, runSync } = require("./steps.js")
 
 const STALE = 10000, SHORTEST_STALE = 2000, SHORTEST_UPDATE = 1000
 /**
@@ -40,9 +40,9 @@ const runTry = (steps, fs) => fs === nodeFs ? runSync(steps, fs) : run(steps, fs
 /** @returns a function that releases the lock */
 async function lock (file, given) {
     const options = lockOptions(given)
-    const real = await run(canonical(file, options), options.fs)
+    const place = await run(locate(file, options), options.fs)
     await nextTry()
-    const held = new Held(real, options, run)
+    const held = new Held(place, options, run)
     const { machine } = held
     const mainOf = tally()
     const pauses = delays(options.retries || 0)
@@ -107,7 +107,7 @@ const sleep = (ms, { retries }) => new Promise((resolve) => {
 function lockSync (file, given) {
     withoutRetries(given)
     const options = lockOptions(given)
-    const held = new Held(runSync(canonical(file, options), options.fs), options, runLater)
+    const held = new Held(runSync(locate(file, options), options.fs), options, runLater)
     try {
         runSync(enter(held), options.fs)
     }
@@ -129,13 +129,13 @@ function withoutRetries (given) {
 
 async function unlock (file, given) {
     const options = otherOptions(given)
-    return release(find(await run(canonical(file, options), options.fs), options), options)
+    return release(find(await run(locate(file, options), options.fs), options), options)
 }
 
 function unlockSync (file, given) {
     withoutRetries(given)
     const options = otherOptions(given)
-    releaseSync(find(runSync(canonical(file, options), options.fs), options), options)
+    releaseSync(find(runSync(locate(file, options), options.fs), options), options)
 }
 
 function* leave (held) {
@@ -153,8 +153,7 @@ function* leave (held) {
 const release = (held, { fs }) => run(leave(held), fs)
 const releaseSync = (held, { fs }) => runSync(leave(held), fs)
 
-function* isTaken (file, options) {
-    const folder  = folderOf(file, options)
+function* isTaken ({ folder }, options) {
     const machine = machineOf(folder, options)
     try {
         return (yield* look(folder, options, machine)) === "taken"
@@ -166,15 +165,15 @@ function* isTaken (file, options) {
 
 async function check (file, given) {
     const options = checkOptions(given)
-    const real = await run(canonical(file, options), options.fs)
+    const place = await run(locate(file, options), options.fs)
     await nextTry()
-    return runTry(isTaken(real, options), options.fs)
+    return runTry(isTaken(place, options), options.fs)
 }
 
 function checkSync (file, given) {
     withoutRetries(given)
     const options = checkOptions(given)
-    return runSync(isTaken(runSync(canonical(file, options), options.fs), options), options.fs)
+    return runSync(isTaken(runSync(locate(file, options), options.fs), options), options.fs)
 }
 
 module.exports = lock

@@ -11,11 +11,10 @@ const { clearFolder } = require("../../lock-file.js")
 
 const failure = (code, message, more) => Object.assign(new Error(message), { code, ...more })
 
-/** Whoever is to find it again may be in another working directory then. */
-const folderOf = (file, { lockfilePath }) => lockfilePath ? path.resolve(lockfilePath) : `${file}.lock`
-
-function* canonical (file, options) {
-    return options.realpath ? yield [ "realpath", file ] : path.resolve(file)
+/** The file and its lock folder, by absolute paths: whoever is to find them again may be in another working directory then. */
+function* locate (given, { realpath, lockfilePath }) {
+    const file = realpath ? yield [ "realpath", given ] : path.resolve(given)
+    return { file, folder: lockfilePath ? path.resolve(lockfilePath) : `${file}.lock` }
 }
 
 /** The time stamps of folders are compared with the clock on the wall. */
@@ -197,4 +196,4 @@ async function run (steps, fs) {
     return step.value
 }
 
-module.exports = { canonical, enter, failure, folderOf, give, look, refresh, run, runSync }
+module.exports = { enter, failure, give, locate, look, refresh, run, runSync }
