@@ -20,15 +20,12 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// An administrator who changes users and roles makes tokens old several times in a row: so many new ones per exchange,
 const NEW_TOKENS: u32 = 5;
 /// with this pause before each.
 const TOKEN_PAUSE: Duration = Duration::from_millis(20);
-/// How long the connection of the other link is used before an own one is tried again.
-const BORROWED: Duration = Duration::from_secs(30);
-
 /// How long a node that was slow, but quicker than the next one, has all the time of each exchange. Each move costs a login.
 const SLOW: Duration = Duration::from_secs(30);
 
@@ -66,7 +63,6 @@ pub struct Link {
     down: Cell<bool>,
     /// The link for renewals. While that one works, it keeps the keys alive that this one cannot delete or look at; so it has to stand in.
     lender: Option<Rc<Link>>,
-    borrowed: Cell<Option<Instant>>,
     /// When an exchange last succeeded, and since when all have failed.
     answered: Cell<Option<Instant>>,
     failing: Cell<Option<Instant>>,
@@ -96,7 +92,6 @@ impl Link {
             epoch: watch::Sender::new(0),
             down: Cell::new(false),
             lender,
-            borrowed: Cell::new(None),
             answered: Cell::new(None),
             failing: Cell::new(None),
         })
@@ -148,27 +143,28 @@ impl Link {
         self.borrow_if_stuck();
         let note = |_: &Fault| self.failing.update(|since| since.or(Some(Instant::now())));
         self.repeat(&once).await.inspect_err(note)?;
+        self.answered.set(Some(Instant::now()));
+        self.failing.take();
+        if self.down.replace(false) {
+            self.tell(Event::Reconnected);
+        }
         // It is there when an exchange succeeded.
         answer.take().ok_or_else(|| fault::silent(&self.peer(), self.limit))
     }
 
-    /// Uses the lender's connection for a while, if there is no own one and the lender has been answered since exchanges began to fail.
+    /// Takes the lender's connection, if there is no own one and the lender has been answered since exchanges began to fail. Renewals use this link
+    /// until they have a new one.
     fn borrow_if_stuck(&self) {
-        if self.borrowed.get().is_some_and(|since| since.elapsed() > BORROWED) {
-            self.borrowed.take();
-            self.forget(self.epoch(), 0);
-            self.kept.take();
-        }
         if let Some(lender) = &self.lender
             && !self.is_open()
             && self
                 .failing
                 .get()
                 .is_some_and(|since| lender.answered.get() > Some(since))
-            && let Some(connection) = &*lender.current.borrow()
+            && let Some(connection) = lender.current.take()
         {
-            self.begin((lender.at.get(), usize::MAX), connection);
-            self.borrowed.set(Some(Instant::now()));
+            self.begin((lender.at.get(), usize::MAX), &connection);
+            lender.forget(lender.epoch(), 0);
             self.failing.take();
         }
     }
@@ -219,14 +215,7 @@ impl Link {
                 share = share => Err(share),
             };
             let fault = match outcome {
-                Ok(Ok(())) => {
-                    self.answered.set(Some(Instant::now()));
-                    self.failing.take();
-                    if self.down.replace(false) {
-                        self.tell(Event::Reconnected);
-                    }
-                    return Ok(());
-                }
+                Ok(Ok(())) => return Ok(()),
                 Ok(Err(fault)) => fault,
                 Err(share) => {
                     overdue.extend(sent.map(async |(place, to, answer)| answer.await.ok().map(|()| (place, to))));
@@ -250,6 +239,11 @@ impl Link {
                 _ => return Err(fault),
             }
             worst = Some(fault);
+        }
+        // The others may have failed at once.
+        if let Ok(Some((place, connection))) = timeout_at(deadline, overdue.filter_map(ready).next()).await {
+            self.return_to(place, &connection);
+            return Ok(());
         }
         Err(worst.unwrap_or_else(|| fault::silent(&self.peer(), self.limit)))
     }
