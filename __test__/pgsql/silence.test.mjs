@@ -238,3 +238,29 @@ test("a silent control session that is replaced after a cut of the main session 
     proxy.resetOldest()
     await waitFor(async () => (await server.admin.sessions()).every(({ pid }) => !former.includes(pid)), { what: "both sessions to end" })
 })
+
+test("a wait that began without a main session goes on at the next host when its server hangs", async (t) => {
+    const [ old, next ] = [ await postgres(t), await postgres(t) ]
+    const proxy = await startProxy(old, t)
+    const id = freshId()
+    const mutex = await opened(t, old.url(id, { ttl: 6, connect_timeout: 6 }, { port: [ proxy.port, next.port ] }))
+    const holder = await opened(t, old.url(id, { ttl: 120, application_name: "holder" }))
+    const waits = () => waitFor(async () => (await holder.query()).pending.length === 1, { what: "the wait" })
+    await holder.acquire()
+    const first = mutex.acquire()
+    await waits()
+    await holder.release()
+    await first
+    await mutex.release()
+    await holder.acquire()
+    // The session that has waited stays longer than the others, and is used again without a try.
+    await waitFor(() => proxy.connections() <= 1, { what: "the main session to be closed" })
+    await mutex.query()
+    const second = mutex.acquire({ timeout: 120_000 })
+    await waits()
+    proxy.blackhole()
+    await second
+    assert.equal((await next.admin.locks()).length, 1)
+    await mutex.close()
+    proxy.reset()
+})

@@ -61,6 +61,8 @@ pub struct Login {
     pub is_away: Cell<bool>,
     /// Where the sessions are, while there are any. Another server may answer under the same name, and its locks have nothing to do with these.
     pub home: Cell<Option<Instance>>,
+    /// The main session, while it is open. When that is cut, the sessions have no home; without one, when a service session is.
+    pub main: Cell<Option<SessionId>>,
     /// Whether a connection pooler stands between us and the server: found out with the main session.
     pub is_pooled: Cell<bool>,
     pub attempts: Attempts,
@@ -104,6 +106,7 @@ impl Login {
             on_open: OnceCell::new(),
             is_away: Cell::new(false),
             home: Cell::new(None),
+            main: Cell::new(None),
             is_pooled: Cell::new(false),
             attempts: Attempts::default(),
             last_host: Cell::new(0),

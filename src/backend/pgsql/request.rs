@@ -2,7 +2,7 @@
 //! of it, for one writer or for several readers.
 
 use super::key::Key;
-use super::session::{Session, until};
+use super::session::Session;
 use crate::backend::{Ask, Attempt, Refusal, Released, Taken};
 use crate::clock;
 use crate::core::mode::Mode;
@@ -12,6 +12,17 @@ use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
 use tokio::sync::{Mutex, Notify, OwnedSemaphorePermit};
+
+/// Resolves with what `look` finds, which looks again with all news.
+pub async fn until<T>(news: &Notify, look: impl Fn() -> Option<T>) -> T {
+    loop {
+        let more = news.notified();
+        if let Some(found) = look() {
+            return found;
+        }
+        more.await;
+    }
+}
 
 /// The steps of a request.
 #[derive(Debug, Clone)]

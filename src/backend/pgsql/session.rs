@@ -5,6 +5,7 @@
 use super::connect::{self, Introduction, Link};
 use super::key::{Key, Shape};
 use super::login::{self, Fault, Instance, Login, Purpose, SessionId, uncancelled};
+use super::request::until;
 use super::sql::{self, Call, Verb};
 use crate::backend::Event;
 use crate::backend::bounded::Came;
@@ -40,17 +41,6 @@ const GOODBYE: Duration = Duration::from_millis(500);
 
 /// Who only takes a lock and gives it back does not pay for what makes longer holds safe.
 const SOON: Duration = Duration::from_millis(50);
-
-/// Resolves with what `look` finds, which looks again with all news.
-pub async fn until<T>(news: &Notify, look: impl Fn() -> Option<T>) -> T {
-    loop {
-        let more = news.notified();
-        if let Some(found) = look() {
-            return found;
-        }
-        more.await;
-    }
-}
 
 pub struct Session {
     pub login: Rc<Login>,
@@ -155,19 +145,23 @@ impl Session {
     /// Makes its settings, and sure that it is where the others are.
     async fn settle(&self) -> Result<()> {
         let login = &self.login;
-        if self.purpose != Purpose::Main && login.home.get().is_some_and(|home| home != self.server) {
-            let message = format!("the server at {} is not the one that keeps the other locks", self.peer);
-            return Err(Error::new(Kind::Connect, message));
-        }
         let mut settings = sql::settings(login.terms.ttl, self.purpose);
         settings.extend(self.id.marker.map(|marker| sql::mark(self.id.pid, marker)));
         uncancelled(async |_| self.execute(&settings).await).await?;
         if login.is_closed.get() {
             return Err(Error::new(Kind::Closed, "the server's last mutex was closed"));
         }
+        // Only now: the main session may have moved meanwhile.
+        if self.purpose != Purpose::Main && login.home.get().is_some_and(|home| home != self.server) {
+            let message = format!("the server at {} is not the one that keeps the other locks", self.peer);
+            return Err(Error::new(Kind::Connect, message));
+        }
         login.home.set(Some(self.server));
-        if self.purpose == Purpose::Main && login.is_away.take() {
-            login.context.tell(Event::Reconnected);
+        if self.purpose == Purpose::Main {
+            login.main.set(Some(self.id));
+            if login.is_away.take() {
+                login.context.tell(Event::Reconnected);
+            }
         }
         login.was_in.set(true);
         Ok(())
@@ -333,6 +327,7 @@ impl Session {
     /// Says good-bye to the server once everything sent so far is answered.
     pub fn close(&self) {
         self.statements.take();
+        self.login.main.update(|main| main.filter(|id| *id != self.id));
         self.client.borrow_mut().take();
         self.closing.notify_one();
     }
@@ -364,6 +359,11 @@ impl Session {
             return;
         }
         let login = &self.login;
+        let leads = login.home.get() == Some(self.server)
+            && login
+                .main
+                .get()
+                .map_or(self.purpose == Purpose::Service, |main| main == self.id);
         if is_cut {
             login.left_behind.borrow_mut().push(self.id);
         }
@@ -372,10 +372,10 @@ impl Session {
         if let Some(tell) = login.on_end.get() {
             tell(self.id, &why);
         }
-        if is_cut && is_in_use && self.purpose == Purpose::Main {
+        if is_cut && is_in_use && leads {
             // Whoever connects next finds out which server there is now.
             login.home.set(None);
-            if !login.is_away.replace(true) {
+            if self.purpose == Purpose::Main && !login.is_away.replace(true) {
                 login.context.tell(Event::Disconnected);
             }
         }
