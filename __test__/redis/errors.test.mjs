@@ -302,7 +302,7 @@ test("a system without CA certificates has those of Node.js", async (t) => {
 })
 
 for (const hasRoom of [ true, false ])
-    test(`a waiting reader that is refused for want of memory takes the lock that it is granted, ${hasRoom ? "with" : "without"} a connection for renewals`, async (t) => {
+    test(`out of memory, a waiting reader takes the lock that it is granted, ${hasRoom ? "with" : "without"} a connection for renewals`, async (t) => {
         const server = await redis(t)
         const [ writer, reader ] = [ await opened(t, server.url("foo", { ttl: 9 })), await opened(t, server.url("foo", { ttl: 10 })) ]
         const lock = await writer.lock()

@@ -8,6 +8,7 @@ use super::waiting::Wait;
 use crate::backend::{Ask, Attempt, Refusal, Taken};
 use crate::clock;
 use crate::core::time::Moment;
+use crate::error::{Error, Kind};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -53,6 +54,13 @@ impl Redis {
             let (sent, asked, standing) = self.ask_once(ask, &live, channel).await.map_err(refusal)?;
             match standing {
                 Standing::Held { token } => return Ok(Taken { token, leased_at: sent }),
+                // The runtime would count the theft against the next grant of this call.
+                Standing::Queued(_) if waiter.was_robbed() => {
+                    return Err(Refusal::Away(Error::new(
+                        Kind::Connect,
+                        "a grant was stolen before it arrived",
+                    )));
+                }
                 Standing::Queued(_) => {
                     ask.waits();
                     waiter.change(|wait| self.inform(wait, standing, sent));
@@ -72,6 +80,10 @@ impl Redis {
 
     /// For a waiter or a thief that cannot ask. Renewals may go on keeping its place, and then a grant that nobody takes.
     async fn granted_meanwhile(&self, ask: &Rc<Ask>) -> Option<Taken> {
+        // Thousands of questions would stand before the renewals.
+        if ask.attempt == Attempt::Wait {
+            self.granted.borrow_mut().remove(&ask.owner)?;
+        }
         let mut links = [&self.renewal, &self.foreground].into_iter();
         let (link, live) = links.find_map(|link| Some((link, link.current()?)))?;
         let call = self.calls.renew(std::slice::from_ref(ask));

@@ -59,9 +59,10 @@ use crate::url::Server;
 use async_trait::async_trait;
 pub use express::express;
 use redis::PushInfo;
-use std::collections::BTreeSet;
+use std::cell::RefCell;
+use std::collections::{BTreeSet, HashMap};
 use std::net::SocketAddr;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -76,6 +77,8 @@ struct Redis {
     foreground: Rc<Link>,
     renewal: Rc<Link>,
     waiting: Rc<Waiting>,
+    /// The waiters for whom a renewal has found a grant.
+    granted: RefCell<HashMap<Owner, Weak<Ask>>>,
     context: Context,
 }
 
@@ -98,6 +101,7 @@ pub async fn connect(server: &Server, context: Context) -> Result<Rc<dyn Backend
         renewal: link(None),
         peer,
         waiting,
+        granted: RefCell::default(),
         context,
     };
     redis.foreground.live().await?;
@@ -107,10 +111,11 @@ pub async fn connect(server: &Server, context: Context) -> Result<Rc<dyn Backend
 /// Passes grants on to the waiters, and thefts to the runtime, as long as a link may bring them.
 async fn listen(context: Context, waiting: Rc<Waiting>, mut pushed: mpsc::UnboundedReceiver<PushInfo>) {
     while let Some(PushInfo { kind, data }) = pushed.recv().await {
-        match answer::published(&kind, &data) {
-            Some((owner, Message::Stolen)) => context.tell(Event::Stolen(Owner(owner.into()))),
-            Some((owner, message)) => waiting.tell(owner, |wait| wait.hear(message, clock::now())),
-            None => {}
+        if let Some((owner, message)) = answer::published(&kind, &data) {
+            if matches!(message, Message::Stolen) {
+                context.tell(Event::Stolen(Owner(owner.into())));
+            }
+            waiting.tell(owner, |wait| wait.hear(message, clock::now()));
         }
     }
 }

@@ -39,6 +39,7 @@ impl Redis {
         } else {
             LONGEST_SILENCE
         });
+        self.granted.borrow_mut().retain(|_, ask| ask.strong_count() > 0);
         let mut gone = Vec::new();
         match self.keep_locks(asks, &mut gone).await {
             Ok(()) => Ok(gone.iter().map(|ask| ask.owner.clone()).collect()),
@@ -83,6 +84,9 @@ impl Redis {
                         (Stage::Held, Standing::Held { .. }) => ask.prove(sent),
                         (Stage::Held, _) => gone.push(ask.clone()),
                         (Stage::Waiting, standing) => {
+                            if matches!(standing, Standing::Held { .. }) {
+                                self.granted.borrow_mut().insert(ask.owner.clone(), Rc::downgrade(ask));
+                            }
                             self.waiting
                                 .tell(&ask.owner.0, |wait| self.inform(wait, standing, sent));
                         }

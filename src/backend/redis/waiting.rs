@@ -20,6 +20,8 @@ pub(super) struct Wait {
     not_before: Option<Moment>,
     /// When to ask the server (again).
     ask_at: Option<Moment>,
+    /// Whether a grant was stolen before it could be taken.
+    was_robbed: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -49,8 +51,7 @@ impl Wait {
         match message {
             Message::Granted { token, asked } => self.grant = Some(Grant::Told { token, asked }),
             Message::After(pause) => self.ask_by(now + pause),
-            // It holds nothing that could be.
-            Message::Stolen => {}
+            Message::Stolen => self.was_robbed = true,
         }
     }
 
@@ -127,6 +128,10 @@ pub(super) struct Waiter {
 impl Waiter {
     pub fn change(&self, change: impl FnOnce(&mut Wait)) {
         self.wait.send_modify(change);
+    }
+
+    pub fn was_robbed(&self) -> bool {
+        self.wait.borrow().was_robbed
     }
 
     /// Sleeps until the lock is handed over (`Some`) or it is time to ask again.
