@@ -50,7 +50,7 @@ export const FAULTS = [
     [ "what was stolen unheard is still held when a reader is let in", "request.js", "this.session.verify()\n", "\n", [ "manager/workers.test.mjs" ] ],
     [ "a manager closes a name that is used again", "manager/sessions.js", "if (session.isIdle)", "if (true)", [ CALLS ] ],
     [ "release() forgets the older hold that was stolen", "mutex.js", " && !this.#session.hasUnreleased", "", [ MANAGER ] ],
-    [ "detection does not know servers apart", "deadlock.js", "each.url === url", "each.url.split(\":\").at(-1) === url.split(\":\").at(-1)", [ SPM ] ],
+    [ "detection does not know servers apart", "deadlock.js", "urls.has(each.url)", "[ ...urls ].some((url) => url.endsWith(`:${each.id}`))", [ SPM ] ],
     [ "detection remembers a hold that has ended", "deadlock.js", "flow.isAsked = flow.isHeld = false", "flow.isAsked = false", [ SPM ] ],
     [ "detection judges calls that nobody waits for", "deadlock.js", "waits = false\n", "waits = true\n", [ SPM ],
         [ "this.waits = this.#dependent", "this.waits = true || this.#dependent" ] ],
