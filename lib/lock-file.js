@@ -150,6 +150,9 @@ class FolderLock {
     /** Whether the folder's maker has ended. */
     wasAbandoned () {
         try {
+            // Whoever else has the lock of the machine lives, and sees to the folder. That spares synchronous calls at the file server.
+            if (!this.isHeld && this.#lock.query().held.length > 0)
+                return false
             return this.#recalls() && !native.lockFileIsKept(this.#folder) && this.#recalls()
         }
         catch {

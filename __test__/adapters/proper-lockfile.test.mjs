@@ -618,8 +618,7 @@ describe("what the original cannot do", () => {
         "making the folder": [ "mkdirSync", ({ folder }) => folder, "lock" ],
         "taking over an abandoned folder": [ "utimesSync", ({ folder }) => folder, "lock", true ],
         "finding the lock of the machine": [ "statSync", ({ parent }) => parent, "lock" ],
-        "check()": [ "statSync", ({ parent }) => parent, "check" ],
-        "check()'s look at the folder": [ "statSync", ({ folder }) => folder, "check", true ]
+        "check()": [ "statSync", ({ parent }) => parent, "check" ]
     }
     for (const [ what, [ method, pathOf, call, isAbandoned ] ] of Object.entries(SLOW))
         test(`of many calls at once, the next one goes on in another turn when ${what} has used up a slice of 200 ms`, onLinux, async (t) => {
@@ -822,5 +821,14 @@ test("a relative lockfilePath is that of the working directory at the call", asy
     process.chdir(other.parent)
     const release = await locking.finally(() => process.chdir(before))
     assert.equal(existsSync(join(one.parent, "relative.lock")), true)
+    await release()
+})
+
+test("check() of a lock that a living process of this machine holds makes no synchronous call at the folder", onLinux, async (t) => {
+    const { file, folder } = place(t)
+    const release = await lockfile.lock(file)
+    const looks = t.mock.method(fs, "statSync")
+    assert.equal(await lockfile.check(file), true)
+    assert.deepEqual(looks.mock.calls.filter(({ arguments: [ path ] }) => path === folder), [])
     await release()
 })

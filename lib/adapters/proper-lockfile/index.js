@@ -93,7 +93,7 @@ async function pause (ms, { machine, folder, options }) {
     for (let left = ms; left > 0; left = end - performance.now()) {
         await sleep(machine === undefined ? left : Math.min(LOOK, left), options)
         // Nobody behind this one gets the lock now, so it must not sleep on when another user or machine has released.
-        if (machine !== undefined && await nextTry().then(() => runSync(look(folder, options, machine), nodeFs)).catch(() => "taken") !== "taken")
+        if (machine !== undefined && await run(look(folder, options, machine), options.fs).catch(() => "taken") !== "taken")
             return
     }
 }
@@ -167,7 +167,8 @@ async function check (file, given) {
     const options = checkOptions(given)
     const place = await run(locate(file, options), options.fs)
     await nextTry()
-    return runTry(isTaken(place, options), options.fs)
+    // Not synchronous: a program may ask more often than a file server answers one after the other.
+    return run(isTaken(place, options), options.fs)
 }
 
 function checkSync (file, given) {
