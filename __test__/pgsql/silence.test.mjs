@@ -239,28 +239,48 @@ test("a silent control session that is replaced after a cut of the main session 
     await waitFor(async () => (await server.admin.sessions()).every(({ pid }) => !former.includes(pid)), { what: "both sessions to end" })
 })
 
-test("a wait that began without a main session goes on at the next host when its server hangs", async (t) => {
-    const [ old, next ] = [ await postgres(t), await postgres(t) ]
-    const proxy = await startProxy(old, t)
+/** A mutex whose next wait begins without a main session, behind a holder. `others`: the ports of further hosts. */
+async function withoutMain (t, server, others = []) {
+    const proxy = await startProxy(server, t)
     const id = freshId()
-    const mutex = await opened(t, old.url(id, { ttl: 6, connect_timeout: 6 }, { port: [ proxy.port, next.port ] }))
-    const holder = await opened(t, old.url(id, { ttl: 120, application_name: "holder" }))
+    const mutex = await opened(t, server.url(id, { ttl: 6, connect_timeout: 6 }, { port: [ proxy.port, ...others ] }))
+    const holder = await opened(t, server.url(id, { ttl: 120 }))
     const waits = () => waitFor(async () => (await holder.query()).pending.length === 1, { what: "the wait" })
+    /** Takes the lock after a wait, during which `meanwhile` happens, and gives it back to the holder. */
+    const contend = async (options, meanwhile) => {
+        const locking = mutex.lock({ timeout: 120_000, ...options })
+        await waits()
+        await meanwhile?.()
+        await holder.release()
+        await (await locking).release()
+        await holder.acquire()
+    }
     await holder.acquire()
-    const first = mutex.acquire()
-    await waits()
-    await holder.release()
-    await first
-    await mutex.release()
-    await holder.acquire()
+    await contend()
     // The session that has waited stays longer than the others, and is used again without a try.
     await waitFor(() => proxy.connections() <= 1, { what: "the main session to be closed" })
     await mutex.query()
-    const second = mutex.acquire({ timeout: 120_000 })
+    return { contend, mutex, proxy, waits }
+}
+
+test("a wait that began without a main session goes on at the next host when its server hangs", async (t) => {
+    const [ old, next ] = [ await postgres(t), await postgres(t) ]
+    const { mutex, proxy, waits } = await withoutMain(t, old, [ next.port ])
+    const waiting = mutex.acquire({ timeout: 120_000 })
     await waits()
     proxy.blackhole()
-    await second
+    await waiting
     assert.equal((await next.admin.locks()).length, 1)
     await mutex.close()
     proxy.reset()
+})
+
+test("without a main session, the end of the session for tokens costs a few logins", async (t) => {
+    const server = await postgres(t)
+    const { contend, proxy } = await withoutMain(t, server)
+    await contend()
+    const before = proxy.accepted
+    await contend({ shared: true }, () => server.admin.query(
+        "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE query LIKE '%pg_logical%' AND pid <> pg_backend_pid()"))
+    assert.ok(proxy.accepted - before < 20, `${proxy.accepted - before} logins`)
 })

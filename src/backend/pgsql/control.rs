@@ -52,6 +52,8 @@ impl Standing {
             let session = contained(Session::open(&this.login, this.purpose)).await?;
             if let Some(former) = this.session.replace(Some(session.clone())) {
                 // What ended the main session may have silenced this one, and a good-bye would not show that.
+                // Closed first: it is out of use, and its end says nothing about the server.
+                former.close();
                 former.cut(former.lost());
             }
             // Whoever wanted it may have left long ago.
