@@ -52,6 +52,24 @@ test("a process steals no more locks at a time than it may have connections for"
     await noLeftovers(server)
 })
 
+test("a thief for which there is no connection is told so, and takes the lock if it becomes free", async (t) => {
+    const server = await postgres(t, { database: "postgres" })
+    const proxy = await startProxy(server, t)
+    const id = freshId()
+    const thief = await opened(t, server.url(id, { ttl: 6, connect_timeout: 4 }, proxy.port))
+    const holder = await opened(t, server.url(id, { ttl: 120 }))
+    const lock = await holder.lock()
+    // This keeps the main session open.
+    await (await opened(t, server.url(freshId(), { ttl: 6, connect_timeout: 4 }, proxy.port))).acquire()
+    proxy.swallowNew()
+    await assert.rejects(thief.lock({ steal: true }), { code: "ERR_SERVER", message: /cannot be stolen: that needs another connection/ })
+    const before = proxy.accepted
+    const stealing = thief.lock({ steal: true })
+    await waitFor(() => proxy.accepted > before, { what: "the thief to connect" })
+    await lock.release()
+    await (await stealing).release()
+})
+
 test("a holder that is none of ours keeps its lock, and the thief is told so", async (t) => {
     const server = await postgres(t, { password: true })
     const id = freshId()

@@ -23,6 +23,7 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::rc::{Rc, Weak};
 use tokio::sync::Semaphore;
+use tokio::time::Instant;
 
 /// What this process has at one server.
 pub struct Locks {
@@ -163,7 +164,7 @@ impl Locks {
             return self.waiting.wait(claim, Some(slot), false).await;
         }
         let slots = &self.waiting.slots;
-        let (mut slot, mut turn, mut has_tidied) = (None, None, false);
+        let (mut slot, mut turn, mut stealing, mut has_tidied) = (None, None, None, false);
         loop {
             if self.try_on_main(claim).await? {
                 return Ok(());
@@ -177,8 +178,14 @@ impl Locks {
                 return Err(Refusal::Busy);
             }
             if claim.steals {
-                self.waiting.admit_thief(claim).await?;
-                break;
+                if self
+                    .waiting
+                    .steal(claim, *stealing.get_or_insert_with(Instant::now))
+                    .await?
+                {
+                    return Ok(());
+                }
+                continue;
             }
             // Who had to wait for the right to wait has looked at the lock once more: a connection may have become needless.
             let has_room = self.waiting.has_room();

@@ -19,7 +19,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 use tokio_postgres::Row;
 
 /// How long a session that nobody needs stays open for the next wait.
@@ -99,18 +99,30 @@ impl Waiting {
         Some(slot)
     }
 
-    /// Resolves when a thief may have a session.
-    pub async fn admit_thief(&self, claim: &Claim) -> Result<(), Refusal> {
+    /// [`wait`](Self::wait) for a thief that has `begun` then. `false`: there is no session for it yet, and the lock is worth another try.
+    pub async fn steal(self: &Rc<Self>, claim: &Rc<Claim>, begun: Instant) -> Result<bool, Refusal> {
+        let refusal = match self.thefts.clone().try_acquire_owned() {
+            Ok(theft) => match self.wait(claim, None, true).await {
+                Ok(()) => {
+                    claim.theft.set(Some(theft));
+                    return Ok(true);
+                }
+                Err(Refusal::Away(error)) if claim.session().is_none() => {
+                    not_stolen(claim, "that needs another connection").because(error.cause.unwrap_or(error.message))
+                }
+                Err(refusal) => return Err(refusal),
+            },
+            Err(_) => not_stolen(
+                claim,
+                "this process has too many stolen locks (see option `max_waiting`)",
+            ),
+        };
         tokio::select! {
             biased;
-            error = claim.ending() => return Err(error.into()),
-            Ok(theft) = self.thefts.clone().acquire_owned() => claim.theft.set(Some(theft)),
-            () = sleep(self.patience()) => {
-                let why = "this process has too many stolen locks, which need a connection each (see option `max_waiting`)";
-                return Err(Refusal::Failed(not_stolen(claim, why)));
-            }
+            error = claim.ending() => Err(error.into()),
+            () = sleep_until(begun + self.patience()) => Err(Refusal::Failed(refusal)),
+            () = sleep(REFUSED) => Ok(false),
         }
-        Ok(())
     }
 
     /// How long a thief waits. The lease of a process that stands still is over by then.
