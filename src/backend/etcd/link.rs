@@ -344,6 +344,7 @@ impl Link {
                 self.kept.replace(last);
                 return true;
             }
+            self.slow.take();
             let begun = || Some(self.logins.borrow().get(&self.place())?.1.clone());
             let reached = last.map(|last| last.reached.clone()).or_else(begun);
             if let Some(failed) = reached.and_then(|reached| *reached.lock()) {
