@@ -52,15 +52,14 @@ impl Redis {
             let live = self.foreground.live().await.map_err(refusal)?;
             let channel = live.listening.get().then_some(&*live.channel);
             let (sent, asked, standing) = self.ask_once(ask, &live, channel).await.map_err(refusal)?;
+            // The runtime would count the theft against the next grant of this call.
+            if waiter.was_robbed() {
+                self.granted.borrow_mut().remove(&ask.owner);
+                let error = Error::new(Kind::Connect, "a grant was stolen before it arrived");
+                return Err(Refusal::Away(error));
+            }
             match standing {
                 Standing::Held { token } => return Ok(Taken { token, leased_at: sent }),
-                // The runtime would count the theft against the next grant of this call.
-                Standing::Queued(_) if waiter.was_robbed() => {
-                    return Err(Refusal::Away(Error::new(
-                        Kind::Connect,
-                        "a grant was stolen before it arrived",
-                    )));
-                }
                 Standing::Queued(_) => {
                     ask.waits();
                     waiter.change(|wait| self.inform(wait, standing, sent));
