@@ -87,6 +87,17 @@ export function steal (world) {
         await (await locks.lock(name, { shared: true })).release()
     })
 
+    test("steal: of several in one tick, the last caller wins", async (t) => {
+        const locks = manager(t, world)
+        for (let round = 0; round < 5; round++) {
+            const name = fresh()
+            await locks.lock(name)
+            const ends = await Promise.allSettled([ 1, 2, 3 ].map(() => locks.lock(name, { steal: true })))
+            assert.deepEqual(ends.map(({ value }) => value?.signal.aborted === false), [ false, false, true ])
+            await ends[2].value.release()
+        }
+    })
+
     test("steal: from a thief, and from oneself", async (t) => {
         const locks = manager(t, world)
         const name = fresh()

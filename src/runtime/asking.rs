@@ -17,6 +17,12 @@ const MOST_LATE_GRANTS: u32 = 3;
 
 /// Asks until the server grants, refuses for good, or the request is stopped.
 pub async fn ask(entry: Rc<Entry>, request: Rc<Request>) {
+    if request.ask.attempt == Attempt::Steal {
+        tokio::select! {
+            () = request.stopped() => {}
+            () = entry.earlier_thieves(&request) => {}
+        }
+    }
     let mut pause = Pause::new();
     let (mut late, mut was_cut) = (0, false);
     // A try that has waited before, in the express lane or for others of its process, has only the rest of its time.

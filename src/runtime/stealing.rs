@@ -26,6 +26,17 @@ impl Entry {
         }
     }
 
+    /// Resolves when no earlier thief of this process asks for the lock any more: the last caller wins, in whatever order a server would serve them.
+    pub async fn earlier_thieves(&self, request: &Request) {
+        let is_behind = |thieves: &Vec<Rc<Request>>| {
+            let mut earlier = thieves.iter().take_while(|thief| !std::ptr::eq(&***thief, request));
+            earlier.any(|thief| thief.phase.get() == Phase::Asking)
+        };
+        while self.thieves.borrow().get(&request.ask.id).is_some_and(is_behind) {
+            self.moved.notified().await;
+        }
+    }
+
     pub fn forget_thief(&self, request: &Request) {
         let mut thieves = self.thieves.borrow_mut();
         if let Some(of_lock) = thieves.get_mut(&request.ask.id) {
@@ -33,6 +44,7 @@ impl Entry {
             if of_lock.is_empty() {
                 thieves.remove(&request.ask.id);
             }
+            self.moved.notify_waiters();
         }
     }
 

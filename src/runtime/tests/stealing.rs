@@ -38,19 +38,32 @@ fn a_thief_does_not_wait_for_its_own_process_whose_holds_it_ends() {
 
 #[test]
 fn a_grant_that_comes_behind_that_of_its_thief_is_told_as_lost_and_ends_nothing() {
-    for attempt in [Attempt::Steal, Attempt::Wait] {
-        run("connect_timeout=60", |world| async move {
-            let thief = world.request(Mode::Exclusive, Attempt::Steal);
-            let late = world.request(Mode::Exclusive, attempt);
-            until("their questions", || world.server.acquire.count() == 2).await;
-            // The order of their answers here is that of their questions; at the server it was the other way round.
-            grants(&world, 2);
-            grants(&world, 1);
-            assert_eq!(world.answer_after(late, 1).await, "lost");
-            assert_eq!(world.told(late), ["granted in vain", "lost"]);
-            assert_eq!(world.told(thief), ["granted"]);
-        });
-    }
+    run("connect_timeout=60", |world| async move {
+        let thief = world.request(Mode::Exclusive, Attempt::Steal);
+        let late = world.lock();
+        until("their questions", || world.server.acquire.count() == 2).await;
+        // The order of their answers here is that of their questions; at the server it was the other way round.
+        grants(&world, 2);
+        grants(&world, 1);
+        assert_eq!(world.answer_after(late, 1).await, "lost");
+        assert_eq!(world.told(late), ["granted in vain", "lost"]);
+        assert_eq!(world.told(thief), ["granted"]);
+    });
+}
+
+#[test]
+fn a_thief_asks_when_the_one_before_it_has_its_answer() {
+    run("connect_timeout=60", |world| async move {
+        let [first, last] = [(); 2].map(|()| world.request(Mode::Exclusive, Attempt::Steal));
+        until("the first question", || world.server.acquire.count() == 1).await;
+        rest().await;
+        assert_eq!(world.server.acquire.count(), 1);
+        grants(&world, 1);
+        until("the second question", || world.server.acquire.count() == 2).await;
+        grants(&world, 2);
+        assert_eq!(world.answer(last).await, "granted");
+        assert_eq!(world.told(first), ["granted", "lost"]);
+    });
 }
 
 #[test]
