@@ -147,12 +147,19 @@ class FolderLock {
         return fs.readFileSync(this.#note, "utf8") === identity(this.#folder)
     }
 
+    /** Whether a living process holds the lock of the machine. */
+    isTaken () {
+        try {
+            return this.#lock.query().held.length > 0
+        }
+        catch {
+            return false
+        }
+    }
+
     /** Whether the folder's maker has ended. */
     wasAbandoned () {
         try {
-            // Whoever else has the lock of the machine lives, and sees to the folder. That spares synchronous calls at the file server.
-            if (!this.isHeld && this.#lock.query().held.length > 0)
-                return false
             return this.#recalls() && !native.lockFileIsKept(this.#folder) && this.#recalls()
         }
         catch {

@@ -185,11 +185,10 @@ pub fn is_kept(path: &Path) -> bool {
 pub fn clear(path: &Path, modified: u64) -> bool {
     match clear_found(path, modified) {
         Ok(()) => true,
-        // Somebody else was quicker, and may have made a new one by now. Or this process cannot look just now, and must not guess.
-        Err(error) => matches!(
-            error.raw_os_error(),
-            Some(libc::ENOENT | libc::EMFILE | libc::ENFILE | libc::ENOMEM)
-        ),
+        // Somebody else was quicker, and may have made a new one by now. Unless only JavaScript knows the path, as with Yarn's Plug'n'Play.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => path.parent().is_some_and(Path::exists),
+        // This process cannot look just now, and must not guess.
+        Err(error) => matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE | libc::ENOMEM)),
     }
 }
 

@@ -106,6 +106,7 @@ fn only_the_folder_that_was_found_abandoned_is_cleared_away() {
     assert!(!other.exists());
     // Whoever was quicker may have made a new one, which the slower one must not remove in another way.
     assert!(clear(&other, 0));
+    assert!(!clear(&world.parent.join("virtual/b.lock"), 0));
 }
 
 #[test]

@@ -156,7 +156,8 @@ const releaseSync = (held, { fs }) => runSync(leave(held), fs)
 function* isTaken ({ folder }, options) {
     const machine = machineOf(folder, options)
     try {
-        return (yield* look(folder, options, machine)) === "taken"
+        // Whoever has the lock of the machine sees to an abandoned folder. That spares synchronous calls at the file server.
+        return (yield* look(folder, options, machine?.isTaken() ? undefined : machine)) === "taken"
     }
     finally {
         machine?.close()
