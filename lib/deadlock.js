@@ -262,16 +262,7 @@ class Group {
      */
     run (call, urls, shared) {
         const suspicion = suspect(this, urls, shared)
-        const over = () => {
-            this.flow.isAsked = false
-            this.flow.trace = undefined
-            this.ended()
-        }
-        const promise = new Context().runInAsyncScope(() => {
-            const promise = call()
-            promise.then(over, over)
-            return promise
-        })
+        const promise = new Context().runInAsyncScope(call)
         this.#number = numbers.get(promise) ?? 0
         promised.set(this.#number, this)
         if (suspicion !== undefined) {
@@ -285,6 +276,13 @@ class Group {
         this.members = members
         for (const member of members)
             member.group = this
+    }
+
+    /** The call is about to settle. */
+    settled () {
+        this.flow.isAsked = false
+        this.flow.trace = undefined
+        this.ended()
     }
 
     /** One of them is over. */

@@ -66,3 +66,11 @@ test("a flow may wait for one grant again and again, and hold more locks than a 
         console.log((await locks.lock(Array.from({ length: 15000 }, (_, number) => "n" + number))).names.length)
         await locks.close()`), "15000")
 })
+
+test("a call for several names that fails unheard is an unhandled rejection, as without detection", async () => {
+    assert.equal(await run(`
+        const locks = new Mutex.LockManager("spm:", { detectDeadlocks: true })
+        process.once("unhandledRejection", ({ code }) => console.log(code))
+        await locks.lock("b")
+        locks.lock([ "a", "b" ], { timeout: 1 })`), "ERR_TIMEOUT")
+})

@@ -168,6 +168,7 @@ async function takeAll (order, given, take, ahead, group) {
         throw error
     }
     finally {
+        group?.settled()
         unlisten()
     }
 }
