@@ -26,8 +26,6 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 const NEW_TOKENS: u32 = 5;
 /// with this pause before each.
 const TOKEN_PAUSE: Duration = Duration::from_millis(20);
-/// How long a node that was slow, but quicker than the next one, has all the time of each exchange. Each move costs a login.
-const SLOW: Duration = Duration::from_secs(30);
 
 /// What an exchange does with a connection.
 type Exchange<'a> = dyn Fn(Arc<Connection>) -> Sent<'a> + 'a;
@@ -42,8 +40,6 @@ pub struct Link {
     pub limit: Duration,
     /// How often in an exchange a silent address is left after half of the time.
     halvings: usize,
-    /// When an address that was left so was the first to answer all the same.
-    slow: Cell<Option<Instant>>,
     /// Where to tell that the connection is lost, and that it is back.
     context: Option<Context>,
     current: RefCell<Option<Arc<Connection>>>,
@@ -81,7 +77,6 @@ impl Link {
             server: server.clone(),
             limit,
             halvings,
-            slow: Cell::new(None),
             context,
             current: RefCell::new(None),
             kept: RefCell::new(None),
@@ -174,8 +169,7 @@ impl Link {
         let deadline = Instant::now() + self.limit;
         let servers = || self.hosts.iter().map(|host| host.count()).sum::<usize>();
         let (mut attempt, mut tokens) = (0, 0);
-        let is_slow = self.slow.get().is_some_and(|since| since.elapsed() < SLOW);
-        let (mut worst, mut halvings) = (None, if is_slow { 0 } else { self.halvings });
+        let (mut worst, mut halvings) = (None, self.halvings);
         // What was sent to addresses that were left for their silence. If all nodes are slow, it is answered first.
         let mut overdue = FuturesUnordered::new();
         while attempt <= servers() {
@@ -315,13 +309,8 @@ impl Link {
 
     /// Uses a connection again that was left for its silence.
     fn return_to(&self, place: (usize, usize), connection: &Arc<Connection>) {
-        self.slow.set(Some(Instant::now()));
-        if !self
-            .current
-            .borrow()
-            .as_ref()
-            .is_some_and(|now| Arc::ptr_eq(now, connection))
-        {
+        let is_current = |now: &Arc<Connection>| Arc::ptr_eq(now, connection);
+        if !self.current.borrow().as_ref().is_some_and(is_current) {
             self.forget(self.epoch(), 0);
             self.begin(place, connection);
         }
@@ -344,7 +333,6 @@ impl Link {
                 self.kept.replace(last);
                 return true;
             }
-            self.slow.take();
             let begun = || Some(self.logins.borrow().get(&self.place())?.1.clone());
             let reached = last.map(|last| last.reached.clone()).or_else(begun);
             if let Some(failed) = reached.and_then(|reached| *reached.lock()) {
