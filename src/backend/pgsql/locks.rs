@@ -178,11 +178,8 @@ impl Locks {
                 return Err(Refusal::Busy);
             }
             if claim.steals {
-                if self
-                    .waiting
-                    .steal(claim, *stealing.get_or_insert_with(Instant::now))
-                    .await?
-                {
+                let begun = *stealing.get_or_insert_with(Instant::now);
+                if self.waiting.steal(claim, begun).await? {
                     return Ok(());
                 }
                 continue;

@@ -19,7 +19,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_postgres::Row;
 
 /// How long a session that nobody needs stays open for the next wait.
@@ -101,27 +101,32 @@ impl Waiting {
 
     /// [`wait`](Self::wait) for a thief that has `begun` then. `false`: there is no session for it yet, and the lock is worth another try.
     pub async fn steal(self: &Rc<Self>, claim: &Rc<Claim>, begun: Instant) -> Result<bool, Refusal> {
-        let refusal = match self.thefts.clone().try_acquire_owned() {
-            Ok(theft) => match self.wait(claim, None, true).await {
+        let pause = async || timeout(REFUSED, claim.ending()).await.map_or(Ok(()), Err);
+        let theft = tokio::select! {
+            biased;
+            theft = self.thefts.clone().acquire_owned() => theft.ok(),
+            paused = pause() => paused.map(|()| None)?,
+        };
+        let refusal = match theft {
+            None => not_stolen(
+                claim,
+                "this process has too many stolen locks (see option `max_waiting`)",
+            ),
+            Some(theft) => match self.wait(claim, None, true).await {
                 Ok(()) => {
                     claim.theft.set(Some(theft));
                     return Ok(true);
                 }
                 Err(Refusal::Away(error)) if claim.session().is_none() => {
+                    pause().await?;
                     not_stolen(claim, "that needs another connection").because(error.cause.unwrap_or(error.message))
                 }
                 Err(refusal) => return Err(refusal),
             },
-            Err(_) => not_stolen(
-                claim,
-                "this process has too many stolen locks (see option `max_waiting`)",
-            ),
         };
-        tokio::select! {
-            biased;
-            error = claim.ending() => Err(error.into()),
-            () = sleep_until(begun + self.patience()) => Err(Refusal::Failed(refusal)),
-            () = sleep(REFUSED) => Ok(false),
+        match begun.elapsed() < self.patience() {
+            true => Ok(false),
+            false => Err(Refusal::Failed(refusal)),
         }
     }
 
