@@ -15,7 +15,7 @@ use super::waiting::{Waiting, until_next_look};
 use crate::backend::background::Lasting;
 use crate::backend::{Ask, Context, Owner, Refusal, Released, Taken};
 use crate::core::mode::Mode;
-use crate::error::{Error, Result};
+use crate::error::{Error, Kind, Result};
 use crate::url::Server;
 use futures_util::future::OptionFuture;
 use idle::Idle;
@@ -166,8 +166,13 @@ impl Locks {
         let slots = &self.waiting.slots;
         let (mut slot, mut turn, mut stealing, mut has_tidied) = (None, None, None, false);
         loop {
-            if self.try_on_main(claim).await? {
-                return Ok(());
+            let holds = || !self.claims.all(|other| other.state() == State::Held).is_empty();
+            match self.try_on_main(claim).await {
+                Ok(true) => return Ok(()),
+                Ok(false) => {}
+                // The server is there, and our own stolen locks may be what leaves no room for a main session: the thief's time runs on.
+                Err(error) if claim.steals && error.kind == Kind::Connect && holds() => {}
+                Err(error) => return Err(error.into()),
             }
             if !is_tidy() && !std::mem::replace(&mut has_tidied, true) {
                 // A former session of ours may have it. Should this fail, the lock is taken.
