@@ -27,10 +27,11 @@ impl Entry {
     }
 
     /// Resolves when no earlier thief of this process asks for the lock any more: the last caller wins, in whatever order a server would serve them.
+    /// One that is withdrawn may still be on its way.
     pub async fn earlier_thieves(&self, request: &Request) {
         let is_behind = |thieves: &Vec<Rc<Request>>| {
             let mut earlier = thieves.iter().take_while(|thief| !std::ptr::eq(&***thief, request));
-            earlier.any(|thief| thief.phase.get() == Phase::Asking)
+            earlier.any(|thief| matches!(thief.phase.get(), Phase::Asking | Phase::Leaving))
         };
         while self.thieves.borrow().get(&request.ask.id).is_some_and(is_behind) {
             self.moved.notified().await;
