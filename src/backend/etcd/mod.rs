@@ -14,7 +14,8 @@
 //!    own or, as the first, the main key ([`acquire`], [`watch`]). Whoever releases gives the main key to the first waiter, by putting
 //!    it with that waiter's value and lease and deleting its place, in one transaction: the key never vanishes in between ([`release`]).
 //! 5. **A message that arrives late does nothing.** Every exchange may reach the server twice, and after its author gave up ([`link`]). One that may
-//!    take something does nothing if a tombstone says that the ask was withdrawn ([`store`]).
+//!    take something does nothing if a tombstone says that the ask was withdrawn ([`store`]). A theft is the exception: until that tombstone is written,
+//!    a late copy ends whichever hold there is, also that of its own ask ([`hold`]).
 //! 6. **Clearing away ends when the server has confirmed it**, or with the lease. A failure never ends it ([`fault`]).
 //! 7. **A fencing token is a revision**: that of the main key's last change or of a reader's key. Revisions only grow.
 //!

@@ -99,7 +99,7 @@ impl Waiting {
         Some(slot)
     }
 
-    /// [`wait`](Self::wait) for a thief that has `begun` then. `false`: there is no session for it yet, and the lock is worth another try.
+    /// [`wait`](Self::wait) for a thief whose time counts from `begun`. `false`: there is no session for it yet, and the lock is worth another try.
     pub async fn steal(self: &Rc<Self>, claim: &Rc<Claim>, begun: Instant) -> Result<bool, Refusal> {
         let pause = async || timeout(REFUSED, claim.ending()).await.map_or(Ok(()), Err);
         let theft = tokio::select! {
