@@ -184,11 +184,3 @@ test("a release uses the connection for renewals when its own is cut and no new 
     await lock.release()
     await (await (await opened(t, server.url("foo"))).tryLock()).release()
 })
-
-test("a hold whose key is written again, as by a late copy of its theft, is lost although the value is the same", async (t) => {
-    const server = await etcd(t, { params })
-    const lock = await (await opened(t, server.url("foo"))).lock({ steal: true })
-    const { key, value, lease } = (await server.admin.keys()).find((each) => each.key.endsWith("-lock"))
-    await server.admin.call("/v3/kv/put", { key: btoa(key), value: Buffer.from(value).toString("base64"), lease })
-    await waitFor(() => lock.signal.aborted, { timeout: 60_000, what: "the loss" })
-})

@@ -123,6 +123,34 @@ export function testCutThefts (start) {
         await over({ far, near, ...rest })
     })
 
+    test("a theft whose answer was lost does not take the lock back from a later thief", async (t) => {
+        const { proxy, far, near, lock, next, ...rest } = await robbed(t)
+        proxy.dropReplies()
+        const failed = assert.rejects(far.lock({ steal: true }), { code: "ERR_LOCK_LOST", message: /it was stolen/ })
+        await lostTo(lock)
+        const last = await near.lock({ steal: true })
+        await proxy.pass()
+        await failed
+        await last.release()
+        await (await next).release()
+        await over({ far, near, ...rest })
+    })
+
+    test("a theft that was given up is not sent again", async (t) => {
+        const { proxy, far, near, lock, next, ...rest } = await robbed(t)
+        const controller = new AbortController()
+        proxy.dropRequests()
+        const stealing = far.lock({ steal: true, signal: controller.signal })
+        await waitFor(() => proxy.bytes.lost > 200, { what: "the theft to get lost" })
+        controller.abort()
+        await assert.rejects(stealing, { name: "AbortError" })
+        await proxy.pass()
+        assert.equal(await far.tryLock(), null)
+        await lock.release()
+        await (await next).release()
+        await over({ far, near, ...rest })
+    })
+
     for (const [ what, fail ] of [
         [ "when its answer is lost", "dropReplies" ],
         [ "while its question is on its way", "freeze" ],
@@ -139,7 +167,7 @@ export function testCutThefts (start) {
             await assert.rejects(stealing, { name: "AbortError" })
             await proxy.pass()
             if (fail === "freeze")
-                await far.query() // comes to the server behind the theft and its end
+                assert.equal(await far.tryLock(), null) // comes to the server behind the theft and its end
             await lock.release().catch(({ code }) => assert.equal(code, "ERR_LOCK_LOST"))
             await (await next).release()
             await over({ far, near, ...rest })

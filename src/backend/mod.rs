@@ -136,7 +136,7 @@ pub struct Taken {
 /// connection or token is worth a try (that is the backend's own business), or whether clearing away may stop (it may not).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Refusal {
-    /// [`Attempt::Try`] only: somebody else has it, or is before us.
+    /// For a try: somebody else has it, or is before us. For a thief: an earlier message has taken the lock, and that hold is over already.
     Busy,
     /// The server cannot be asked at present. An ask that waits is asked again, with growing pauses; a try fails with this.
     Away(Error),

@@ -17,16 +17,15 @@ const MOST_LATE_GRANTS: u32 = 3;
 
 /// Asks until the server grants, refuses for good, or the request is stopped.
 pub async fn ask(entry: Rc<Entry>, request: Rc<Request>) {
-    if request.ask.attempt == Attempt::Steal {
-        tokio::select! {
-            () = request.stopped() => {}
-            () = entry.earlier_thieves(&request) => {}
-        }
-    }
     let mut pause = Pause::new();
     let (mut late, mut was_cut) = (0, false);
     // A try that has waited before, in the express lane or for others of its process, has only the rest of its time.
     let deadline = (request.ask.attempt == Attempt::Try).then(|| request.ends(entry.server.options.connect_timeout));
+    tokio::select! {
+        biased;
+        () = entry.earlier_thieves(&request) => {}
+        () = request.stopped() => {}
+    }
     loop {
         let asked = clock::now();
         let answer = tokio::select! {
@@ -47,6 +46,10 @@ pub async fn ask(entry: Rc<Entry>, request: Rc<Request>) {
             Ok(_) if late + 1 < MOST_LATE_GRANTS => late += 1,
             Ok(_) => {
                 let error = entry.lost(&request, "its lease had ended before the grant arrived");
+                return fail(entry, request, error).await;
+            }
+            Err(Refusal::Busy) if request.ask.attempt == Attempt::Steal => {
+                let error = entry.stolen(&request);
                 return fail(entry, request, error).await;
             }
             Err(Refusal::Busy) => return busy(entry, request).await,

@@ -118,6 +118,10 @@ impl Request {
         self.stopped.notify_waiters();
     }
 
+    pub fn is_stopped(&self) -> bool {
+        self.stop.get()
+    }
+
     /// Resolves once [`Request::stop`] was called.
     pub async fn stopped(&self) {
         wait_for(&self.stop, &self.stopped).await;

@@ -26,12 +26,20 @@ impl Entry {
         }
     }
 
-    /// Resolves when no earlier thief of this process asks for the lock any more: the last caller wins, in whatever order a server would serve them.
-    /// One that is withdrawn may still be on its way.
+    /// Resolves when no earlier thief of this process can rob the request by being slower. One that is withdrawn may still be on its way. A thief waits
+    /// for the others too: the last caller wins, in whatever order a server would serve them.
     pub async fn earlier_thieves(&self, request: &Request) {
+        if request.ask.attempt != Attempt::Steal {
+            let mut withdrawn = self.thieves.borrow().get(&request.ask.id).cloned().unwrap_or_default();
+            withdrawn.retain(|thief| thief.is_stopped());
+            for thief in withdrawn {
+                thief.finished().await;
+            }
+            return;
+        }
         let is_behind = |thieves: &Vec<Rc<Request>>| {
             let mut earlier = thieves.iter().take_while(|thief| !std::ptr::eq(&***thief, request));
-            earlier.any(|thief| matches!(thief.phase.get(), Phase::Asking | Phase::Leaving))
+            earlier.any(|thief| thief.phase.get() != Phase::Held)
         };
         while self.thieves.borrow().get(&request.ask.id).is_some_and(is_behind) {
             self.moved.notified().await;

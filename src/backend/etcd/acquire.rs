@@ -80,19 +80,20 @@ impl Etcd {
 }
 
 impl Asking<'_> {
-    /// `None` if somebody is in the way of a try.
+    /// `None`: see [`Refusal::Busy`].
     async fn run(mut self) -> Result<Option<Taken>, Fault> {
-        let mut view = match self.who.ask.attempt {
-            Attempt::Steal => self.steal().await?,
-            Attempt::Wait | Attempt::Try => View::default(),
-        };
+        let mut view = View::default();
         loop {
             let step = match self.who.next(&view) {
                 Next::Hold { since, lease } => self.hold(view.header.as_ref(), since, lease).await?,
                 Next::Enter => self.enter(&view).await?,
+                Next::Steal => match self.steal().await? {
+                    seen if matches!(self.who.next(&seen), Next::Steal) => return Ok(None),
+                    seen => Step::Continue(seen),
+                },
                 Next::Delete(pair, conditions) => {
                     let txn = Txn::new().when(conditions).and_then([delete(&*pair.key)]);
-                    self.etcd.send(&self.who.ask.id, txn).await.0?;
+                    self.etcd.send(&self.who.ask.id, || txn.clone()).await.0?;
                     Step::Continue(self.look(None).await?)
                 }
                 Next::Await(obstacle) => {
@@ -186,21 +187,20 @@ impl Asking<'_> {
     }
 
     /// Puts the main key over whatever it says, and deletes the readers' keys. What others do to the main key is bound to what they read
-    /// there, so none of that has an effect any more.
+    /// there, so none of that has an effect any more. Nor has a copy of this message, because it leaves the ask's tombstone.
     async fn steal(&self) -> Result<View, Fault> {
         let Self { etcd, who, session, .. } = *self;
         let Contender { ask, keys, value } = who;
-        let readers = TxnOp::delete(&*keys.readers, Some(DeleteOptions::new().with_prefix()));
-        let take = Txn::new()
-            .when([absent(keys.tombstone(&ask.owner))])
-            .and_then([put(&*keys.main, value, session.lease), readers]);
-        let mut otherwise = vec![TxnOp::txn(take)];
-        otherwise.extend(who.reads(None));
+        let tombstone = keys.tombstone(&ask.owner);
+        let take = [
+            put(&*keys.main, value, session.lease),
+            put(&*tombstone, b"", session.lease),
+            TxnOp::delete(&*keys.readers, Some(DeleteOptions::new().with_prefix())),
+        ];
         let txn = Txn::new()
-            // After a lost answer it may be ours already.
-            .when([keys.main_is(value)])
-            .and_then(who.reads(None))
-            .or_else(otherwise);
+            .when([absent(tombstone)])
+            .and_then(take.into_iter().chain(who.reads(None)).collect::<Vec<_>>())
+            .or_else(who.reads(None));
         let answer = etcd.take((&ask.id, &ask.owner), session.lease, txn, false).await?;
         self.seen(&answer).await
     }

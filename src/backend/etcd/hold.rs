@@ -10,7 +10,7 @@ use super::fault::Fault;
 use super::keys::{Keys, Pair, SHARED, value_of};
 use super::store::{Etcd, Hold};
 use super::watch::{MENDING, Watcher};
-use crate::backend::{Ask, Owner};
+use crate::backend::{Ask, Identity, Owner};
 use crate::clock;
 use crate::core::mode::Mode;
 use etcd_client::{KeyValue, Txn, TxnOp};
@@ -54,24 +54,18 @@ impl Etcd {
         self.context.lose(&hold.ask, &why, None);
     }
 
-    /// Whether the lock's main key, and the reader's own, are as `ask` needs them for its hold.
-    pub fn stands(&self, ask: &Ask, main: Option<&KeyValue>, reader: Option<&KeyValue>) -> bool {
-        let known = self
-            .holds
-            .borrow()
-            .get(&ask.owner)
-            .map_or(i64::MAX, |hold| hold.revision);
-        main.is_some_and(|main| match ask.mode {
-            // A late copy of a theft writes the same value again, perhaps after somebody else had the lock.
-            Mode::Exclusive => main.value() == value_of(ask, &self.context.identity) && main.mod_revision() <= known,
-            Mode::Shared => main.value() == SHARED && reader.is_some(),
-        })
-    }
-
     /// What `change` gives, if the hold is still known.
     fn change_hold<T>(&self, owner: &Owner, change: impl FnOnce(&mut Hold) -> T) -> Option<T> {
         self.holds.borrow_mut().get_mut(owner).map(change)
     }
+}
+
+/// Whether the lock's main key, and the reader's own, are as `ask` needs them for its hold.
+pub fn stands(ask: &Ask, identity: &Identity, main: Option<&KeyValue>, reader: Option<&KeyValue>) -> bool {
+    main.is_some_and(|main| match ask.mode {
+        Mode::Exclusive => main.value() == value_of(ask, identity),
+        Mode::Shared => main.value() == SHARED && reader.is_some(),
+    })
 }
 
 /// Runs as long as the hold. Keeps no backend alive while it only waits.
@@ -116,7 +110,7 @@ impl Watching {
         ]);
         let answer = etcd.read(txn).await?;
         let answers = answer.response.op_responses();
-        if !etcd.stands(&self.ask, pair(&answers, 0), pair(&answers, 1)) {
+        if !stands(&self.ask, &etcd.context.identity, pair(&answers, 0), pair(&answers, 1)) {
             if let Some(hold) = etcd.forget_hold(owner) {
                 etcd.lose(&hold, "its key is gone");
             }

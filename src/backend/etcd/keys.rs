@@ -5,7 +5,7 @@
 //! IPC-Mutex-RPM-<id>-queue/<owner>     one waiter; the queue's order is the order of the create revisions
 //! IPC-Mutex-RPM-<id>-readers/<owner>   one shared hold
 //! IPC-Mutex-RPM-<id>-gap               the lock is left to 1.1.2 for the moment, see the module `legacy`
-//! IPC-Mutex-RPM-<id>-gone/<owner>      a withdrawn ask of which a message may still be on its way
+//! IPC-Mutex-RPM-<id>-gone/<owner>      a theft, or a withdrawn ask, of which a message may still be on its way
 //! ```
 //!
 //! An id has no slash, so the first slash of a key ends the part that names the lock: no lock's prefix reaches into

@@ -14,8 +14,8 @@
 //!    own or, as the first, the main key ([`acquire`], [`watch`]). Whoever releases gives the main key to the first waiter, by putting
 //!    it with that waiter's value and lease and deleting its place, in one transaction: the key never vanishes in between ([`release`]).
 //! 5. **A message that arrives late does nothing.** Every exchange may reach the server twice, and after its author gave up ([`link`]). One that may
-//!    take something does nothing if a tombstone says that the ask was withdrawn ([`store`]). A theft is the exception: until that tombstone is written,
-//!    a late copy ends whichever hold there is, also that of its own ask ([`hold`]).
+//!    take something does nothing if a tombstone says that the ask was withdrawn ([`store`]). A theft writes its own tombstone, so it takes effect
+//!    once at most ([`acquire`]).
 //! 6. **Clearing away ends when the server has confirmed it**, or with the lease. A failure never ends it ([`fault`]).
 //! 7. **A fencing token is a revision**: that of the main key's last change or of a reader's key. Revisions only grow.
 //!
@@ -45,7 +45,7 @@ mod tests;
 mod view;
 mod watch;
 
-use crate::backend::{Ask, Backend, Context, Owner, Refusal, Released, Snapshot, Snapshots, Taken};
+use crate::backend::{Ask, Attempt, Backend, Context, Owner, Refusal, Released, Snapshot, Snapshots, Taken};
 use crate::clock;
 use crate::core::lease::Terms;
 use crate::error::{Error, Kind, Result};
@@ -117,8 +117,8 @@ impl Backend for Etcd {
 
     async fn acquire(&self, ask: Rc<Ask>) -> Result<Taken, Refusal> {
         let answer = self.take_lock(&ask).await;
-        // Nobody withdraws an ask that was refused: what it has on its way must lose its effect here.
-        if answer == Err(Refusal::Busy) && !self.is_settled(&ask.owner) {
+        // Nobody withdraws a try that was refused: what it has on its way must lose its effect here.
+        if answer == Err(Refusal::Busy) && ask.attempt == Attempt::Try && !self.is_settled(&ask.owner) {
             // Never `Away`: asked again, it could get a hold that this message ends when it arrives late.
             self.give_back(&ask)
                 .await

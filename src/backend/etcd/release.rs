@@ -6,7 +6,7 @@ use super::keys::{Keys, Pair, SHARED, delete, is_thiefs, mode_of, present, put, 
 use super::lease::Purpose;
 use super::legacy;
 use super::store::{Etcd, NewLease};
-use crate::backend::{Ask, Released};
+use crate::backend::{Ask, Attempt, Released};
 use crate::clock;
 use crate::core::mode::Mode;
 use crate::error::Error;
@@ -73,7 +73,7 @@ impl Etcd {
                 &self.withdrawing
             };
             let turn = OptionFuture::from(puts.then(|| turns.acquire())).await;
-            let (answer, again) = self.send(&ask.id, leaving.txn(&heir, harmful)).await;
+            let (answer, again) = self.send(&ask.id, || leaving.txn(&heir, harmful)).await;
             drop(turn);
             // Also if the last message was refused: one before it may have freed the lock.
             repeated |= again;
@@ -206,9 +206,11 @@ impl<'a> Leaving<'a> {
     fn txn(&self, heir: &Heir, harmful: Option<i64>) -> Txn {
         let Self { ask, keys, held } = self;
         let reader = (ask.mode == Mode::Shared).then(|| delete(keys.reader(&ask.owner)));
-        let tombstone = harmful
-            .filter(|_| !matches!(heir, Heir::Whoever(_)))
-            .map(|lease| put(keys.tombstone(&ask.owner), b"", lease));
+        let tombstone = match harmful {
+            Some(_) if matches!(heir, Heir::Whoever(_)) => None,
+            Some(lease) => Some(put(keys.tombstone(&ask.owner), b"", lease)),
+            None => (ask.attempt == Attempt::Steal).then(|| delete(keys.tombstone(&ask.owner))),
+        };
         let free = delete(&*keys.main);
         let (condition, pass) = match heir {
             Heir::Nobody => (Some(keys.nobody_waits()), vec![free]),

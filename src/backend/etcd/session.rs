@@ -5,6 +5,7 @@
 
 use super::bundle::pair;
 use super::fault::{Fault, unreachable};
+use super::hold::stands;
 use super::keys::Keys;
 use super::lease::{self, Purpose, Renewal, keep_alive};
 use super::link::Link;
@@ -208,7 +209,9 @@ impl Etcd {
             index += 1 + usize::from(reader.is_some());
             let lease = main.map_or(0, etcd_client::KeyValue::lease);
             let renewal = renewals.get(&lease);
-            if !self.stands(&ask, main, reader.flatten()) || matches!(renewal, Some(Err(Fault::LeaseGone))) {
+            if !stands(&ask, &self.context.identity, main, reader.flatten())
+                || matches!(renewal, Some(Err(Fault::LeaseGone)))
+            {
                 // A hold that was given back meanwhile is not lost.
                 gone.extend(self.forget_hold(&ask.owner).map(|_| ask.owner.clone()));
                 continue;

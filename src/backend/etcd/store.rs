@@ -184,17 +184,21 @@ impl Etcd {
 
     /// A transaction that concerns the lock `id` and no other, sent together with those of other locks; and whether it may have reached the
     /// server more than once.
-    pub fn send<'a>(&'a self, id: &'a Arc<str>, txn: Txn) -> LocalBoxFuture<'a, (Result<Answer, Fault>, bool)> {
+    pub fn send<'a>(
+        &'a self,
+        id: &'a Arc<str>,
+        txn: impl Fn() -> Txn + 'a,
+    ) -> LocalBoxFuture<'a, (Result<Answer, Fault>, bool)> {
         Box::pin(async move {
             let messages = Cell::new(0);
             let result = self
                 .link
                 .call(async |to: Arc<Connection>| {
                     messages.set(messages.get() + 1);
-                    let result = match self.bundles.send(&to, id, txn.clone()).await {
+                    let result = match self.bundles.send(&to, id, txn()).await {
                         Some(result) => result,
                         // Refused in company, which has done nothing.
-                        None => bundle::send_alone(to, txn.clone()).await.map(Answer::from),
+                        None => bundle::send_alone(to, txn()).await.map(Answer::from),
                     };
                     // Nor has one with an old token, and it cannot arrive any more.
                     messages.set(
@@ -209,8 +213,8 @@ impl Etcd {
 
     /// Sends a transaction that may take something for an ask, under `lease`, and is harmful if it arrives when the ask was withdrawn.
     ///
-    /// It goes on when the ask is withdrawn meanwhile, and the release waits for its end. Only if its answer is lost, the release must leave a
-    /// tombstone.
+    /// It goes on when the ask is withdrawn meanwhile, but is not sent any more, and the release waits for its end. Only if its answer is lost, the release
+    /// must leave a tombstone.
     pub async fn take(
         &self,
         (id, owner): (&Arc<str>, &Owner),
@@ -223,10 +227,13 @@ impl Etcd {
         let last = self.messages.borrow_mut().entry(owner.clone()).or_default().clone();
         let mut unsure = last.lock_owned().await;
         let (id, owner) = (id.clone(), owner.clone());
+        let txn = Rc::new(txn);
+        let wanted = Rc::downgrade(&txn);
+        let txn_or_nothing = move || wanted.upgrade().map_or_else(Txn::new, Rc::unwrap_or_clone);
         self.to_the_end(async move |etcd| {
             // What was sent before under this lease stays on its way; under another, it can no longer succeed.
             let was_unsure = unsure.replace(lease) == Some(lease);
-            let (result, again) = etcd.send(&id, txn).await;
+            let (result, again) = etcd.send(&id, txn_or_nothing).await;
             drop(turn);
             let is_forbidden = matches!(result, Err(Fault::Forbidden(_)));
             if (result.is_ok() || is_forbidden) && !again && !was_unsure {

@@ -40,6 +40,7 @@ pub enum Next<'a> {
     /// Nothing is in the way; or something is, and the ask has no place in the queue yet.
     Enter,
     Await(&'a Pair),
+    Steal,
     Busy,
 }
 
@@ -67,12 +68,13 @@ impl Contender<'_> {
             _ => {}
         }
         match (self.obstacle(view), &view.place, self.ask.attempt) {
+            (.., Attempt::Steal) => Next::Steal,
             // All readers have died, but others keep the common lease under which it lives.
             (Some(main), ..) if main.value == SHARED && view.any_reader.is_none() => {
                 Next::Delete(main, vec![self.keys.main_is(SHARED), self.keys.nobody_reads()])
             }
             (Some(obstacle), Some(_), _) => Next::Await(obstacle),
-            (Some(_), None, Attempt::Try | Attempt::Steal) => Next::Busy,
+            (Some(_), None, Attempt::Try) => Next::Busy,
             (Some(_), None, Attempt::Wait) | (None, ..) => Next::Enter,
         }
     }

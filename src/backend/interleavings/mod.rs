@@ -189,6 +189,11 @@ macro_rules! in_every_order {
         }
 
         #[test]
+        fn two_thieves_leave_nothing_whichever_answer_is_lost() {
+            try_all::<$server>(&[STEAL], &[STEAL], Faults { losses: 1, ..NONE });
+        }
+
+        #[test]
         fn a_death_at_any_moment_keeps_nobody_out() {
             try_all::<$server>(&[WRITE, READ, STEAL], &[WRITE], Faults { deaths: 1, ..NONE });
         }

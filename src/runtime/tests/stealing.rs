@@ -67,18 +67,20 @@ fn a_thief_asks_when_the_one_before_it_has_its_answer() {
 }
 
 #[test]
-fn a_thief_asks_when_a_withdrawn_one_before_it_is_cleared_away() {
-    run("connect_timeout=60", |world| async move {
-        let first = world.request(Mode::Exclusive, Attempt::Steal);
-        until("the first question", || world.server.acquire.count() == 1).await;
-        world.cancel(first);
-        until("its clearing away", || world.server.release.count() == 1).await;
-        world.request(Mode::Exclusive, Attempt::Steal);
-        rest().await;
-        assert_eq!(world.server.acquire.count(), 1);
-        world.server.release.says(Ok(Released::NotHeld));
-        until("the second question", || world.server.acquire.count() == 2).await;
-    });
+fn nobody_asks_until_a_withdrawn_thief_is_cleared_away() {
+    for attempt in [Attempt::Steal, Attempt::Wait, Attempt::Try] {
+        run("connect_timeout=60", |world| async move {
+            let first = world.request(Mode::Exclusive, Attempt::Steal);
+            until("the first question", || world.server.acquire.count() == 1).await;
+            world.cancel(first);
+            world.request(Mode::Exclusive, attempt);
+            until("its clearing away", || world.server.release.count() == 1).await;
+            rest().await;
+            assert_eq!(world.server.acquire.count(), 1);
+            world.server.release.says(Ok(Released::NotHeld));
+            until("the second question", || world.server.acquire.count() == 2).await;
+        });
+    }
 }
 
 #[test]

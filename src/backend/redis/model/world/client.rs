@@ -180,6 +180,7 @@ impl World {
         match (client.replies.pop_front(), client.phase) {
             (Some(Reply::Standing(sent, asked, standing)), Phase::Asking) => match standing {
                 Standing::Held { token } => self.hold(at, Taken { token, leased_at: sent }),
+                Standing::Busy => self.leave(at),
                 _ => {
                     client.phase = Phase::Waiting(asked);
                     client
