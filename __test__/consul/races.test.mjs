@@ -189,3 +189,72 @@ test("closing leaves no session although each request to end one is cut once", a
     assert.equal(cut.size, 3)
     await noLeftovers(server)
 })
+
+/** A mutex before each of whose transactions `meanwhile` happens. */
+const outrun = (t, server, meanwhile) => apart(t, server, undefined, (_, url) => url.startsWith("/v1/txn") ? meanwhile() : undefined)
+
+test("a thief gets a lock that other readers enter faster than it can ask", async (t) => {
+    const server = await consul(t, { params })
+    const [ hanging, quick ] = [ await apart(t, server), await apart(t, server) ]
+    const robbed = await hanging.lock(SHARED)
+    let turns = 0
+    const thief = await outrun(t, server, async () => {
+        if (++turns < 30)
+            await (await quick.tryLock(SHARED))?.release()
+    })
+    const lock = await thief.lock({ steal: true })
+    assert.ok(turns < 10, `${turns} transactions`)
+    turns = Infinity
+    assert.deepEqual((await quick.query()).pending, [])
+    await assert.rejects(robbed.release(), { code: "ERR_LOCK_LOST" })
+    await lock.release()
+    await Promise.all([ hanging, quick, thief ].map((mutex) => mutex.close()))
+    await noLeftovers(server)
+})
+
+test("a thief that had to take a place in line leaves the lock to the first waiter", async (t) => {
+    const server = await consul(t, { params })
+    const [ first, second, last ] = await Promise.all([ 1, 2, 3 ].map(() => apart(t, server)))
+    const change = () => first.lock({ steal: true })
+    await change()
+    const ahead = second.lock()
+    await pending(first, 1)
+    let steps = [], behind
+    const thief = await outrun(t, server, () => steps.shift()?.())
+    // Two thefts are refused, it takes its place, and the third is refused too: so it sees somebody behind it.
+    steps = [ change, change, () => {}, async () => {
+        behind = last.lock()
+        await pending(first, 3)
+        await change()
+    } ]
+    await (await thief.lock({ steal: true })).release()
+    assert.equal(await Promise.race([ ahead.then(() => "ahead"), behind.then(() => "behind") ]), "ahead")
+    await (await ahead).release()
+    await (await behind).release()
+    await Promise.allSettled([ first, second, last, thief ].map((mutex) => mutex.close()))
+})
+
+for (const overlap of [ false, true ])
+    test(`the first reader leaves although others ${overlap ? "relieve each other" : "come and go"} faster than it can ask`, async (t) => {
+        const server = await consul(t, { params })
+        const quick = await apart(t, server)
+        let turns = -Infinity, kept
+        const far = await outrun(t, server, async () => {
+            if (++turns < 0 || turns >= 30)
+                return
+            const lock = await quick.lock(SHARED)
+            await (overlap ? kept : lock)?.release()
+            kept = lock
+        })
+        const lock = await far.lock(SHARED)
+        turns = 0
+        await lock.release()
+        assert.ok(turns < 10, `${turns} transactions`)
+        turns = -Infinity
+        await far.close()
+        if (overlap)
+            assert.deepEqual((await quick.query()).held.map(({ token }) => token), [ kept.token ])
+        await kept.release()
+        await (await quick.tryLock()).release()
+        await quick.close()
+    })

@@ -84,7 +84,12 @@ impl Consul {
                 clock::sleep(STAND_BACK).await;
                 continue;
             }
-            let step = view.step(ask, place);
+            let step = match (ask.attempt, place) {
+                // The first try may have come from memory. After the second, the lock changes faster than a thief can ask: its place keeps newcomers
+                // out, until the lock stands still or is handed to it.
+                (Attempt::Steal, None) if in_vain > 1 => Step::Enqueue,
+                _ => view.step(ask, place),
+            };
             let ops = match &step {
                 Step::Take | Step::Join => {
                     let mut ops = self.plan_to_enter(ask, &view, place, &sessions).await?;
@@ -142,9 +147,10 @@ impl Consul {
                         && place.is_none()
                         && view.readers.is_empty()
                         && ask.attempt != Attempt::Steal;
+                    // Only the first in line knows who comes next.
                     after
                         .queue
-                        .extend(place.into_iter().flat_map(|place| view.behind(place)));
+                        .extend((place == Some(0)).then(|| view.behind(0)).into_iter().flatten());
                     known = Some(after);
                 }
                 Err(why) if is_about(&why, "lock delay") => match ask.attempt {
@@ -213,12 +219,11 @@ impl Consul {
             &sessions.own,
             group.and_then(|_| view.unbroken()),
         ));
-        if ask.attempt != Attempt::Steal {
-            // Gives the place in line back, or shows who else came.
-            ops.extend(match place.and_then(|place| view.queue.get(place)) {
-                Some(place) => place.delete().into(),
-                None => vec![Op::Tree(keys::queue(&ask.id))],
-            });
+        // Gives the place in line back, or shows who else came.
+        match place.and_then(|place| view.queue.get(place)) {
+            Some(place) => ops.extend(place.delete()),
+            None if ask.attempt == Attempt::Steal => {}
+            None => ops.push(Op::Tree(keys::queue(&ask.id))),
         }
         Ok(ops)
     }

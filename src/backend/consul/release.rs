@@ -12,6 +12,10 @@ use crate::backend::{Ask, Released, Stage};
 use crate::error::Result;
 use std::rc::Rc;
 
+/// After so many refusals in a row, other readers come and go faster than one can ask. Then it just leaves: they renew the session that locks their
+/// leader key, also if that is ours, and the last of them closes.
+const OUTRUN: u32 = 3;
+
 impl Consul {
     /// Undoes whatever the ask has left at the server.
     pub async fn leave(&self, ask: &Ask) -> Result<Released> {
@@ -49,7 +53,8 @@ impl Consul {
                     (View::new(&ask.id, &pairs), txn::find(&pairs, &note).is_some())
                 }
             };
-            let (mut ops, is_open) = self.way_out(ask, &view, &sessions, is_freed).await?;
+            let is_outrun = in_vain >= OUTRUN;
+            let (mut ops, is_open) = self.way_out(ask, &view, &sessions, is_freed, is_outrun).await?;
             if is_stolen {
                 if ask.stage.get() == Stage::Held {
                     ask.lease.end();
@@ -112,10 +117,18 @@ impl Consul {
 
     /// The next transaction on the way out, without operations if there is nothing left to do; and whether the leader key may stay locked after it
     /// although nobody is in, or by a session of this process although only others are.
-    async fn way_out(&self, ask: &Ask, view: &View, sessions: &Sessions, is_freed: bool) -> Result<(Vec<Op>, bool)> {
+    async fn way_out(
+        &self,
+        ask: &Ask,
+        view: &View,
+        sessions: &Sessions,
+        is_freed: bool,
+        is_outrun: bool,
+    ) -> Result<(Vec<Op>, bool)> {
         let reader = |index| Vec::from(txn::delete(&keys::reader(&ask.id, &ask.owner.0), index));
         let all = Op::Tree(keys::folder(&ask.id));
         Ok(match view.role(&ask.owner, &sessions.leads) {
+            Role::Holder { index, group: Some(_) } if is_outrun => ([reader(index), vec![all]].concat(), true),
             Role::Holder { index, group } => {
                 let mut ops = group.as_ref().map_or_else(Vec::new, |_| reader(index));
                 let Some((heir, group)) = view.heir(&ask.owner).zip(group) else {
@@ -133,6 +146,7 @@ impl Consul {
             // stays locked, and nobody else would unlock it as long as this process lives.
             Role::Nobody => {
                 if view.is_left_by(&sessions.readers)
+                    && !is_outrun
                     && let (Some(heir), Some(leader)) = (view.heir(&ask.owner), &view.leader)
                 {
                     let mut ops = vec![Op::CheckIndex(keys::leader(&ask.id), leader.index)];
