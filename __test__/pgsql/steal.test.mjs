@@ -87,6 +87,19 @@ test("a holder that is none of ours keeps its lock, and the thief is told so", a
     await (await mutex.lock({ steal: true })).release()
 })
 
+test("a prepared transaction keeps its lock, and the thief is told so", async (t) => {
+    const server = await postgres(t, { database: "postgres", config: [ "max_prepared_transactions = 1" ] })
+    const mutex = await opened(t, server.url(freshId(), { ttl: 2, connect_timeout: 4 }))
+    const lock = await mutex.lock()
+    const [ [ key ] ] = await server.admin.query("SELECT (classid::bigint << 32 | objid::bigint)::text AS key FROM pg_locks WHERE locktype = 'advisory'")
+    await lock.release()
+    await server.admin.query(`BEGIN; SELECT pg_advisory_xact_lock(${key}); PREPARE TRANSACTION 'kept'`)
+    const error = await rejection(mutex.lock({ steal: true }))
+    assert.equal(error.code, "ERR_SERVER")
+    assert.match(String(error.cause?.message ?? error.cause), /prepared transaction/)
+    await server.admin.query("ROLLBACK PREPARED 'kept'")
+})
+
 test("a process that stands still loses its lock to a thief when its lease is over", async (t) => {
     const server = await postgres(t, { password: true })
     if ((await server.admin.query("SELECT FROM pg_settings WHERE name = 'idle_session_timeout'")).length === 0)

@@ -21,11 +21,11 @@ use tokio_postgres::types::Type;
 
 type Requests = Vec<Rc<Request>>;
 
-/// The process ids of the server's sessions that have the lock `key`.
-pub async fn holders(control: &Control, key: Key) -> Result<Vec<i32>> {
+/// The process ids of the server's sessions that have the lock `key`; `None` is a prepared transaction.
+pub async fn holders(control: &Control, key: Key) -> Result<Vec<Option<i32>>> {
     let rows = who(control, Some(key)).await?;
     let granted = rows.iter().filter(|row| row.try_get(2).unwrap_or(false));
-    Ok(granted.filter_map(|row| row.try_get(0).ok()).collect())
+    Ok(granted.map(|row| row.try_get(0).ok()).collect())
 }
 
 /// Who holds and who waits for the lock `key`, or for all locks.

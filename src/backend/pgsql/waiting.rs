@@ -216,15 +216,18 @@ impl Waiting {
     /// answer has not come.
     async fn stubborn(&self, session: &Session, claim: &Claim) -> Refusal {
         let holders = match query::holders(&self.control, claim.key).await {
-            Ok(holders) if holders.iter().all(|pid| *pid == session.id.pid) => {
+            Ok(holders) if holders.iter().all(|pid| *pid == Some(session.id.pid)) => {
                 return login::silent(&session.peer, self.login.terms.ttl).into();
             }
             Ok(holders) => holders,
             Err(error) => return error.into(),
         };
-        let cause = format!(
-            "held by the server's sessions {holders:?}, which their role or one with pg_signal_backend can end by pg_terminate_backend()"
-        );
+        let cause = match holders.into_iter().collect::<Option<Vec<i32>>>() {
+            Some(pids) => format!(
+                "held by the server's sessions {pids:?}, which their role or one with pg_signal_backend can end by pg_terminate_backend()"
+            ),
+            None => "held by a prepared transaction, see pg_prepared_xacts".to_owned(),
+        };
         Refusal::Failed(not_stolen(claim, "its holder does not let go of it").because(cause))
     }
 
