@@ -172,6 +172,8 @@ class LockManager extends EventEmitter {
             const call = () => several.takeAll(order, given, asking(kind), ahead, group)
             if (group === undefined)
                 return call()
+            // On `spm:` this turns the detector on, which has to see the call's promise.
+            this.#ready()
             const isPatient = kind === "LOCK" && !given.steal && given.timeout === undefined
             return group.run(call, new Set(isPatient ? order.map(([ each ]) => this.#place.lockOf(each).url) : []), given.shared)
         }

@@ -74,3 +74,11 @@ test("a call for several names that fails unheard is an unhandled rejection, as 
         await locks.lock("b")
         locks.lock([ "a", "b" ], { timeout: 1 })`), "ERR_TIMEOUT")
 })
+
+test("the first call of a manager is seen also if it has several names", async () => {
+    assert.equal(await run(`
+        const locks = new Mutex.LockManager("spm:", { detectDeadlocks: true })
+        await locks.lock([ "a", "b" ])
+        await locks.lock("a").catch((error) => console.log(error.code))
+        await locks.close()`), "ERR_DEADLOCK")
+})
