@@ -72,6 +72,7 @@ impl Consul {
                     Some(place)
                 }
                 // It was granted and stolen before this process heard of either.
+                Role::Nobody if is_stolen && ask.attempt == Attempt::Steal => return Err(Refusal::Busy),
                 Role::Nobody if is_stolen => {
                     self.leave(ask).await?;
                     continue;

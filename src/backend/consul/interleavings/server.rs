@@ -143,9 +143,8 @@ impl Server for Memory {
     }
 
     fn has(&self, token: u64) -> bool {
-        self.keys
-            .values()
-            .any(|entry| entry.modified == token && entry.session.is_some())
+        let mut holds = (self.keys.iter()).filter(|(key, _)| key.ends_with("/leader") || key.contains("/readers/"));
+        holds.any(|(_, entry)| entry.modified == token && entry.session.is_some())
     }
 
     fn is_kept(&self, session: &str) -> bool {
