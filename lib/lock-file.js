@@ -126,7 +126,10 @@ class FolderLock {
     /** Notes that the addon keeps the folder. */
     remember () {
         try {
-            fs.mkdirSync(path.dirname(this.#note), { recursive: true, mode: 0o700 })
+            const notes = path.dirname(this.#note)
+            // Whatever the umask: it serves all processes of the user.
+            if (fs.mkdirSync(notes, { recursive: true, mode: 0o700 }) !== undefined)
+                fs.chmodSync(notes, 0o700)
             fs.writeFileSync(this.#note, identity(this.#folder), { mode: 0o600 })
         }
         catch {
@@ -150,7 +153,7 @@ class FolderLock {
     /** Whether a living process holds the lock of the machine. */
     isTaken () {
         try {
-            return this.#lock.query().held.length > 0
+            return this.#lock.isTaken()
         }
         catch {
             return false

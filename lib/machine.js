@@ -287,6 +287,11 @@ class MachineLock {
         this.#table.tell(news)
     }
 
+    /** Whether a living process holds it by a request. Unlike `query()`, this takes no longer with many waiters. */
+    isTaken () {
+        return this.#call(native.machineIsTaken)
+    }
+
     /** Holders and waiters. */
     query () {
         return snapshot.parse(this.#call(native.machineSnapshot))

@@ -613,19 +613,19 @@ describe("what the original cannot do", () => {
         assert.equal(await isKept, true)
     })
 
-    /** The synchronous work of a call: what it is called, where a slow file server shows, and what leads there. */
+    /** The synchronous work of a call: what it is called, where a slow file server shows, what leads there, and the time of a folder that is there before. */
     const SLOW = {
         "making the folder": [ "mkdirSync", ({ folder }) => folder, "lock" ],
-        "taking over an abandoned folder": [ "utimesSync", ({ folder }) => folder, "lock", true ],
+        "taking over an abandoned folder": [ "utimesSync", ({ folder }) => folder, "lock", () => 0 ],
         "finding the lock of the machine": [ "statSync", ({ parent }) => parent, "lock" ],
-        "check()": [ "statSync", ({ parent }) => parent, "check" ]
+        "check()": [ "statSync", ({ parent }) => parent, "check", () => new Date() ]
     }
-    for (const [ what, [ method, pathOf, call, isAbandoned ] ] of Object.entries(SLOW))
+    for (const [ what, [ method, pathOf, call, time ] ] of Object.entries(SLOW))
         test(`of many calls at once, the next one goes on in another turn when ${what} has used up a slice of 200 ms`, onLinux, async (t) => {
             const places = Array.from({ length: 4 }, () => place(t))
-            for (const { folder } of isAbandoned ? places : []) {
+            for (const { folder } of time ? places : []) {
                 mkdirSync(folder)
-                utimesSync(folder, 0, 0)
+                utimesSync(folder, time(), time())
             }
             const steps = [], real = fs[method]
             t.mock.method(fs, method, (path, ...rest) => {
@@ -637,7 +637,7 @@ describe("what the original cannot do", () => {
                 return real(path, ...rest)
             })
             const releases = await Promise.all(places.map(({ file }) => lockfile[call](file, { realpath: false, stale: HOUR })))
-            await Promise.all(releases.map((release) => release && release()))
+            await Promise.all(releases.map((release) => call === "lock" && release()))
             assert.match(steps.join(), /^(slow,turn,){3}slow/)
         })
 
@@ -824,11 +824,19 @@ test("a relative lockfilePath is that of the working directory at the call", asy
     await release()
 })
 
-test("check() of a lock that a living process of this machine holds makes no synchronous call at the folder", onLinux, async (t) => {
+test("check() of a lock that a living process of this machine holds makes no synchronous call at the folder, and lists no waiters", onLinux, async (t) => {
     const { file, folder } = place(t)
-    const release = await lockfile.lock(file)
-    const looks = t.mock.method(fs, "statSync")
-    assert.equal(await lockfile.check(file), true)
+    const { stat } = fs
+    const lists = t.mock.method(MachineLock.prototype, "query")
+    let release, looks
+    // At the last moment.
+    t.mock.method(fs, "stat", (...args) => {
+        release = lockfile.lockSync(file)
+        looks = t.mock.method(fs, "statSync")
+        stat(...args)
+    }, { times: 1 })
+    assert.equal(await lockfile.check(file, { realpath: false }), true)
     assert.deepEqual(looks.mock.calls.filter(({ arguments: [ path ] }) => path === folder), [])
-    await release()
+    assert.equal(lists.mock.callCount(), 0)
+    release()
 })

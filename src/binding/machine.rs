@@ -35,6 +35,7 @@ pub const FUNCTIONS: &[Function] = &[
     ("machineSteal", steal),
     ("machineToken", token),
     ("machineLeave", leave),
+    ("machineIsTaken", is_taken),
     ("machineSnapshot", snapshot),
     ("machineSnapshots", snapshots),
     ("machinePath", path),
@@ -266,6 +267,14 @@ entry! {
             .ok()
             .flatten()
             .map_or(ptr::null_mut(), |token| js.bigint(token.0))
+    }
+}
+
+entry! {
+    /// `machineIsTaken(session, handle)`: whether a living process holds the lock by a request, or an error as an object.
+    is_taken(2) |js, args| {
+        let is_taken = find_session(js, args[0]).and_then(|joined| joined.session.is_taken(Handle(js.u32(args[1]))));
+        is_taken.map_or_else(|error| js.error(&error), |is_taken| js.flag(is_taken))
     }
 }
 

@@ -80,6 +80,18 @@ impl Table {
         self.memory.load(holders(lock).ends + 1)
     }
 
+    /// The process of the last request that holds the lock for which a mutex is open.
+    pub fn holder(&self, handle: Handle, slot: u32) -> Result<Option<Process>> {
+        let memory = &self.memory;
+        let lock = memory.record(PLACE, memory.load(self.own(handle, slot)? + HANDLE_PLACE)?)?;
+        match self.last_holder(lock)? {
+            0 => Ok(None),
+            request => self
+                .process_of(memory.load(memory.record(REQUEST, request)? + REQUEST_SLOT)?)
+                .map(Some),
+        }
+    }
+
     /// The processes before all that a slot waits for.
     pub fn before_all(&self, slot: u32, own: u32) -> Result<Vec<Process>> {
         let mut all = Vec::new();

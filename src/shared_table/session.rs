@@ -185,6 +185,12 @@ impl Session {
         self.member.files.table.token_of(ticket, self.slot).ok()?
     }
 
+    /// Whether a living process holds a lock by a request.
+    pub fn is_taken(&self, handle: Handle) -> Result<bool> {
+        let holder = self.enter(0, |table, _| table.holder(handle, self.slot))?;
+        Ok(holder.is_some_and(|holder| self.member.files.is_alive(holder.epoch)))
+    }
+
     /// Holders and waiters of a lock.
     pub fn snapshot(&self, handle: Handle) -> Result<Crowd> {
         self.enter(0, |table, news| {

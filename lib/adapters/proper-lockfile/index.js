@@ -153,11 +153,12 @@ function* leave (held) {
 const release = (held, { fs }) => run(leave(held), fs)
 const releaseSync = (held, { fs }) => runSync(leave(held), fs)
 
-function* isTaken ({ folder }, options) {
+/** Whether a folder that is not stale yet has lost its maker. */
+function isOrphan (folder, options) {
     const machine = machineOf(folder, options)
     try {
-        // Whoever has the lock of the machine sees to an abandoned folder. That spares synchronous calls at the file server.
-        return (yield* look(folder, options, machine?.isTaken() ? undefined : machine)) === "taken"
+        // Whoever has the lock of the machine sees to the folder. That spares synchronous calls at the file server.
+        return machine !== undefined && !machine.isTaken() && machine.wasAbandoned()
     }
     finally {
         machine?.close()
@@ -166,16 +167,19 @@ function* isTaken ({ folder }, options) {
 
 async function check (file, given) {
     const options = checkOptions(given)
-    const place = await run(locate(file, options), options.fs)
-    await nextTry()
+    const { folder } = await run(locate(file, options), options.fs)
     // Not synchronous: a program may ask more often than a file server answers one after the other.
-    return run(isTaken(place, options), options.fs)
+    if (await run(look(folder, options), options.fs) !== "taken")
+        return false
+    await nextTry()
+    return !isOrphan(folder, options)
 }
 
 function checkSync (file, given) {
     withoutRetries(given)
     const options = checkOptions(given)
-    return runSync(isTaken(runSync(locate(file, options), options.fs), options), options.fs)
+    const { folder } = runSync(locate(file, options), options.fs)
+    return runSync(look(folder, options), options.fs) === "taken" && !isOrphan(folder, options)
 }
 
 module.exports = lock
