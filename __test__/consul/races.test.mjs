@@ -258,3 +258,64 @@ for (const overlap of [ false, true ])
         await (await quick.tryLock()).release()
         await quick.close()
     })
+
+test("a reader gets a lock that other readers take and free faster than it can ask", async (t) => {
+    const server = await consul(t, { params })
+    const quick = await apart(t, server)
+    let turns = -Infinity
+    const far = await outrun(t, server, async () => {
+        if (++turns > 0 && turns < 30)
+            await (await quick.tryLock(SHARED))?.release()
+    })
+    turns = 0
+    const lock = await far.lock(SHARED)
+    assert.ok(turns < 10, `${turns} transactions`)
+    turns = -Infinity
+    await lock.release()
+    await Promise.all([ quick.close(), far.close() ])
+    await noLeftovers(server)
+})
+
+test("a thief that asks again when it has a place in line does not keep that", async (t) => {
+    const server = await consul(t, { params })
+    let steps = [], own
+    const mutex = await apart(t, server, undefined, async (body) => {
+        if (!body.includes("/foo/"))
+            return
+        // What a step sends passes.
+        const [ step, ...rest ] = steps.splice(0)
+        const admitted = await step?.()
+        steps.push(...rest)
+        return admitted
+    })
+    // The release leaves the lock in the process's memory, and the theft after the place is cut.
+    steps = [ async () => { own = await mutex.lock() }, () => own.release(), () => {}, () => false ]
+    const lock = await mutex.lock({ steal: true })
+    assert.deepEqual([ steps, (await mutex.query()).pending ], [ [], [] ])
+    await lock.release()
+    await mutex.close()
+    await noLeftovers(server)
+})
+
+test("a release ends although each first waiter gives up before the lock can be handed to it", async (t) => {
+    const server = await consul(t, { params })
+    const quick = await apart(t, server)
+    let turns = -Infinity, abort, waiting
+    const relieve = async () => {
+        abort?.abort()
+        await waiting?.catch(() => {})
+        abort = new AbortController()
+        waiting = quick.lock({ signal: abort.signal })
+        await waitFor(() => find(server, "/queue/"), { timeout: 60_000, what: "the next waiter" })
+    }
+    const far = await outrun(t, server, () => ++turns > 0 && turns < 30 ? relieve() : undefined)
+    const lock = await far.lock({ steal: true })
+    await relieve()
+    turns = 0
+    await lock.release()
+    assert.ok(turns < 10, `${turns} transactions`)
+    turns = -Infinity
+    await (await waiting).release()
+    await Promise.all([ quick.close(), far.close() ])
+    await noLeftovers(server)
+})

@@ -1,8 +1,9 @@
 // Locks on etcd that are taken from whoever has them.
 import assert from "node:assert/strict"
 import { test } from "node:test"
+import { over, split } from "../servers/network.mjs"
 import { testCutReleases, testCutThefts, testSteal } from "../servers/steal.mjs"
-import { opened } from "../support/contenders.mjs"
+import { opened, pending } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { etcd } from "../support/servers.mjs"
 
@@ -19,4 +20,22 @@ test("thefts leave no key behind while their process lives", async (t) => {
     await (await mutex.lock({ steal: true })).release()
     assert.equal(robbed.signal.aborted, true)
     assert.deepEqual(await server.admin.keys(), [])
+})
+
+test("a release ends although each first waiter gives up before the lock can be handed to it", async (t) => {
+    const all = await split(t, etcd, { ttl: 60, connect_timeout: 60 })
+    const { proxy, far, near } = all
+    const lock = await far.lock({ steal: true })
+    let isOver = false
+    const impatient = async () => {
+        while (!isOver)
+            await near.withLock({ timeout: 100 }, () => {}).catch(({ code }) => assert.equal(code, "ERR_TIMEOUT"))
+    }
+    const waiters = impatient()
+    await pending(near, 1)
+    proxy.delay(100)
+    await lock.release().finally(() => { isOver = true })
+    await waiters
+    await proxy.pass()
+    await over(all)
 })

@@ -25,7 +25,9 @@ const DELAYED: Duration = Duration::from_millis(200);
 impl Consul {
     /// Takes the lock, waits for it or steals it. Dropped at any point, it leaves nothing that [`Consul::leave`] does not find.
     pub async fn strive(&self, ask: &Rc<Ask>) -> Result<Taken, Refusal> {
-        let mut known = self.unlocked.borrow_mut().take(&ask.id);
+        // Memory does not show what an earlier call for this ask has left.
+        let is_new = !self.traces.borrow().contains_key(&ask.owner);
+        let mut known = self.unlocked.borrow_mut().take(&ask.id).filter(|_| is_new);
         let (mut looks, mut in_vain, mut refused) = (0, 0, Vec::new());
         let (mut is_alone, mut stood_back, mut _ahead) = (false, None, Vec::new());
         loop {
@@ -86,9 +88,9 @@ impl Consul {
                 continue;
             }
             let step = match (ask.attempt, place) {
-                // The first try may have come from memory. After the second, the lock changes faster than a thief can ask: its place keeps newcomers
-                // out, until the lock stands still or is handed to it.
-                (Attempt::Steal, None) if in_vain > 1 => Step::Enqueue,
+                // The first try may have come from memory. After the second, the lock changes faster than this process can ask: a place keeps
+                // newcomers out, until the lock stands still or is handed over.
+                (Attempt::Wait | Attempt::Steal, None) if in_vain > 1 => Step::Enqueue,
                 _ => view.step(ask, place),
             };
             let ops = match &step {

@@ -12,8 +12,8 @@ use crate::backend::{Ask, Released, Stage};
 use crate::error::Result;
 use std::rc::Rc;
 
-/// After so many refusals in a row, other readers come and go faster than one can ask. Then it just leaves: they renew the session that locks their
-/// leader key, also if that is ours, and the last of them closes.
+/// After so many refusals in a row, others come and go faster than this process can ask. Then it leaves without handing anything over. The first
+/// waiter takes an unlocked leader key itself. Readers renew the session that locks theirs, also if that is ours, and the last of them closes.
 const OUTRUN: u32 = 3;
 
 impl Consul {
@@ -132,7 +132,7 @@ impl Consul {
             Role::Holder { index, group } => {
                 let mut ops = group.as_ref().map_or_else(Vec::new, |_| reader(index));
                 let Some((heir, group)) = view.heir(&ask.owner).zip(group) else {
-                    ops.extend(self.pass_on(ask, view).await);
+                    ops.extend(self.pass_on(ask, view, is_outrun).await);
                     return Ok((ops, false));
                 };
                 ops.extend(self.leave_to(heir, ask, view, group, sessions).await?);
@@ -166,7 +166,7 @@ impl Consul {
                     Some((Leader { occupant, .. }, session))
                         if !matches!(occupant, Occupant::One(_)) && view.readers.is_empty() && is_ours(session) =>
                     {
-                        (self.pass_on(ask, view).await, false)
+                        (self.pass_on(ask, view, is_outrun).await, false)
                     }
                     _ => (Vec::new(), false),
                 }
@@ -220,8 +220,8 @@ impl Consul {
     }
 
     /// Moves the leader key to the first in line, or unlocks it.
-    async fn pass_on(&self, ask: &Ask, view: &View) -> Vec<Op> {
-        let next = view.queue.first();
+    async fn pass_on(&self, ask: &Ask, view: &View, is_outrun: bool) -> Vec<Op> {
+        let next = view.queue.first().filter(|_| !is_outrun);
         let unbroken = match next {
             Some(_) => legacy::unbroken(&self.link, &ask.id, view).await,
             None => None,

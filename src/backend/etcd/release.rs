@@ -16,12 +16,17 @@ use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
+/// After so many tries to hand over, waiters come and go faster than this process can ask.
+const OUTRUN: u32 = 3;
+
 /// What becomes of the lock when its holder leaves.
 enum Heir {
     /// It is free, if nobody waits.
     Nobody,
     /// The first waiter has it or, if it wants to share it, may take it.
     Waiter(Pair),
+    /// It is free, and whoever waits first takes it.
+    Anybody,
     /// It is free, whoever waits: 1.1.2 shall find it so.
     Legacy(NewLease, OwnedSemaphorePermit),
     /// It is free, whoever waits: the server is full, and takes only what deletes.
@@ -55,6 +60,7 @@ impl Etcd {
         }
         let leaving = Leaving::of(ask, &value_of(ask, &self.context.identity));
         let mut heir = successor.map_or(Heir::Nobody, Heir::Waiter);
+        let mut in_vain = 0;
         let (mut has_left, full) = loop {
             if let Some(held) = &mut held
                 && let Ok(turn) = self.gaps.clone().try_acquire_owned()
@@ -81,7 +87,7 @@ impl Etcd {
                 // The waiter's, and its place goes with it; or that of the tombstone, and what it was to stop cannot succeed
                 // any more either.
                 Err(Fault::LeaseGone) => {
-                    if matches!(heir, Heir::Nobody | Heir::Whoever(_)) {
+                    if matches!(heir, Heir::Nobody | Heir::Anybody | Heir::Whoever(_)) {
                         *unsure = None;
                     }
                     heir = Heir::Nobody;
@@ -112,7 +118,12 @@ impl Etcd {
             };
             if otherwise.succeeded() {
                 let first = pair(&otherwise.op_responses(), 0).map(Pair::from);
-                heir = first.map_or(Heir::Nobody, Heir::Waiter);
+                in_vain += 1;
+                heir = match first {
+                    _ if in_vain >= OUTRUN => Heir::Anybody,
+                    Some(first) => Heir::Waiter(first),
+                    None => Heir::Nobody,
+                };
                 continue;
             }
             // A reader has left the lock to the others if its key was there.
@@ -220,7 +231,7 @@ impl<'a> Leaving<'a> {
             }
             Heir::Waiter(first) => (Some(first.stands()), vec![free]),
             Heir::Legacy(gap, _) => (None, vec![free, put(&*keys.gap, b"", gap.granted.lease)]),
-            Heir::Whoever(_) => (None, vec![free]),
+            Heir::Anybody | Heir::Whoever(_) => (None, vec![free]),
         };
         let leave = pass.into_iter().chain(reader.clone()).chain(tombstone.clone());
         let rest = reader
