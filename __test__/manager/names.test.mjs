@@ -1,6 +1,7 @@
 // Names and ids, one to one, without any coordinator.
 import { test } from "node:test"
 import assert from "node:assert/strict"
+import { AsyncLocalStorage } from "node:async_hooks"
 import { createRequire } from "node:module"
 import { ids as special } from "./special.mjs"
 
@@ -43,7 +44,8 @@ test("the constructor takes URLs without an id, and says of others what is wrong
         "foo:", "redis://h/", "", undefined, null, 5, "rpm+redis://", "rpm+redis:///", "rpm+redis://h/?ttl=never", "spm:?" + "a".repeat(5000) ]
     for (const url of bad)
         assert.throws(() => new LockManager(url), { code: "ERR_INVALID_URL" }, String(url))
-    assert.throws(() => new LockManager("rpm+redis://x:a/b@h/"), /invalid user or password/)
+    for (const rest of [ "x:a/b@h/", "x:1#b@h", "x:1?b@h", "x:1/a/#b@h:1" ])
+        assert.throws(() => new LockManager(`rpm+redis://${rest}`), /invalid user or password/, rest)
     assert.throws(() => new LockManager("rpm+redis://h/foo/"), /must not contain an id/)
     assert.throws(() => new LockManager("spm:", { lable: "x" }), { code: "ERR_INVALID_ARG_VALUE" })
     assert.throws(() => new LockManager("spm:", { credentials: () => {} }), { code: "ERR_INVALID_ARG_TYPE" })
@@ -69,4 +71,12 @@ test("PostgreSQL: the keys by which several names are ordered are those of its l
         keys.set(key, `n${number}`)
     }
     assert.deepEqual(inOrder(same, new Place("rpm+pgsql://h/")), [ same ])
+})
+
+test("calls that wait for the opening keep their own asynchronous contexts", async () => {
+    const locks = new LockManager("mpm:"), storage = new AsyncLocalStorage(), seen = []
+    locks.on("acquire", ({ name }) => seen.push(name + storage.getStore()))
+    await Promise.all([ "a", "b" ].map((name) => storage.run(name, () => locks.withLock(name, () => {}))))
+    await locks.close()
+    assert.deepEqual(seen, [ "aa", "bb" ])
 })

@@ -2,6 +2,7 @@
 
 const aborts = require("../aborts.js")
 const errors = require("../errors.js")
+const { Context } = require("../notify.js")
 const { clearTimeout, setTimeout } = require("../timing.js")
 
 /** The calls that came while their manager opens. They go on in their order, and before whoever comes behind the opening. */
@@ -18,6 +19,7 @@ class Patience {
      */
     wait ({ timeout, total = timeout, signal }, name, send) {
         return new Promise((resolve, reject) => {
+            const context = new Context()
             let timer, unlisten
             let isOver = false
             const over = () => {
@@ -31,7 +33,7 @@ class Patience {
                 goOn () {
                     over()
                     try {
-                        resolve(send())
+                        resolve(context.runInAsyncScope(send))
                     }
                     catch (error) {
                         reject(error)

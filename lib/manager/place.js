@@ -12,6 +12,8 @@ const LOCAL = /^((?:spm|mpm|lpm):)(\?[^#]*)?$/
 const REMOTE = /^(rpm\+[a-z]+:\/\/[^/?#]*)(\/[^?#]*)?([?#].*)?$/
 /** What may stand before an id. */
 const DATABASE = /^\/[^/]+\/$/
+/** What follows a "?" or "#" in a password. With an id before it, the parser would not know it for that. */
+const CUT_PASSWORD = /^[?#][^=]*@/
 /** PostgreSQL: one key for whatever name. */
 const PAIR = /[?&]pair=/
 
@@ -28,6 +30,8 @@ class Place {
         const found = typeof text === "string" ? LOCAL.exec(text) ?? REMOTE.exec(text) : null
         const isRemote = found?.length === 4
         const [ , before, path = "/" ] = found ?? []
+        if (isRemote && CUT_PASSWORD.test(found[3]))
+            throw new MutexError("ERR_INVALID_URL", "invalid user or password in URL: write \"@\", \":\", \"/\", \"?\" and \"#\" percent-encoded")
         if (found === null || isRemote && path !== "/" && !(before.startsWith("rpm+pgsql:") && DATABASE.test(path)))
             // Says what is wrong, unless it is a mutex's.
             throw parse(text) && withId()
