@@ -51,6 +51,22 @@ export function testNetwork (start, params = {}) {
         await over(all)
     })
 
+    test("readers do not wait for readers before them, however slow those are", async (t) => {
+        const all = await split(t, start, { ttl: 600, connect_timeout: 120 })
+        const { proxy, far, near } = all
+        const shared = true
+        const writer = await near.lock()
+        const slow = [ far.lock({ shared }), far.lock({ shared }) ]
+        await pending(near, 2)
+        const next = near.lock({ shared, timeout: 60_000 })
+        proxy.freeze()
+        await writer.release()
+        const locks = [ await next, await near.tryLock({ shared }) ]
+        await proxy.pass()
+        await Promise.all([ ...locks, ...await Promise.all(slow) ].map((lock) => lock.release()))
+        await over(all)
+    })
+
     test("an acquire whose answer was lost is neither granted twice nor left behind", async (t) => {
         const all = await split(t, start, { connect_timeout: 30 })
         const { proxy, far, near } = all

@@ -167,7 +167,7 @@ export function testCutThefts (start) {
             await assert.rejects(stealing, { name: "AbortError" })
             await proxy.pass()
             if (fail === "freeze")
-                assert.equal(await far.tryLock(), null) // comes to the server behind the theft and its end
+                await (await far.tryLock())?.release() // comes to the server behind the theft and its end
             await lock.release().catch(({ code }) => assert.equal(code, "ERR_LOCK_LOST"))
             await (await next).release()
             await over({ far, near, ...rest })

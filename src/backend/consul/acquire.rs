@@ -81,15 +81,15 @@ impl Consul {
                 }
                 Role::Nobody => None,
             };
-            if let (Some(0), Some(room)) = (place, view.room())
+            if let (Some(_), None, Some(room)) = (place, view.before(ask.mode, place), view.room())
                 && stood_back.replace(room) != Some(room)
             {
                 clock::sleep(STAND_BACK).await;
                 continue;
             }
             let step = match (ask.attempt, place) {
-                // The first try may have come from memory. After the second, the lock changes faster than this process can ask: a place keeps
-                // newcomers out, until the lock stands still or is handed over.
+                // The first try may have come from memory. After the second, the lock changes faster than this process can ask: with a place,
+                // it waits until the lock stands still or is handed over.
                 (Attempt::Wait | Attempt::Steal, None) if in_vain > 1 => Step::Enqueue,
                 _ => view.step(ask, place),
             };
@@ -138,7 +138,7 @@ impl Consul {
                 Ok(mut after) => {
                     in_vain = 0;
                     // Somebody came between our look and our step, and was first.
-                    if step != Step::Enqueue && place.is_none() && !after.queue.is_empty() {
+                    if step != Step::Enqueue && place.is_none() && after.before(ask.mode, None).is_some() {
                         self.leave(ask).await?;
                         if ask.attempt == Attempt::Try {
                             return Err(Refusal::Busy);

@@ -8,7 +8,7 @@
 //!
 //! 1. *Which session.* An exclusive hold's leader key is locked by a session of its process. That of shared holds is locked by one session which
 //!    all readers renew, and which has the longest time to live of all theirs: a reader that has a longer one brings its own, and one whose
-//!    session it is hands it on when it leaves ([`session`], [`acquire`], [`release`]).
+//!    session it is hands it on when it leaves, unless the others are too quick for that ([`session`], [`acquire`], [`release`]).
 //! 2. *Belief.* A hold is believed in for one `ttl` after a renewal that is proven: the leader of the cluster was the same before it was sent
 //!    and after a consistent read that followed it. What is asked or waits for its turn in this process proves nothing ([`renewal`]).
 //! 3. *The end.* Nobody is declared dead before it has stopped to believe: a renewal counts only after the process has answered the ping of
@@ -21,7 +21,7 @@
 //! Around it:
 //!
 //! * **First come, first served.** The order in which Consul created the places in `queue/` is the queue. Each waiter looks at the place before its
-//!   own, the first one at the leader key or the readers' keys ([`view`], [`http`]). Whoever leaves moves the leader key to the session of
+//!   own, a reader at that of the nearest writer; who has none at the leader key or the readers' keys ([`view`], [`http`]). Whoever leaves moves the leader key to the session of
 //!   the first in line and deletes its place, in one transaction: the lock is never free in between ([`release`]). A thief moves it to its
 //!   own session, whoever has it locked ([`acquire`]).
 //! * **Clearing away** ends when the server has confirmed it, or with the sessions. No failure ends it: the runtime asks again.

@@ -174,11 +174,11 @@ impl View {
 
     /// The step of an ask at `place` in the queue, or without one.
     pub fn step(&self, ask: &Ask, place: Option<usize>) -> Step {
-        match place {
+        match (place, self.before(ask.mode, place)) {
             _ if ask.attempt == Attempt::Steal => return Step::Take,
-            None if !self.queue.is_empty() => return Step::Enqueue,
-            Some(place) if place > 0 => return Step::Await(self.queue[place - 1].key.clone()),
-            _ => {}
+            (None, Some(_)) => return Step::Enqueue,
+            (Some(_), Some(before)) => return Step::Await(before.key.clone()),
+            (_, None) => {}
         }
         let step = match (self.locked().map(|(leader, _)| &leader.occupant), ask.mode) {
             // Also if their leader key is gone or unlocked: they believe in their holds until they have heard of that.
@@ -193,6 +193,13 @@ impl View {
             (None, Step::Await(_)) => Step::Enqueue,
             _ => step,
         }
+    }
+
+    /// The nearest waiter that an ask at `place`, or a newcomer, has to let go first. Readers do not wait for each other.
+    pub fn before(&self, mode: Mode, place: Option<usize>) -> Option<&Entry> {
+        let ahead = &self.queue[..place.unwrap_or(self.queue.len())];
+        let is_in_the_way = |other: &&Entry| mode == Mode::Exclusive || other.record.info.mode == Mode::Exclusive;
+        ahead.iter().rfind(is_in_the_way)
     }
 
     /// Who holds the lock, as far as they say.

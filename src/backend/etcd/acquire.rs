@@ -8,8 +8,8 @@
 //! "shared" and outlives every single reader: as long as all readers are of one process, it lives under that process's session. The
 //! first one from elsewhere moves it under a lease that all readers keep alive from then on.
 //!
-//! Whoever arrives while anybody waits takes a place in the queue, shared or not, so that readers cannot keep a writer out. The
-//! run of shared waiters at the head comes in one by one, each as the place before it goes.
+//! Whoever arrives while a writer waits takes a place in the queue, so that readers cannot keep it out. A reader waits for writers only: those at
+//! the head of the queue come in together, and newcomers with them.
 
 use super::bundle::Answer;
 use super::fault::Fault;
@@ -122,7 +122,7 @@ impl Asking<'_> {
             absent(keys.tombstone(owner)),
             match &seen.place {
                 Some(place) => place.stands(),
-                None => keys.nobody_waits(),
+                None => keys.nobody_waits(ask.mode),
             },
         ];
         let mut operations = Vec::new();
@@ -174,7 +174,7 @@ impl Asking<'_> {
     /// Takes a place, unless an earlier message has already done so or come in.
     fn queue(&self) -> TxnOp {
         let Contender { ask, keys, value } = self.who;
-        let place = keys.place(&ask.owner);
+        let place = keys.place(&ask.owner, ask.mode);
         let conditions = [
             absent(&*place),
             absent(keys.reader(&ask.owner)),

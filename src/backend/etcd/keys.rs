@@ -3,6 +3,7 @@
 //! ```text
 //! IPC-Mutex-RPM-<id>-lock              exists while anybody holds the lock: 1.1.2 takes it by creating it
 //! IPC-Mutex-RPM-<id>-queue/<owner>     one waiter; the queue's order is the order of the create revisions
+//! IPC-Mutex-RPM-<id>-queue/~<owner>    one that wants to share the lock: behind the others by name, so that those are a range
 //! IPC-Mutex-RPM-<id>-readers/<owner>   one shared hold
 //! IPC-Mutex-RPM-<id>-gap               the lock is left to 1.1.2 for the moment, see the module `legacy`
 //! IPC-Mutex-RPM-<id>-gone/<owner>      a theft, or a withdrawn ask, of which a message may still be on its way
@@ -39,8 +40,17 @@ impl Keys {
         }
     }
 
-    pub fn place(&self, owner: &Owner) -> String {
-        format!("{}{}", self.queue, owner.0)
+    pub fn place(&self, owner: &Owner, mode: Mode) -> String {
+        let mark = if mode == Mode::Shared { SHARES } else { "" };
+        format!("{}{mark}{}", self.queue, owner.0)
+    }
+
+    /// Where the places end that an ask of this mode has to wait for. Readers do not wait for each other.
+    fn end_of_places(&self, mode: Mode) -> String {
+        match mode {
+            Mode::Shared => format!("{}{SHARES}", self.queue),
+            Mode::Exclusive => end_of(&self.queue),
+        }
     }
 
     pub fn reader(&self, owner: &Owner) -> String {
@@ -55,8 +65,9 @@ impl Keys {
         Compare::value(&*self.main, CompareOp::Equal, value)
     }
 
-    pub fn nobody_waits(&self) -> Compare {
-        absent(&*self.queue).with_prefix()
+    /// Nobody whom an ask of this mode would have to wait for.
+    pub fn nobody_waits(&self, mode: Mode) -> Compare {
+        absent(&*self.queue).with_range(self.end_of_places(mode))
     }
 
     pub fn nobody_reads(&self) -> Compare {
@@ -66,25 +77,36 @@ impl Keys {
     /// Two ranges around the one key, because a comparison cannot count.
     pub fn nobody_else_reads(&self, owner: &Owner) -> [Compare; 2] {
         let own = self.reader(owner);
-        let end = format!("{}0", &self.readers[..self.readers.len() - 1]);
         [
             absent(&*self.readers).with_range(&*own),
-            absent(format!("{own}\0")).with_range(end),
+            absent(format!("{own}\0")).with_range(end_of(&self.readers)),
         ]
     }
 
     pub fn first_waiter(&self) -> TxnOp {
-        TxnOp::get(&*self.queue, Some(by_age(SortOrder::Ascend).with_limit(1)))
+        TxnOp::get(
+            &*self.queue,
+            Some(by_age(SortOrder::Ascend).with_prefix().with_limit(1)),
+        )
     }
 
-    /// The last two waiters, the latest first; with `before`, only of those that came before that revision.
-    pub fn last_waiters(&self, before: Option<i64>) -> TxnOp {
-        let mut options = by_age(SortOrder::Descend).with_limit(2).with_keys_only();
+    /// The last two waiters that an ask of this mode would wait for, the latest first; with `before`, only of those that came before that revision.
+    pub fn last_waiters(&self, mode: Mode, before: Option<i64>) -> TxnOp {
+        let places = by_age(SortOrder::Descend).with_range(self.end_of_places(mode));
+        let mut options = places.with_limit(2).with_keys_only();
         if let Some(before) = before {
             options = options.with_max_create_revision(before - 1);
         }
         TxnOp::get(&*self.queue, Some(options))
     }
+}
+
+/// Sorts behind all characters of an [`Owner`].
+const SHARES: &str = "~";
+
+/// The end of the range of keys with a prefix that ends with a slash.
+fn end_of(prefix: &str) -> String {
+    format!("{}0", &prefix[..prefix.len() - 1])
 }
 
 /// Any key that begins like ours: where a user without rights on a single lock can be told from one without any.
@@ -104,7 +126,7 @@ pub fn every(from: Vec<u8>, revision: i64, limit: u32) -> TxnOp {
 
 /// Every key that begins with `prefix`, the oldest first.
 pub fn all(prefix: &str) -> TxnOp {
-    TxnOp::get(prefix, Some(by_age(SortOrder::Ascend)))
+    TxnOp::get(prefix, Some(by_age(SortOrder::Ascend).with_prefix()))
 }
 
 /// What a key tells of its lock.
@@ -144,7 +166,7 @@ pub fn delete(key: impl Into<Vec<u8>>) -> TxnOp {
 }
 
 fn by_age(order: SortOrder) -> GetOptions {
-    GetOptions::new().with_prefix().with_sort(SortTarget::Create, order)
+    GetOptions::new().with_sort(SortTarget::Create, order)
 }
 
 /// A key as it was read or heard of.

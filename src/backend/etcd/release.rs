@@ -224,7 +224,7 @@ impl<'a> Leaving<'a> {
         };
         let free = delete(&*keys.main);
         let (condition, pass) = match heir {
-            Heir::Nobody => (Some(keys.nobody_waits()), vec![free]),
+            Heir::Nobody => (Some(keys.nobody_waits(Mode::Exclusive)), vec![free]),
             Heir::Waiter(first) if mode_of(&first.value) == Some(Mode::Exclusive) && first.lease != 0 => {
                 let main = put(&*keys.main, &first.value, first.lease);
                 (Some(first.stands()), vec![main, delete(&*first.key)])
@@ -236,7 +236,7 @@ impl<'a> Leaving<'a> {
         let leave = pass.into_iter().chain(reader.clone()).chain(tombstone.clone());
         let rest = reader
             .into_iter()
-            .chain([delete(keys.place(&ask.owner))])
+            .chain([delete(keys.place(&ask.owner, ask.mode))])
             .chain(tombstone);
         let otherwise = Txn::new()
             .when(held.clone())

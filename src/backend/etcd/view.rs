@@ -20,7 +20,7 @@ pub struct View {
     pub place: Option<Pair>,
     /// Our own shared hold.
     pub reader: Option<Pair>,
-    /// The waiter just before our place; without a place, the last of all.
+    /// The waiter just before our place; without a place, the last of all. For a reader, only writers count.
     pub before: Option<Pair>,
     /// The key that leaves the lock to 1.1.2.
     pub gap: Option<Pair>,
@@ -99,9 +99,9 @@ impl Contender<'_> {
         let any = GetOptions::new().with_prefix().with_limit(1).with_keys_only();
         [
             TxnOp::get(&*keys.main, None),
-            TxnOp::get(keys.place(&ask.owner), None),
+            TxnOp::get(keys.place(&ask.owner, ask.mode), None),
             TxnOp::get(keys.reader(&ask.owner), None),
-            keys.last_waiters(place),
+            keys.last_waiters(ask.mode, place),
             TxnOp::get(&*keys.gap, None),
             TxnOp::get(&*keys.readers, Some(any)),
         ]
@@ -115,8 +115,9 @@ impl Contender<'_> {
         let own: Option<Pair> = found(1);
         let since = own.as_ref().map_or(i64::MAX, |own| own.created);
         let waiters = pairs(answers, 3);
-        let is_last = waiters.first().is_some_and(|last| last.create_revision() == since);
-        if own.is_some() && !is_last && place != Some(since) {
+        let before = waiters.iter().find(|waiter| waiter.create_revision() < since);
+        let is_shown = place.map_or(before.is_some() || waiters.len() < 2, |place| place == since);
+        if own.is_some() && !is_shown {
             return Err(since);
         }
         Ok(View {
@@ -125,10 +126,7 @@ impl Contender<'_> {
             main: found(0),
             place: own,
             reader: found(2),
-            before: waiters
-                .iter()
-                .find(|waiter| waiter.create_revision() < since)
-                .map(Pair::from),
+            before: before.map(Pair::from),
             gap: found(4),
             any_reader: found(5),
         })

@@ -77,6 +77,20 @@ fn waiters_stand_in_the_order_in_which_their_places_were_made() {
 }
 
 #[test]
+fn a_reader_waits_for_the_nearest_writer_and_for_no_reader() {
+    let me = ask("me", Mode::Shared);
+    let modes = [Mode::Shared, Mode::Shared, Mode::Exclusive, Mode::Shared, Mode::Shared];
+    let places: Vec<Pair> = (modes.into_iter().zip(7..))
+        .map(|(mode, index)| place(&index.to_string(), mode, index))
+        .collect();
+    let view = View::new("x", &places);
+    assert_eq!(view.step(&me, Some(1)), Step::Take);
+    assert_eq!(view.step(&me, Some(4)), Step::Await(places[2].key.clone()));
+    assert_eq!(view.step(&me, None), Step::Enqueue);
+    assert_eq!(View::new("x", &places[..2]).step(&me, None), Step::Take);
+}
+
+#[test]
 fn a_leader_key_of_a_former_session_is_not_mine() {
     let mine = value("me", Mode::Exclusive);
     let me = Owner("me".into());

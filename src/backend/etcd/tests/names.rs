@@ -9,7 +9,7 @@ fn a_key_tells_its_lock() {
     for id in ["a", "a-queue", "a-lock", "a-readers", "-", "a%2F"] {
         let keys = Keys::new(id);
         assert_eq!(part_of(&keys.main), Some((id, Part::Main)));
-        assert_eq!(part_of(&keys.place(&owner)), Some((id, Part::Place)));
+        assert_eq!(part_of(&keys.place(&owner, Mode::Shared)), Some((id, Part::Place)));
         assert_eq!(part_of(&keys.reader(&owner)), Some((id, Part::Reader)));
         for other in [&keys.gap, &keys.tombstone(&owner)] {
             assert_eq!(part_of(other), None, "{other}");
@@ -29,7 +29,7 @@ fn no_lock_reaches_into_the_keys_of_another() {
                 for key in [
                     &other.main,
                     &other.gap,
-                    &other.place(&owner),
+                    &other.place(&owner, Mode::Shared),
                     &other.reader(&owner),
                     &other.tombstone(&owner),
                 ] {
