@@ -79,11 +79,11 @@ const { check } = LockSet
 // As in lib/lock.js.
 delete LockSet.check
 
-/** Waits for all, whatever one of them says; then says that. */
+/** Waits for all, whatever one of them says; then says that. A loss matters most. */
 async function settled (promises) {
-    const failed = (await Promise.allSettled(promises)).find(({ status }) => status === "rejected")
-    if (failed !== undefined)
-        throw failed.reason
+    const failed = (await Promise.allSettled(promises)).filter(({ status }) => status === "rejected")
+    if (failed.length > 0)
+        throw (failed.find(({ reason }) => reason?.code === "ERR_LOCK_LOST") ?? failed[0]).reason
 }
 
 const releaseAll = (locks) => settled([ ...locks ].reverse().map((lock) => lock.release()))
@@ -121,7 +121,8 @@ async function takeAll (order, given, take, ahead, group) {
     /** The release of those that were free, but behind one that was not. */
     let released
     let width = order.length
-    const giveUp = () => Promise.all([ released, giveBack(taken.map(({ lock }) => lock), Math.min(LONGEST_GOODBYE, end + LONGEST_GOODBYE - now())) ])
+    const lateness = () => Math.max(0, now() - end)
+    const giveUp = () => Promise.all([ released, giveBack(taken.map(({ lock }) => lock), LONGEST_GOODBYE - Math.min(lateness(), LONGEST_GOODBYE)) ])
     const keep = (lock) => {
         taken.push({ names: order[taken.length], lock })
         if (taken.length < order.length)
