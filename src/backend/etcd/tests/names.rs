@@ -2,6 +2,7 @@
 
 use crate::backend::Owner;
 use crate::backend::etcd::keys::{Keys, Part, part_of};
+use crate::core::mode::Mode;
 
 #[test]
 fn a_key_tells_its_lock() {
