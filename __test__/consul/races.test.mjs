@@ -319,3 +319,19 @@ test("a release ends although each first waiter gives up before the lock can be 
     await Promise.all([ quick.close(), far.close() ])
     await noLeftovers(server)
 })
+
+test("during a lock delay, only the first of the waiting readers asks again and again", async (t) => {
+    const server = await consul(t, { params: { ...params, lockdelay: 60 } })
+    const asked = []
+    const writer = await apart(t, server)
+    const readers = await apart(t, server, undefined, (body) => { asked.push(...body.match(/\/readers\/[\w-]+/) ?? []) })
+    await writer.lock()
+    const abort = new AbortController()
+    const waiting = Promise.allSettled([ 1, 2, 3, 4 ].map(() => readers.lock({ shared: true, signal: abort.signal })))
+    await pending(readers, 4)
+    await server.admin.destroy((await find(server, "/leader")).session)
+    await waitFor(() => asked.length > 8 && new Set(asked.slice(-4)).size === 1, { timeout: 50_000, what: "one reader to ask alone" })
+    abort.abort()
+    await waiting
+    await Promise.allSettled([ writer.close(), readers.close() ])
+})

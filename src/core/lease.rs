@@ -36,7 +36,7 @@ impl Terms {
 /// thread was told is over is over for all.
 #[derive(Debug, Clone)]
 pub struct Lease {
-    terms: Terms,
+    pub terms: Terms,
     /// A [`State`].
     state: Arc<AtomicU64>,
 }

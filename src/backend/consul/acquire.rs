@@ -29,7 +29,7 @@ impl Consul {
         let is_new = !self.traces.borrow().contains_key(&ask.owner);
         let mut known = self.unlocked.borrow_mut().take(&ask.id).filter(|_| is_new);
         let (mut looks, mut in_vain, mut refused) = (0, 0, Vec::new());
-        let (mut is_alone, mut stood_back, mut _ahead) = (false, None, Vec::new());
+        let (mut is_alone, mut is_delayed, mut stood_back, mut _ahead) = (false, false, None, Vec::new());
         loop {
             let trace = self.trace(&ask.owner);
             // What it has sent on its way out may still arrive, and would end a hold that began now.
@@ -81,7 +81,7 @@ impl Consul {
                 }
                 Role::Nobody => None,
             };
-            if let (Some(_), None, Some(room)) = (place, view.before(ask.mode, place), view.room())
+            if let (Some(_), None, Some(room)) = (place, view.before(ask, place), view.room())
                 && stood_back.replace(room) != Some(room)
             {
                 clock::sleep(STAND_BACK).await;
@@ -91,6 +91,8 @@ impl Consul {
                 // The first try may have come from memory. After the second, the lock changes faster than this process can ask: with a place,
                 // it waits until the lock stands still or is handed over.
                 (Attempt::Wait | Attempt::Steal, None) if in_vain > 1 => Step::Enqueue,
+                // Of the readers that could go in, only the first one looks again and again whether a lock delay is over.
+                (Attempt::Wait, Some(1..)) if std::mem::take(&mut is_delayed) => Step::Await(view.queue[0].key.clone()),
                 _ => view.step(ask, place),
             };
             let ops = match &step {
@@ -138,7 +140,7 @@ impl Consul {
                 Ok(mut after) => {
                     in_vain = 0;
                     // Somebody came between our look and our step, and was first.
-                    if step != Step::Enqueue && place.is_none() && after.before(ask.mode, None).is_some() {
+                    if step != Step::Enqueue && place.is_none() && after.before(ask, None).is_some() {
                         self.leave(ask).await?;
                         if ask.attempt == Attempt::Try {
                             return Err(Refusal::Busy);
@@ -166,6 +168,7 @@ impl Consul {
                         let ops = self.plan_to_wait(ask, &sessions);
                         let _ = self.attempt(ask, &trace, &sessions, ops).await?;
                     }
+                    Attempt::Wait if place > Some(0) => is_delayed = true,
                     _ => clock::sleep(DELAYED).await,
                 },
                 Err(why) => {

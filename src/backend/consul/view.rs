@@ -174,10 +174,12 @@ impl View {
 
     /// The step of an ask at `place` in the queue, or without one.
     pub fn step(&self, ask: &Ask, place: Option<usize>) -> Step {
-        match (place, self.before(ask.mode, place)) {
+        match (place, self.before(ask, place)) {
             _ if ask.attempt == Attempt::Steal => return Step::Take,
             (None, Some(_)) => return Step::Enqueue,
             (Some(_), Some(before)) => return Step::Await(before.key.clone()),
+            // Whoever waits leaves this room to 1.1.2 for a moment.
+            (None, None) if self.room().is_some() && !self.queue.is_empty() => return Step::Enqueue,
             (_, None) => {}
         }
         let step = match (self.locked().map(|(leader, _)| &leader.occupant), ask.mode) {
@@ -195,11 +197,12 @@ impl View {
         }
     }
 
-    /// The nearest waiter that an ask at `place`, or a newcomer, has to let go first. Readers do not wait for each other.
-    pub fn before(&self, mode: Mode, place: Option<usize>) -> Option<&Entry> {
-        let ahead = &self.queue[..place.unwrap_or(self.queue.len())];
-        let is_in_the_way = |other: &&Entry| mode == Mode::Exclusive || other.record.info.mode == Mode::Exclusive;
-        ahead.iter().rfind(is_in_the_way)
+    /// The nearest waiter that an ask at `place`, or a newcomer, has to let go first. Readers do not wait for each other, but for one with a longer
+    /// time to live: it may have to move the leader key, for which that must stand still.
+    pub fn before(&self, ask: &Ask, place: Option<usize>) -> Option<&Entry> {
+        let is_like = |other: &Record| other.info.mode == Mode::Shared && !other.outlasts(ask.lease.terms.ttl);
+        let mut ahead = self.queue[..place.unwrap_or(self.queue.len())].iter();
+        ahead.rfind(|other| ask.mode == Mode::Exclusive || !is_like(&other.record))
     }
 
     /// Who holds the lock, as far as they say.

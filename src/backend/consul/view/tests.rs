@@ -88,6 +88,14 @@ fn a_reader_waits_for_the_nearest_writer_and_for_no_reader() {
     assert_eq!(view.step(&me, Some(4)), Step::Await(places[2].key.clone()));
     assert_eq!(view.step(&me, None), Step::Enqueue);
     assert_eq!(View::new("x", &places[..2]).step(&me, None), Step::Take);
+    let room = leader(&keys::to_bytes(&Occupant::Room { room: true }), None);
+    assert_eq!(
+        View::new("x", &[room, places[0].clone()]).step(&me, None),
+        Step::Enqueue
+    );
+    let mut lasting = View::new("x", &places[..1]);
+    lasting.queue[0].record.ttl = 10_001;
+    assert_eq!(lasting.step(&me, None), Step::Enqueue);
 }
 
 #[test]
