@@ -17,3 +17,12 @@ test("a log is told of a wait again and again, but rarely, and not after its end
     assert.equal(lines.length, length)
     assert.ok(lines.every((text) => text === "waiting 0 s for lock \"x\", held by backup"), lines.join("\n"))
 })
+
+test("in a crowd, a terminal's line is brought up to date less often", async (t) => {
+    const timers = t.mock.method(globalThis, "setTimeout")
+    const mutex = { id: "x", query: async () => ({ held: [], pending: Array.from({ length: 300 }, () => ({ mode: "exclusive" })) }) }
+    let stop
+    await new Promise((status) => { stop = showWait(mutex, { isTerminal: true, status, clear () {} }) })
+    stop()
+    assert.equal(timers.mock.calls.at(-1).arguments[1], 30_000)
+})

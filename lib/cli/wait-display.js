@@ -6,6 +6,8 @@ const { inTheWay, span } = require("./words.js")
 const PATIENCE = 300
 /** How often a line on a terminal is brought up to date, in milliseconds. */
 const PERIOD = 1000
+/** In a crowd, the period for each waiter, in milliseconds: all of them ask, and each answer lists all. */
+const PER_WAITER = 100
 /** When a log is told that a program waits, and how often again, in milliseconds. */
 const LOG = Object.freeze({ first: 5000, again: 600_000 })
 
@@ -21,7 +23,8 @@ function showWait (mutex, speaker, { verbose = false, first = verbose ? PATIENCE
     let timer
     const show = async () => {
         // A server that does not answer now is the lock's own concern.
-        const who = await mutex.query().then(inTheWay, () => "its server does not answer")
+        const seen = await mutex.query().catch(() => undefined)
+        const who = seen === undefined ? "its server does not answer" : inTheWay(seen)
         if (timer === undefined)
             return
         const text = `waiting ${span(performance.now() - begun)} for lock "${mutex.id}", ${who}`
@@ -29,7 +32,7 @@ function showWait (mutex, speaker, { verbose = false, first = verbose ? PATIENCE
             speaker.status(text)
         else
             speaker.say(text)
-        timer = setTimeout(show, speaker.isTerminal ? PERIOD : again)
+        timer = setTimeout(show, speaker.isTerminal ? Math.max(PERIOD, PER_WAITER * (seen?.pending.length ?? 0)) : again)
     }
     timer = setTimeout(show, speaker.isTerminal ? PATIENCE : first)
     return () => {

@@ -190,6 +190,17 @@ impl Member {
         })
     }
 
+    /// Ends all that dead processes have. Who they are is found out outside of the table: with hundreds of processes, that takes milliseconds.
+    pub(super) fn sweep(&self) -> Result<()> {
+        let mut dead = self.act(0, |table, _| table.slots())?;
+        dead.dedup_by_key(|(_, epoch)| *epoch);
+        dead.retain(|(_, epoch)| !self.files.is_alive(*epoch));
+        for (_, epoch) in dead {
+            self.act(0, |table, news| table.gone(epoch, news))?;
+        }
+        Ok(())
+    }
+
     /// Ends all that the threads of a process have, which lives. They find out with their next calls.
     pub fn evict(&self, pid: u32) -> Result<()> {
         self.act(0, |table, news| table.evict(pid, self.process.space, news))

@@ -12,6 +12,8 @@ pub const SLEEPERS: u32 = 1 << 31;
 const SPINS: u32 = if cfg!(loom) { 1 } else { 100 };
 /// How long to sleep before the owner's life is looked at again.
 const PAUSE: Duration = Duration::from_millis(2);
+/// Each further sleep is twice as long, up to this: hundreds who look often would leave the owner no processor.
+const LONGEST_PAUSE: Duration = Duration::from_millis(128);
 
 /// This process is inside, until this is dropped.
 pub struct Inside {
@@ -29,6 +31,7 @@ impl Inside {
             }
             spin_loop();
         }
+        let mut pause = PAUSE;
         loop {
             let seen = word.load(SeqCst);
             // Others may sleep, whoever was woken.
@@ -39,7 +42,8 @@ impl Inside {
                     return Self { word, epoch };
                 }
             } else if seen & SLEEPERS != 0 || take(seen, seen | SLEEPERS) {
-                system::sleep_on(word, seen | SLEEPERS, PAUSE);
+                system::sleep_on(word, seen | SLEEPERS, pause);
+                pause = LONGEST_PAUSE.min(2 * pause);
             }
         }
     }

@@ -46,10 +46,8 @@ pub struct Session {
 
 impl Session {
     pub fn join(member: Arc<Member>, thread: u32, host: &str) -> Result<Self> {
-        let slot = member.act(0, |table, news| {
-            table.sweep(&|epoch| member.files.is_alive(epoch), news)?;
-            table.join(member.process, thread, host)
-        })?;
+        member.sweep()?;
+        let slot = member.act(0, |table, _| table.join(member.process, thread, host))?;
         let unusable = |error: std::io::Error| {
             let path = member.path();
             Error::new(Kind::Server, format!("lock table {} cannot be used", path.display())).because(error)
@@ -193,18 +191,14 @@ impl Session {
 
     /// Holders and waiters of a lock.
     pub fn snapshot(&self, handle: Handle) -> Result<Crowd> {
-        self.enter(0, |table, news| {
-            table.sweep(&|epoch| self.member.files.is_alive(epoch), news)?;
-            table.snapshot(handle, self.slot)
-        })
+        self.member.sweep()?;
+        self.enter(0, |table, _| table.snapshot(handle, self.slot))
     }
 
     /// The same of all locks, with their ids.
     pub fn snapshots(&self) -> Result<Vec<(String, Crowd)>> {
-        self.enter(0, |table, news| {
-            table.sweep(&|epoch| self.member.files.is_alive(epoch), news)?;
-            table.snapshots()
-        })
+        self.member.sweep()?;
+        self.enter(0, |table, _| table.snapshots())
     }
 }
 
