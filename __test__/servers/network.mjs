@@ -67,6 +67,29 @@ export function testNetwork (start, params = {}) {
         await over(all)
     })
 
+    test("a reader that asks anew after an outage leaves no place behind when it goes in", async (t) => {
+        const all = await split(t, start, { ttl: 600, connect_timeout: 30 })
+        const { proxy, far, near } = all
+        const writer = await near.lock()
+        const waiting = far.lock({ shared: true })
+        await pending(near, 1)
+        await proxy.refuse()
+        proxy.reset()
+        // Whatever the waiter was about to ask has failed by then.
+        const other = await opened(t, all.server.url("bar", {}))
+        for (let turn = 0; turn < 20; turn++) {
+            await assert.rejects(far.query(), { code: "ERR_CONNECT" })
+            await other.withLock(() => {})
+        }
+        await other.close()
+        await writer.release()
+        await proxy.pass()
+        const lock = await waiting
+        assert.deepEqual((await near.query()).pending, [])
+        await lock.release()
+        await over(all)
+    })
+
     test("an acquire whose answer was lost is neither granted twice nor left behind", async (t) => {
         const all = await split(t, start, { connect_timeout: 30 })
         const { proxy, far, near } = all

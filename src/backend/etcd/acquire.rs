@@ -125,6 +125,8 @@ impl Asking<'_> {
                 None => keys.nobody_waits(ask.mode),
             },
         ];
+        // An ask that begins anew may have a place without having seen it, and that of a reader is in nobody's way here.
+        conditions.extend((is_shared && seen.place.is_none()).then(|| absent(keys.place(owner, ask.mode))));
         let mut operations = Vec::new();
         // That of the main key.
         let mut lease = session.lease;
