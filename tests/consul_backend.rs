@@ -656,9 +656,10 @@ fn room_for_old_contenders_lasts_however_short_the_looks_of_the_first_in_line_ar
         let waiting = begin(&p1, &a);
         pending(&p1, 1).await;
         let left = Instant::now();
+        let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis();
         let room = client()
             .put(server.url(&format!("{leader}?release={old}")))
-            .body(r#"{"room":true}"#);
+            .body(format!(r#"{{"room":{now}}}"#));
         assert_eq!(room.send().await.unwrap().text().await.unwrap().trim(), "true");
         granted(waiting).await;
         // An old one tries half a second after it has seen that the key is not locked.

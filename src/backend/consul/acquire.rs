@@ -84,7 +84,9 @@ impl Consul {
             if let (Some(_), None, Some(room)) = (place, view.before(ask, place), view.room())
                 && stood_back.replace(room) != Some(room)
             {
-                clock::sleep(STAND_BACK).await;
+                // Not the whole time for each waiter: one after the other might give up before it is over.
+                let passed = Duration::from_millis(clock::wall_ms().saturating_sub(room));
+                clock::sleep(STAND_BACK.saturating_sub(passed)).await;
                 continue;
             }
             let step = match (ask.attempt, place) {

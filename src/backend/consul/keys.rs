@@ -110,9 +110,9 @@ pub enum Occupant {
         readers: String,
         unbroken: Option<u64>,
     },
-    /// Nobody: it was left unlocked for 1.1.2 processes to take.
+    /// Nobody: it was left unlocked for 1.1.2 processes to take, at this time (milliseconds since 1970).
     Room {
-        room: bool,
+        room: u64,
     },
     /// Somebody who does not say: 1.1.2, whose value is the word `leader`, or a person.
     Stranger,

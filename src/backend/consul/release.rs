@@ -9,6 +9,7 @@ use super::process::{Consul, Trace};
 use super::session::{self, Sessions};
 use super::view::{Entry, Leader, Role, View};
 use crate::backend::{Ask, Released, Stage};
+use crate::clock;
 use crate::error::Result;
 use std::rc::Rc;
 
@@ -232,7 +233,7 @@ impl Consul {
             ops.extend(view.grant(&ask.id, &next.record, &next.record.session, &next.session, unbroken));
             return ops;
         }
-        let room = next.map(|_| keys::to_bytes(&Occupant::Room { room: true }));
+        let room = next.map(|_| keys::to_bytes(&Occupant::Room { room: clock::wall_ms() }));
         let mut ops = view.unlock(&ask.id, &room.unwrap_or_default());
         ops.push(Op::Tree(keys::queue(&ask.id)));
         ops

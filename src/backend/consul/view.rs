@@ -133,10 +133,12 @@ impl View {
         self.group() == Some(session) && self.readers.iter().all(|reader| reader.record.session != session)
     }
 
-    /// The leader key's index, if it was left unlocked for 1.1.2 processes.
+    /// When the leader key was left unlocked for 1.1.2 processes, if it was.
     pub fn room(&self) -> Option<u64> {
-        let leader = self.leader.as_ref()?;
-        matches!(leader.occupant, Occupant::Room { .. }).then_some(leader.index)
+        match self.leader.as_ref()?.occupant {
+            Occupant::Room { room } => Some(room),
+            _ => None,
+        }
     }
 
     /// Since when the lock has gone from waiter to waiter, see [`super::legacy`].

@@ -88,7 +88,7 @@ fn a_reader_waits_for_the_nearest_writer_and_for_no_reader() {
     assert_eq!(view.step(&me, Some(4)), Step::Await(places[2].key.clone()));
     assert_eq!(view.step(&me, None), Step::Enqueue);
     assert_eq!(View::new("x", &places[..2]).step(&me, None), Step::Take);
-    let room = leader(&keys::to_bytes(&Occupant::Room { room: true }), None);
+    let room = leader(&keys::to_bytes(&Occupant::Room { room: 1 }), None);
     assert_eq!(
         View::new("x", &[room, places[0].clone()]).step(&me, None),
         Step::Enqueue
