@@ -36,7 +36,7 @@ pub async fn unbroken(link: &Link, id: &str, view: &View) -> Option<u64> {
     let now = clock::wall_ms();
     match view.unbroken() {
         None => Some(now),
-        // Wall clocks differ, and nothing but the time of the next look depends on them.
+        // Wall clocks differ, and nothing depends on them but when there is room for 1.1.2.
         Some(since) if now.abs_diff(since) < UNBROKEN_MS => Some(since),
         Some(_) => match session::names(link).await {
             Some(names) if names.contains(&keys::legacy_session(id)) => None,
