@@ -21,9 +21,9 @@
 //! Around it:
 //!
 //! * **First come, first served.** The order in which Consul created the places in `queue/` is the queue. Each waiter looks at the place before its
-//!   own, a reader at that of the nearest writer; who has none at the leader key or the readers' keys ([`view`], [`http`]). Whoever leaves moves the leader key to the session of
-//!   the first in line and deletes its place, in one transaction: the lock is never free in between ([`release`]). A thief moves it to its
-//!   own session, whoever has it locked ([`acquire`]).
+//!   own; a reader skips other readers. With nobody left before it, it looks at the leader key or the readers' keys ([`view`], [`http`]).
+//!   Whoever leaves moves the leader key to the session of the first in line and deletes its place, in one transaction. If that is refused
+//!   again and again, it only unlocks the key ([`release`]). A thief moves it to its own session, whoever has it locked ([`acquire`]).
 //! * **Clearing away** ends when the server has confirmed it, or with the sessions. No failure ends it: the runtime asks again.
 //! * **The agent is spared**: a blocking query runs to its end, because Consul counts it until then, and a process that is refused a connection
 //!   makes do with fewer ([`http`]).

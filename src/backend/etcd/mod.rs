@@ -11,8 +11,9 @@
 //! 3. **A hold is believed in for as long as a lease that is proven to be renewed cannot have ended.** An answer to a
 //!    keep-alive proves nothing by itself; what does is in [`lease`].
 //! 4. **First come, first served**: the queue's order is that of the places' create revisions. A waiter watches the place before its
-//!    own, a reader that of the nearest writer, or, if there is none, the main key ([`acquire`], [`watch`]). Whoever releases gives the main key to the first waiter, by putting
-//!    it with that waiter's value and lease and deleting its place, in one transaction: the key never vanishes in between ([`release`]).
+//!    own; a reader skips other readers. With nobody left before it, it watches the main key ([`acquire`], [`watch`]). Whoever releases gives the
+//!    main key to the first waiter, by putting it with that waiter's value and lease and deleting its place, in one transaction. If the first waiter
+//!    keeps changing, it only deletes the key, and the queue keeps newcomers out ([`release`]).
 //! 5. **A message that arrives late does nothing.** Every exchange may reach the server twice, and after its author gave up ([`link`]). One that may
 //!    take something does nothing if a tombstone says that the ask was withdrawn ([`store`]). A theft writes its own tombstone, so it takes effect
 //!    once at most ([`acquire`]).
