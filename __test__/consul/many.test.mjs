@@ -2,11 +2,12 @@
 import assert from "node:assert/strict"
 import { test } from "node:test"
 import { Mutex } from "../../index.mjs"
-import { opened } from "../support/contenders.mjs"
+import { opened, pending } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { consul, noLeftovers } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
+import { startFront } from "./front.mjs"
 
 watchLeaks()
 
@@ -92,3 +93,25 @@ test("tries do not time out while they wait behind other tries of their process"
     await Promise.all(locks.map((lock) => lock.release()))
     await closeAll(mutexes)
 })
+
+for (const end of [ "get the lock", "give up" ])
+    test(`300 readers that wait for a writer and then ${end} do not each read the whole queue`, async (t) => {
+        const server = await consul(t, { params: { ttl: 600, connect_timeout: 120 } })
+        let places = 0
+        const port = await startFront(t, server, (_, { body }) => { places += String(body).split("/queue/").length - 1 })
+        const [ writer, readers ] = [ await opened(t, server.url("foo")), await opened(t, server.url("foo", {}, port)) ]
+        const lock = await writer.lock()
+        const aborts = Array.from({ length: 300 }, () => new AbortController())
+        const reads = Promise.allSettled(aborts.map(({ signal }) => readers.withLock({ shared: true, signal }, () => {})))
+        await pending(writer, 300)
+        if (end === "give up") {
+            aborts.forEach((abort) => abort.abort())
+            await pending(writer, 0)
+        }
+        await lock.release()
+        assert.equal((await reads).filter(({ reason }) => reason).length, end === "give up" ? 300 : 0)
+        await closeAll([ writer, readers ])
+        // A read for each of them would show 90,000.
+        assert.ok(places < 60_000, `${places} places were sent`)
+        await noLeftovers(server, { timeout: 60_000 })
+    })

@@ -12,7 +12,6 @@ use crate::backend::{Ask, Attempt, Refusal, Taken};
 use crate::clock;
 use crate::core::mode::Mode;
 use crate::error::Error;
-use reqwest::Method;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -30,7 +29,9 @@ impl Consul {
         let mut known = self.unlocked.borrow_mut().take(&ask.id).filter(|_| is_new);
         let (mut looks, mut in_vain, mut refused) = (0, 0, Vec::new());
         let (mut is_alone, mut is_delayed, mut stood_back, mut _ahead) = (false, false, None, Vec::new());
+        let (sight, mut next_turn) = (self.sights.of(&ask.id, &self.link), None);
         loop {
+            let (turn, since) = next_turn.take().unzip();
             let trace = self.trace(&ask.owner);
             // What it has sent on its way out may still arrive, and would end a hold that began now.
             if trace.leaving.get() {
@@ -45,15 +46,18 @@ impl Consul {
                     None => continue,
                 }
             }
+            let since = since.unwrap_or(sight.now());
             let (view, is_stolen) = match known.take() {
-                Some(known) => (known, false),
-                None => self.look(ask).await?,
+                Some(known) => (Rc::new(known), false),
+                None => sight.look(&ask.owner, since).await?,
             };
             let role = view.role(&ask.owner, &sessions.leads);
             if is_stolen || !matches!(role, Role::Nobody) {
                 trace.is_known.set(true);
             }
             let place = match role {
+                // It was handed the lock while it waited for its turn, and that may be long ago.
+                Role::Holder { .. } if turn.is_some() => continue,
                 Role::Holder { index, group } => {
                     let is_enough = is_alone || group.is_none() && !view.queue.is_empty();
                     trace.view.replace(Some(view).filter(|_| is_enough));
@@ -97,11 +101,22 @@ impl Consul {
                 (Attempt::Wait, Some(1..)) if std::mem::take(&mut is_delayed) => Step::Await(view.queue[0].key.clone()),
                 _ => view.step(ask, place),
             };
+            let needs_turn =
+                matches!(step, Step::Take | Step::Join) && ask.mode == Mode::Shared && ask.attempt == Attempt::Wait;
+            let turn = needs_turn.then(|| turn.or_else(|| sight.turns.try_acquire().ok()));
+            if let Some(None) = turn {
+                next_turn = sight.turns.acquire().await.ok().map(|turn| (turn, since));
+                continue;
+            }
+            let is_crowded = sight.is_crowded(&view);
             let ops = match &step {
                 Step::Take | Step::Join => {
                     let mut ops = self.plan_to_enter(ask, &view, place, &sessions).await?;
                     if ask.attempt == Attempt::Steal {
                         dismiss(ask, &view, &refused, &mut ops);
+                    } else if place.is_none() && !(step == Step::Join && is_crowded) {
+                        // Shows who else came. A reader that has just read the queue may do without.
+                        ops.push(Op::Tree(keys::queue(&ask.id)));
                     }
                     ops
                 }
@@ -109,7 +124,9 @@ impl Consul {
                     self.forget(ask);
                     return Err(Refusal::Busy);
                 }
-                Step::Enqueue => self.plan_to_wait(ask, &sessions),
+                Step::Enqueue if is_crowded => self.plan_to_wait(ask, &sessions),
+                // With the lock as it is right after that.
+                Step::Enqueue => [self.plan_to_wait(ask, &sessions), vec![Op::Tree(keys::folder(&ask.id))]].concat(),
                 Step::Await(key) => {
                     let place = place.unwrap_or(0);
                     _ahead = self.look_after(&view.ahead_of(place), place, &sessions.key);
@@ -138,7 +155,16 @@ impl Consul {
                     continue;
                 }
             };
-            match self.attempt(ask, &trace, &sessions, ops).await? {
+            let outcome = self.attempt(ask, &trace, &sessions, ops).await?;
+            if outcome.is_err() {
+                sight.outdate();
+            }
+            drop(turn);
+            match outcome {
+                Ok(_) if step == Step::Enqueue && is_crowded => {
+                    in_vain = 0;
+                    ask.waited.set(true);
+                }
                 Ok(mut after) => {
                     in_vain = 0;
                     // Somebody came between our look and our step, and was first.
@@ -181,17 +207,6 @@ impl Consul {
         }
     }
 
-    /// The lock as it is now, and whether a thief has left this ask a note.
-    async fn look(&self, ask: &Ask) -> Result<(View, bool), Error> {
-        let path = keys::path(&keys::folder(&ask.id));
-        let reply = self.link.request(Lane::Call, Method::GET, &path, Vec::new()).await?;
-        let pairs = self.link.pairs(&reply)?;
-        let mut view = View::new(&ask.id, &pairs);
-        // Only the reply's index counts deletions. A blocking query from an older one would return at once.
-        view.index = view.index.max(reply.index);
-        Ok((view, txn::find(&pairs, &keys::stolen(&ask.id, &ask.owner.0)).is_some()))
-    }
-
     /// Takes the leader key as it was read, whoever has it locked: nobody, readers of whom the last has gone, or those it is stolen from. Their
     /// sessions stay as they are, because they have other locks. A reader goes in beside those that are in; their leader key stays locked by a
     /// session that lives as long as that of any of them.
@@ -227,23 +242,22 @@ impl Consul {
             &sessions.own,
             group.and_then(|_| view.unbroken()),
         ));
-        // Gives the place in line back, or shows who else came.
-        match place.and_then(|place| view.queue.get(place)) {
-            Some(place) => ops.extend(place.delete()),
-            None if ask.attempt == Attempt::Steal => {}
-            None => ops.push(Op::Tree(keys::queue(&ask.id))),
-        }
+        ops.extend(
+            place
+                .and_then(|place| view.queue.get(place))
+                .into_iter()
+                .flat_map(Entry::delete),
+        );
         Ok(ops)
     }
 
-    /// Takes a place in line, and shows the lock as it is right after that.
+    /// Takes a place in line.
     fn plan_to_wait(&self, ask: &Ask, sessions: &Sessions) -> Vec<Op> {
         let place = keys::place(&ask.id, &ask.owner);
         let record = sessions.record(ask, &self.context.identity);
         vec![
             sessions.fence(),
             Op::Lock(place, sessions.own.clone(), keys::to_bytes(&record)),
-            Op::Tree(keys::folder(&ask.id)),
         ]
     }
 

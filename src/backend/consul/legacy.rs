@@ -52,13 +52,13 @@ pub struct Unlocked(HashMap<Arc<str>, (View, Moment)>);
 impl Unlocked {
     /// Remembers a lock if its leader key is there and nobody holds it or waits for it. Everybody who leaves must show what is left after
     /// its own step: only the last one finds it so.
-    pub fn insert(&mut self, id: &Arc<str>, view: View) {
+    pub fn insert(&mut self, id: &Arc<str>, view: &View) {
         let written = |view: &View| view.leader.as_ref().map(|leader| leader.index);
         let is_free = view.leader.is_some() && view.locked().is_none() && view.readers.is_empty();
         // The answers to two readers may overtake each other.
-        let is_latest = self.0.get(id).is_none_or(|(known, _)| written(known) <= written(&view));
+        let is_latest = self.0.get(id).is_none_or(|(known, _)| written(known) <= written(view));
         if is_free && is_latest && (view.queue.is_empty() || view.room().is_some()) {
-            self.0.insert(id.clone(), (view, clock::now()));
+            self.0.insert(id.clone(), (view.clone(), clock::now()));
         }
     }
 

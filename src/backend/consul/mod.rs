@@ -26,11 +26,11 @@
 //!   again and again, it only unlocks the key ([`release`]). A thief moves it to its own session, whoever has it locked ([`acquire`]).
 //! * **Clearing away** ends when the server has confirmed it, or with the sessions. No failure ends it: the runtime asks again.
 //! * **The agent is spared**: a blocking query runs to its end, because Consul counts it until then, and a process that is refused a connection
-//!   makes do with fewer ([`http`]).
+//!   makes do with fewer ([`http`]). The asks of a process for one lock share their reads ([`sight`]).
 //! * **A fencing token** is an index of Consul's log: the one at which the grant was written.
 //!
 //! [`process`] has what this process knows of its own asks, [`keys`] what stands on the server, [`legacy`] all that only 1.1.2 needs.
-//! The files use each other in one direction: keys, http, session, view, legacy, process, renewal, liveness, release, acquire.
+//! The files use each other in one direction: keys, http, session, view, sight, legacy, process, renewal, liveness, release, acquire.
 //! The tests in `interleavings/` try every order in which the messages of two processes can arrive.
 
 mod acquire;
@@ -44,6 +44,7 @@ mod process;
 mod release;
 mod renewal;
 mod session;
+mod sight;
 mod view;
 
 use super::{Ask, Attempt, Backend, Context, Owner, Refusal, Released, Snapshot, Snapshots, Taken};
@@ -131,7 +132,7 @@ impl Backend for Consul {
     }
 
     async fn query(&self, id: Arc<str>) -> Result<Snapshot> {
-        Ok(View::new(&id, &self.read(&id).await?).snapshot())
+        Ok(self.sights.of(&id, &self.link).view().await?.snapshot())
     }
 
     /// In one read, as Consul knows no pages.

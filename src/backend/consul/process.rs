@@ -1,10 +1,10 @@
 //! What one process knows and has at one server, and the small steps that several files take with it.
 
-use super::http::txn::{Objection, Op, Outcome, Pair};
+use super::http::txn::{Objection, Op, Outcome};
 use super::http::{Fault, Lane, Link};
-use super::keys;
 use super::legacy::Unlocked;
 use super::session::{self, Sessions};
+use super::sight::Sights;
 use super::view::View;
 use crate::backend::{Ask, Background, Context, Owner, SingleFlight};
 use crate::clock;
@@ -42,6 +42,7 @@ pub struct Consul {
     /// The sessions of other processes that lock leader keys for readers here, and when their last renewal was sent that is proven.
     pub groups: RefCell<HashMap<String, Moment>>,
     pub unlocked: RefCell<Unlocked>,
+    pub sights: Sights,
     /// Processes that somebody here waits for, by their keys.
     pub suspects: RefCell<HashMap<String, Rc<Suspect>>>,
     /// Sessions ended, of this process or another: whoever waits must look again.
@@ -85,7 +86,7 @@ pub struct Trace {
     pub is_known: Cell<bool>,
     pub hold: RefCell<Option<Hold>>,
     /// The lock as it was when this hold began, if that is enough to leave it: nobody else was there or waited, or it is known who comes next.
-    pub view: RefCell<Option<View>>,
+    pub view: RefCell<Option<Rc<View>>>,
     /// Its release is under way, and how that goes says what became of the hold.
     pub leaving: Cell<bool>,
 }
@@ -116,6 +117,7 @@ impl Consul {
             traces: RefCell::default(),
             groups: RefCell::default(),
             unlocked: RefCell::default(),
+            sights: Sights::default(),
             suspects: RefCell::default(),
             upset: Notify::new(),
             watched: RefCell::default(),
@@ -184,11 +186,6 @@ impl Consul {
             clock::sleep(PAUSE).await;
         }
         Ok(())
-    }
-
-    /// All keys of a lock.
-    pub async fn read(&self, id: &str) -> Result<Vec<Pair>> {
-        Ok(self.link.read(Lane::Call, &keys::path(&keys::folder(id))).await?)
     }
 
     pub fn trace(&self, owner: &Owner) -> Rc<Trace> {

@@ -37,7 +37,7 @@ impl Consul {
             self.forget(ask);
             return Ok(Released::Freed);
         }
-        let mut known = trace.view.take();
+        let (sight, mut known) = (self.sights.of(&ask.id, &self.link), trace.view.take());
         let (mut is_freed, mut in_vain) = (false, 0);
         loop {
             let is_known = known.is_some();
@@ -49,9 +49,7 @@ impl Consul {
                     for other in self.other_readers(ask, true) {
                         self.settle(&other, &sessions).await?;
                     }
-                    let pairs = self.read(&ask.id).await?;
-                    let note = keys::stolen(&ask.id, &ask.owner.0);
-                    (View::new(&ask.id, &pairs), txn::find(&pairs, &note).is_some())
+                    sight.look(&ask.owner, sight.now()).await?
                 }
             };
             let is_outrun = in_vain >= OUTRUN;
@@ -65,12 +63,12 @@ impl Consul {
             if ops.is_empty() {
                 let place = keys::place(&ask.id, &ask.owner);
                 let reader = keys::reader(&ask.id, &ask.owner.0);
-                let is_empty = view == View::default();
+                let is_empty = view.leader.is_none() && view.queue.is_empty() && view.readers.is_empty();
                 if is_known || is_empty && !self.link.are_absent([keys::leader(&ask.id), place, reader]).await? {
                     continue;
                 }
                 // An earlier try may have unlocked it, whose answer was lost.
-                self.unlocked.borrow_mut().insert(&ask.id, view);
+                self.unlocked.borrow_mut().insert(&ask.id, &view);
                 break;
             }
             let after = match self.write(&trace, ops, is_known).await? {
@@ -81,11 +79,16 @@ impl Consul {
                     continue;
                 }
             };
-            is_freed |= matches!(view.role(&ask.owner, &sessions.leads), Role::Holder { .. });
+            match view.role(&ask.owner, &sessions.leads) {
+                Role::Holder { .. } => is_freed = true,
+                // The last holder may have left the unlocked leader key to this waiter.
+                Role::Waiter { .. } if after.leader.is_some() && after.locked().is_none() => continue,
+                _ => {}
+            }
             // If others left at the same time, everybody thought that somebody else would close, or hand the leader key on: so go on.
             let is_deserted = after.readers.is_empty() && after.locked().is_some();
             if !(is_open && (is_deserted || after.is_left_by(&sessions.readers))) {
-                self.unlocked.borrow_mut().insert(&ask.id, after);
+                self.unlocked.borrow_mut().insert(&ask.id, &after);
                 break;
             }
         }
@@ -127,7 +130,7 @@ impl Consul {
         is_outrun: bool,
     ) -> Result<(Vec<Op>, bool)> {
         let reader = |index| Vec::from(txn::delete(&keys::reader(&ask.id, &ask.owner.0), index));
-        let all = Op::Tree(keys::folder(&ask.id));
+        let (all, leader) = (Op::Tree(keys::folder(&ask.id)), Op::Tree(keys::leader(&ask.id)));
         Ok(match view.role(&ask.owner, &sessions.leads) {
             Role::Holder { index, group: Some(_) } if is_outrun => ([reader(index), vec![all]].concat(), true),
             Role::Holder { index, group } => {
@@ -137,12 +140,11 @@ impl Consul {
                     return Ok((ops, false));
                 };
                 ops.extend(self.leave_to(heir, ask, view, group, sessions).await?);
-                ops.push(all);
+                ops.extend([leader, Op::Tree(keys::readers(&ask.id))]);
                 (ops, true)
             }
             Role::Stray { index } => ([reader(index), vec![all]].concat(), true),
-            // The last holder may have left the unlocked leader key to this waiter.
-            Role::Waiter { place } => ([view.queue[place].delete().into(), vec![all]].concat(), false),
+            Role::Waiter { place } => ([view.queue[place].delete().into(), vec![leader]].concat(), false),
             // Whoever left as one of many, or whose session it is, closes behind the readers. So does it where somebody has edited the leader key: it
             // stays locked, and nobody else would unlock it as long as this process lives.
             Role::Nobody => {
