@@ -51,7 +51,11 @@ impl Consul {
                 Some(known) => (Rc::new(known), false),
                 None => sight.look(&ask.owner, since).await?,
             };
-            let role = view.role(&ask.owner, &sessions.leads);
+            // Their holds were ended then, and this one would be dated by the next sessions.
+            if sessions.ended.get() {
+                continue;
+            }
+            let role = view.role(&ask.owner, sessions.names());
             if is_stolen || !matches!(role, Role::Nobody) {
                 trace.is_known.set(true);
             }
@@ -146,7 +150,7 @@ impl Consul {
                         clock::sleep(VANISHED).await;
                     }
                     // A leader key that names us says all there is to know.
-                    if let Role::Holder { .. } = seen.role(&ask.owner, &sessions.leads) {
+                    if let Role::Holder { .. } = seen.role(&ask.owner, sessions.names()) {
                         known = Some(View {
                             queue: view.behind(place),
                             ..seen

@@ -79,7 +79,7 @@ impl Consul {
                     continue;
                 }
             };
-            match view.role(&ask.owner, &sessions.leads) {
+            match view.role(&ask.owner, sessions.names()) {
                 Role::Holder { .. } => is_freed = true,
                 // The last holder may have left the unlocked leader key to this waiter.
                 Role::Waiter { .. } if after.leader.is_some() && after.locked().is_none() => continue,
@@ -131,7 +131,7 @@ impl Consul {
     ) -> Result<(Vec<Op>, bool)> {
         let reader = |index| Vec::from(txn::delete(&keys::reader(&ask.id, &ask.owner.0), index));
         let (all, leader) = (Op::Tree(keys::folder(&ask.id)), Op::Tree(keys::leader(&ask.id)));
-        Ok(match view.role(&ask.owner, &sessions.leads) {
+        Ok(match view.role(&ask.owner, sessions.names()) {
             Role::Holder { index, group: Some(_) } if is_outrun => ([reader(index), vec![all]].concat(), true),
             Role::Holder { index, group } => {
                 let mut ops = group.as_ref().map_or_else(Vec::new, |_| reader(index));

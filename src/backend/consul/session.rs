@@ -93,6 +93,11 @@ impl Sessions {
         }
     }
 
+    /// Those that tell what is of this process, see [`super::view::View::role`].
+    pub fn names(&self) -> [&str; 2] {
+        [&self.own, &self.leads]
+    }
+
     /// The check that every transaction which makes something begins with.
     pub fn fence(&self) -> Op {
         Op::CheckIndex(self.key.clone(), self.fence.get())

@@ -43,7 +43,7 @@ pub enum Role {
         index: u64,
         group: Option<String>,
     },
-    /// Its reader's key is there, but the leader key is not the readers' any more.
+    /// Its reader's key is there, but under a former session, or the leader key is not the readers' any more.
     Stray {
         index: u64,
     },
@@ -89,8 +89,8 @@ impl View {
         }
     }
 
-    /// What `owner` is here, whose process locks leader keys with the session `leads`.
-    pub fn role(&self, owner: &Owner, leads: &str) -> Role {
+    /// What `owner` is here, whose process locks leader keys with the session `leads` and its other keys with `own`. What former sessions lock is no hold.
+    pub fn role(&self, owner: &Owner, [own, leads]: [&str; 2]) -> Role {
         let is_own = |record: &Record| *record.owner == *owner.0;
         if let Some((leader, session)) = self.locked()
             && session == leads
@@ -104,7 +104,7 @@ impl View {
         if let Some(reader) = self.readers.iter().find(|entry| is_own(&entry.record)) {
             let index = reader.index;
             let group = self.group().map(str::to_owned);
-            return if group.is_some() {
+            return if group.is_some() && reader.session == own {
                 Role::Holder { index, group }
             } else {
                 Role::Stray { index }

@@ -70,7 +70,7 @@ fn waiters_stand_in_the_order_in_which_their_places_were_made() {
         ],
     );
     let (a, b) = (ask("a", Mode::Exclusive), ask("b", Mode::Shared));
-    assert_eq!(view.role(&a.owner, "leads"), Role::Waiter { place: 1 });
+    assert_eq!(view.role(&a.owner, ["own", "leads"]), Role::Waiter { place: 1 });
     assert_eq!(view.step(&a, Some(1)), Step::Await(keys::place("x", &b.owner)));
     assert_eq!(view.step(&b, Some(0)), Step::Await(keys::leader("x")));
     assert_eq!(view.snapshot().held[0].pid, None);
@@ -103,9 +103,12 @@ fn a_leader_key_of_a_former_session_is_not_mine() {
     let mine = value("me", Mode::Exclusive);
     let me = Owner("me".into());
     let view = View::new("x", &[leader(&mine, Some("leads"))]);
-    assert_eq!(view.role(&me, "leads"), Role::Holder { index: 5, group: None });
-    assert_eq!(view.role(&me, "newer"), Role::Nobody);
-    assert_eq!(View::new("x", &[leader(&mine, None)]).role(&me, "leads"), Role::Nobody);
+    assert_eq!(view.role(&me, ["own", "leads"]), Role::Holder { index: 5, group: None });
+    assert_eq!(view.role(&me, ["own", "newer"]), Role::Nobody);
+    assert_eq!(
+        View::new("x", &[leader(&mine, None)]).role(&me, ["own", "leads"]),
+        Role::Nobody
+    );
 }
 
 #[test]
@@ -169,7 +172,7 @@ fn whatever_a_server_answers_an_ask_knows_its_next_step() {
         let view = View::new("x", &pairs);
         let _ = (view.snapshot(), view.unbroken(), view.readers_value("a", None));
         for ask in &asks {
-            let place = match view.role(&ask.owner, "leads") {
+            let place = match view.role(&ask.owner, ["own", "leads"]) {
                 Role::Waiter { place } => Some(place),
                 _ => None,
             };
