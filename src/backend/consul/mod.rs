@@ -10,7 +10,8 @@
 //!    all readers renew, and which has the longest time to live of all theirs: a reader that has a longer one brings its own, and one whose
 //!    session it is hands it on when it leaves, unless the others are too quick for that ([`session`], [`acquire`], [`release`]).
 //! 2. *Belief.* A hold is believed in for one `ttl` after a renewal that is proven: the leader of the cluster was the same before it was sent
-//!    and after a consistent read that followed it. What is asked or waits for its turn in this process proves nothing ([`renewal`]).
+//!    and after a consistent read that followed it. A session that has just come to lock the readers' leader key counts from the look that shows it, where
+//!    the lock delay lasts as long as the belief. What is asked or waits for its turn in this process proves nothing ([`renewal`]).
 //! 3. *The end.* Nobody is declared dead before it has stopped to believe: a renewal counts only after the process has answered the ping of
 //!    whoever asks, so a ping without an answer for one `ttl` proves that it did not renew ([`liveness`]). A session that Consul ends early keeps
 //!    its leader keys closed for as long ([`session`]).

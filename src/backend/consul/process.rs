@@ -39,7 +39,7 @@ pub struct Consul {
     pub background: Background,
     /// Everything that this process has asked for and not given back.
     pub traces: RefCell<HashMap<Owner, Rc<Trace>>>,
-    /// The sessions of other processes that lock leader keys for readers here, and when their last renewal was sent that is proven.
+    /// The sessions of other processes that lock leader keys for readers here, and from when they count: their last renewal that is proven, or the look that found them there.
     pub groups: RefCell<HashMap<String, Moment>>,
     pub unlocked: RefCell<Unlocked>,
     pub sights: Sights,

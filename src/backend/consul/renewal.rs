@@ -171,7 +171,7 @@ impl Consul {
     /// Proves every hold whose keys are as they were when it was granted, and forgets the others. `false` if there are
     /// shared ones whose leader key has come to a session that was not renewed.
     async fn check(&self, sessions: &Sessions, holds: &[Hold]) -> Result<bool> {
-        let (mut is_whole, mut unknown) = (true, None);
+        let (mut is_whole, mut unknown, asked) = (true, None, clock::now());
         let looks = holds.iter().map(|hold| find(&self.link, hold.clone()));
         let mut looks: FuturesUnordered<_> = looks.collect();
         while let Some(found) = looks.next().await {
@@ -192,6 +192,15 @@ impl Consul {
                 continue;
             };
             if is_there {
+                // It may move again before each look, so that the session which was renewed is never the right one. But whatever becomes of this
+                // one, which has no shorter a time to live, the key stays closed for its lock delay.
+                if let Some(group) = hold.group.clone().filter(|_| hold.group != present.group)
+                    && session::lock_delay(&self.options) >= sessions.ttl
+                {
+                    let mut groups = self.groups.borrow_mut();
+                    let date = groups.entry(group).or_insert(asked);
+                    *date = asked.max(*date);
+                }
                 match self.leased_at(known.insert(hold), sessions) {
                     Some(sent) => present.ask.prove(sent),
                     None => is_whole = false,

@@ -206,12 +206,17 @@ struct Named {
     id: String,
 }
 
+/// That of the sessions which lock leader keys.
+pub fn lock_delay(options: &RemoteOptions) -> Duration {
+    options.lock_delay.unwrap_or(options.ttl.min(LONGEST_DELAY))
+}
+
 /// Makes a session. `behavior` is what becomes of its keys when it ends: `delete` or `release`.
 async fn create(link: &Link, identity: &Identity, options: &RemoteOptions, behavior: &str) -> Result<String, Fault> {
     // The delay is for leader keys. A place that went with its session must not keep its owner from taking another.
     let lock_delay = match behavior {
         "delete" => Duration::ZERO,
-        _ => options.lock_delay.unwrap_or(options.ttl.min(LONGEST_DELAY)),
+        _ => lock_delay(options),
     };
     let body = json!({
         "Name": format!("ipc-mutex {} {}", identity.host, identity.pid),
