@@ -1,7 +1,11 @@
 // Many locks of one process at once on etcd, which travel together and are judged one by one.
 import assert from "node:assert/strict"
+import { once } from "node:events"
+import { connect, createServer } from "node:net"
+import { pipeline } from "node:stream"
 import { test } from "node:test"
 import { Mutex } from "../../index.mjs"
+import { opened, pending } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { base64, etcd, noLeftovers } from "../support/servers.mjs"
@@ -132,3 +136,35 @@ for (const lost of [ "asked for", "released" ])
         await closeAll(all)
         await noLeftovers(server, IN_TIME)
     })
+
+test("readers that have queued do not make the server go through the whole queue, and the last of many lets a writer in", async (t) => {
+    const server = await etcd(t, { params })
+    let sent = ""
+    const tap = createServer((client) => {
+        client.on("data", (bytes) => { sent += bytes.toString("latin1") })
+        pipeline(client, connect(server.port, "127.0.0.1"), client, () => {})
+    })
+    await once(tap.listen(0, "127.0.0.1"), "listening")
+    t.after(() => tap.close())
+    const [ writer, readers ] = [ await opened(t, server.url("foo")), await opened(t, server.url("foo", {}, tap.address().port)) ]
+    const first = await writer.lock()
+    const asked = ids.map(() => readers.lock({ shared: true }))
+    await pending(writer, COUNT)
+    await first.release()
+    const locks = await Promise.all(asked)
+    const [ last ] = locks.splice(COUNT / 2, 1)
+    // The end of the range of all places.
+    assert.ok(!sent.includes("foo-queue0"))
+    const next = writer.lock()
+    await pending(writer, 1)
+    // The last reader's process has many holds, although of other locks.
+    const mutexes = await openAll(server, {}, tap.address().port)
+    const others = await lockAll(mutexes)
+    await releaseAll(locks)
+    assert.deepEqual((await writer.query()).held.map(({ token }) => token), [ last.token ])
+    await last.release()
+    await (await next).release()
+    await releaseAll(others)
+    await closeAll([ writer, readers, ...mutexes ])
+    await noLeftovers(server, IN_TIME)
+})

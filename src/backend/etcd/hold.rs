@@ -3,7 +3,8 @@
 //! A hold that lasts is watched, so that its loss is known at once and not with the next renewal. And whoever knows the
 //! first waiter hands over in one transaction rather than two: a waiter that was first once stays first until it goes, so
 //! the knowledge cannot be wrong, only outdated, and the transaction checks that. A hold that was waited for looks for its
-//! successor at once, any other one after a moment; short uncontended holds cost nothing.
+//! successor at once, any other one after a moment; short uncontended holds cost nothing. A reader does not look: there may be
+//! thousands, of whom only the last needs to know.
 
 use super::bundle::pair;
 use super::fault::Fault;
@@ -73,7 +74,8 @@ async fn watch_over(etcd: Weak<Etcd>, ask: Rc<Ask>, is_contended: bool) {
     let keys = Keys::new(&ask.id);
     let watching = Watching { etcd, ask, keys };
     // In a busy queue most holds are over before a watch of them would pay; one look finds the next waiter.
-    if !is_contended || matches!(watching.look().await, Ok((_, true))) {
+    let is_shared = watching.ask.mode == Mode::Shared;
+    if !is_contended || is_shared || matches!(watching.look().await, Ok((_, true))) {
         clock::sleep(SHORT).await;
     }
     loop {
@@ -99,15 +101,15 @@ impl Watching {
         self.etcd.upgrade().ok_or(None)
     }
 
-    /// Looks whether the hold stands, and who waits first. Gives the revision of that, and whether anybody waits.
+    /// Looks whether the hold stands, and who waits first for an exclusive one. Gives the revision of that, and whether anybody waits.
     async fn look(&self) -> Watched<(i64, bool)> {
         let etcd = self.etcd()?;
         let owner = &self.ask.owner;
-        let txn = Txn::new().and_then([
-            TxnOp::get(&*self.keys.main, None),
-            TxnOp::get(self.keys.reader(owner), None),
-            self.keys.first_waiter(),
-        ]);
+        let own = match self.ask.mode {
+            Mode::Exclusive => self.keys.first_waiter(),
+            Mode::Shared => TxnOp::get(self.keys.reader(owner), None),
+        };
+        let txn = Txn::new().and_then([TxnOp::get(&*self.keys.main, None), own]);
         let answer = etcd.read(txn).await?;
         let answers = answer.response.op_responses();
         if !stands(&self.ask, &etcd.context.identity, pair(&answers, 0), pair(&answers, 1)) {
@@ -116,7 +118,9 @@ impl Watching {
             }
             return Err(None);
         }
-        let first = pair(&answers, 2).map(Pair::from);
+        let first = pair(&answers, 1)
+            .filter(|_| self.ask.mode == Mode::Exclusive)
+            .map(Pair::from);
         let has_successor = first.is_some();
         let lease = pair(&answers, 0).map_or(0, KeyValue::lease);
         let before = etcd.change_hold(owner, |hold| {

@@ -74,15 +74,22 @@ impl Keys {
         absent(&*self.readers).with_prefix()
     }
 
-    /// Two ranges around the one key, because a comparison cannot count.
-    pub fn nobody_else_reads(&self, owner: &Owner) -> [Compare; 2] {
+    /// Two ranges around the one key, because a comparison cannot count. The server loads all keys of a range, but stops at the first comparison that
+    /// fails: so among many readers (`is_crowded`) narrow ranges come first, those of the owners that were numbered at about the same time.
+    pub fn nobody_else_reads(&self, owner: &Owner, is_crowded: bool) -> Vec<Compare> {
         let own = self.reader(owner);
-        [
-            absent(&*self.readers).with_range(&*own),
-            absent(format!("{own}\0")).with_range(end_of(&self.readers)),
-        ]
+        let digits = if is_crowded { owner.0.len().min(3) } else { 0 };
+        let stems = (1..=digits).map(|cut| &own[..own.len() - cut]).chain([&*self.readers]);
+        let around = |stem: &str| {
+            [
+                absent(stem).with_range(&*own),
+                absent(format!("{own}\0")).with_range(format!("{stem}{SHARES}")),
+            ]
+        };
+        stems.flat_map(around).collect()
     }
 
+    /// The server loads and sorts the whole queue for this.
     pub fn first_waiter(&self) -> TxnOp {
         TxnOp::get(
             &*self.queue,

@@ -18,10 +18,12 @@ use tokio::time::timeout;
 
 /// After so many tries to hand over, waiters come and go faster than this process can ask.
 const OUTRUN: u32 = 3;
+/// With more holds than this, a process may have many readers of one lock.
+const CROWD: usize = 16;
 
 /// What becomes of the lock when its holder leaves.
 enum Heir {
-    /// It is free, if nobody waits.
+    /// It is free, if nobody waits for it. Readers do not wait for a reader.
     Nobody,
     /// The first waiter has it or, if it wants to share it, may take it.
     Waiter(Pair),
@@ -58,7 +60,8 @@ impl Etcd {
             held = Some(begun.since(hold.since));
             revision = Some(hold.revision);
         }
-        let leaving = Leaving::of(ask, &value_of(ask, &self.context.identity));
+        let is_crowded = self.holds.borrow().len() > CROWD;
+        let leaving = Leaving::of(ask, &value_of(ask, &self.context.identity), is_crowded);
         let mut heir = successor.map_or(Heir::Nobody, Heir::Waiter);
         let mut in_vain = 0;
         let (mut has_left, full) = loop {
@@ -201,13 +204,13 @@ struct Leaving<'a> {
 }
 
 impl<'a> Leaving<'a> {
-    fn of(ask: &'a Ask, value: &[u8]) -> Self {
+    fn of(ask: &'a Ask, value: &[u8], is_crowded: bool) -> Self {
         let keys = Keys::new(&ask.id);
         let held = match ask.mode {
             Mode::Exclusive => vec![keys.main_is(value)],
             Mode::Shared => {
-                let [before, after] = keys.nobody_else_reads(&ask.owner);
-                vec![keys.main_is(SHARED), present(keys.reader(&ask.owner)), before, after]
+                let is_in = vec![keys.main_is(SHARED), present(keys.reader(&ask.owner))];
+                [is_in, keys.nobody_else_reads(&ask.owner, is_crowded)].concat()
             }
         };
         Self { ask, keys, held }
@@ -224,7 +227,7 @@ impl<'a> Leaving<'a> {
         };
         let free = delete(&*keys.main);
         let (condition, pass) = match heir {
-            Heir::Nobody => (Some(keys.nobody_waits(Mode::Exclusive)), vec![free]),
+            Heir::Nobody => (Some(keys.nobody_waits(ask.mode)), vec![free]),
             Heir::Waiter(first) if mode_of(&first.value) == Some(Mode::Exclusive) && first.lease != 0 => {
                 let main = put(&*keys.main, &first.value, first.lease);
                 (Some(first.stands()), vec![main, delete(&*first.key)])

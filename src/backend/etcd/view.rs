@@ -24,7 +24,7 @@ pub struct View {
     pub before: Option<Pair>,
     /// The key that leaves the lock to 1.1.2.
     pub gap: Option<Pair>,
-    /// Any shared hold.
+    /// Any shared hold, for a writer.
     pub any_reader: Option<Pair>,
 }
 
@@ -96,14 +96,15 @@ impl Contender<'_> {
     /// Everything that decides about the next step. Of the waiters only the last two, or those before `place`.
     pub fn reads(&self, place: Option<i64>) -> [TxnOp; READS] {
         let Self { ask, keys, .. } = self;
-        let any = GetOptions::new().with_prefix().with_limit(1).with_keys_only();
+        // The server counts them all, so a reader, whom they do not concern, asks for none.
+        let any = (ask.mode == Mode::Exclusive).then(|| GetOptions::new().with_prefix().with_limit(1).with_keys_only());
         [
             TxnOp::get(&*keys.main, None),
             TxnOp::get(keys.place(&ask.owner, ask.mode), None),
             TxnOp::get(keys.reader(&ask.owner), None),
             keys.last_waiters(ask.mode, place),
             TxnOp::get(&*keys.gap, None),
-            TxnOp::get(&*keys.readers, Some(any)),
+            TxnOp::get(&*keys.readers, any),
         ]
     }
 
