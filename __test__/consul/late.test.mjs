@@ -52,6 +52,23 @@ for (const shared of [ false, true ])
         await Promise.allSettled([ slow.close(), other.close() ])
     })
 
+test("a reader whose sessions end while it proves its grant gets the lock under the next ones", async (t) => {
+    const server = await consul(t, { params: { ttl: 600, connect_timeout: 30 } })
+    let meanwhile
+    const port = await startFront(t, server, () => {}, (_, url) => url.startsWith("/v1/session/renew") ? meanwhile?.() : undefined)
+    const slow = await opened(t, server.url("foo", {}, port))
+    const sessions = await server.admin.sessions()
+    const other = await opened(t, server.url("foo"))
+    await other.lock(SHARED)
+    meanwhile = async () => {
+        meanwhile = undefined
+        await Promise.all(sessions.map(({ ID }) => server.admin.destroy(ID)))
+    }
+    await (await slow.lock(SHARED)).release()
+    assert.equal(meanwhile, undefined)
+    await Promise.all([ slow.close(), other.close() ])
+})
+
 test("a reader keeps its hold although the leader key has another session each time that it looks", async (t) => {
     const server = await consul(t, { params: { connect_timeout: 30 } })
     const TTL = 20

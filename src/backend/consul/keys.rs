@@ -133,10 +133,6 @@ impl Record {
         Duration::from_millis(self.ttl) >= ttl
     }
 
-    pub fn outlasts(&self, ttl: Duration) -> bool {
-        Duration::from_millis(self.ttl) > ttl
-    }
-
     pub fn shown(&self, token: Option<u64>) -> Info {
         let info = self.info.clone();
         Info { token, ..info }

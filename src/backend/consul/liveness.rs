@@ -56,12 +56,14 @@ const NOW: &[u8] = b"now";
 impl Consul {
     /// Looks after the processes of these, for whoever is at `place` in the queue, as long as what this returns is kept. Where one is found dead,
     /// all waiters look again.
-    pub fn look_after(&self, others: &[&Record], place: usize, own: &str) -> Vec<Rc<Suspect>> {
+    pub fn look_after<'a>(
+        &self,
+        others: impl Iterator<Item = &'a Record>,
+        place: usize,
+        own: &str,
+    ) -> Vec<Rc<Suspect>> {
         let mut processes = HashSet::from([own]);
-        let others = others
-            .iter()
-            .filter(|other| processes.insert(&other.process))
-            .take(MOST);
+        let others = others.filter(|other| processes.insert(&other.process)).take(MOST);
         others.map(|other| self.suspect(other, place < 2)).collect()
     }
 

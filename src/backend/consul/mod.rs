@@ -31,10 +31,11 @@
 //! * **A fencing token** is an index of Consul's log: the one at which the grant was written.
 //!
 //! [`process`] has what this process knows of its own asks, [`keys`] what stands on the server, [`legacy`] all that only 1.1.2 needs.
-//! The files use each other in one direction: keys, http, session, view, sight, legacy, process, renewal, liveness, release, acquire.
+//! The files use each other in one direction: keys, http, session, entries, view, sight, legacy, process, renewal, liveness, release, steps, acquire.
 //! The tests in `interleavings/` try every order in which the messages of two processes can arrive.
 
 mod acquire;
+mod entries;
 mod http;
 #[cfg(test)]
 mod interleavings;
@@ -46,6 +47,7 @@ mod release;
 mod renewal;
 mod session;
 mod sight;
+mod steps;
 mod view;
 
 use super::{Ask, Attempt, Backend, Context, Owner, Refusal, Released, Snapshot, Snapshots, Taken};

@@ -6,14 +6,14 @@ use super::legacy::Unlocked;
 use super::session::{self, Sessions};
 use super::sight::Sights;
 use super::view::View;
-use crate::backend::{Ask, Background, Context, Owner, SingleFlight};
+use crate::backend::{Ask, Background, Context, Owner, SingleFlight, Stage};
 use crate::clock;
 use crate::core::time::Moment;
 use crate::error::{Error, Kind, Result};
 use crate::options::RemoteOptions;
 use crate::url::Server;
 use std::cell::{Cell, RefCell};
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,6 +26,13 @@ const PERSISTENCE: u32 = 200;
 /// Pause before each other time.
 const PAUSE: Duration = Duration::from_millis(50);
 
+/// A lock, and who asks for it.
+type TraceKey = (Arc<str>, Owner);
+
+pub fn trace_key(ask: &Ask) -> TraceKey {
+    (ask.id.clone(), ask.owner.clone())
+}
+
 /// One Consul server, for all mutexes of this process.
 pub struct Consul {
     /// For the tasks that run beside.
@@ -37,8 +44,8 @@ pub struct Consul {
     pub establishing: SingleFlight<Result<Rc<Sessions>>>,
     /// Sessions that are being ended, and keys that are being deleted.
     pub background: Background,
-    /// Everything that this process has asked for and not given back.
-    pub traces: RefCell<HashMap<Owner, Rc<Trace>>>,
+    /// Everything that this process has asked for and not given back, lock by lock.
+    pub traces: RefCell<BTreeMap<TraceKey, Rc<Trace>>>,
     /// The sessions of other processes that lock leader keys for readers here, and from when they count: their last renewal that is proven, or the look that found them there.
     pub groups: RefCell<HashMap<String, Moment>>,
     pub unlocked: RefCell<Unlocked>,
@@ -148,7 +155,10 @@ impl Consul {
         }
         let may_hold = !self.traces.borrow().is_empty();
         for hold in self.traces.borrow().values().filter_map(|trace| trace.hold.take()) {
-            self.lose(&hold.ask, why);
+            // Whoever has not been told of the grant asks again.
+            if hold.ask.stage.get() == Stage::Held {
+                self.lose(&hold.ask, why);
+            }
         }
         self.upset.notify_waiters();
         // Where only one of them ended, the others must not go on locking keys.
@@ -188,13 +198,13 @@ impl Consul {
         Ok(())
     }
 
-    pub fn trace(&self, owner: &Owner) -> Rc<Trace> {
-        self.traces.borrow_mut().entry(owner.clone()).or_default().clone()
+    pub fn trace(&self, ask: &Ask) -> Rc<Trace> {
+        self.traces.borrow_mut().entry(trace_key(ask)).or_default().clone()
     }
 
     /// Nothing of this ask is at the server.
     pub fn forget(&self, ask: &Ask) {
-        self.traces.borrow_mut().remove(&ask.owner);
+        self.traces.borrow_mut().remove(&trace_key(ask));
     }
 
     /// Waits for requests of this ask that are under way, and makes sure that none takes effect later.

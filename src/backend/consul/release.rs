@@ -1,5 +1,6 @@
 //! Going out: hands the lock to the first in line, or leaves it free; withdraws a waiter; closes behind the last reader.
 
+use super::entries::Entry;
 use super::http::Lane;
 use super::http::txn::{self, Objection, Op, Outcome};
 use super::keys::{self, Occupant};
@@ -7,8 +8,8 @@ use super::legacy;
 use super::liveness;
 use super::process::{Consul, Trace};
 use super::session::{self, Sessions};
-use super::view::{Entry, Leader, Role, View};
-use crate::backend::{Ask, Released, Stage};
+use super::view::{Leader, Role, View};
+use crate::backend::{Ask, Owner, Released, Stage};
 use crate::clock;
 use crate::error::Result;
 use std::rc::Rc;
@@ -20,7 +21,7 @@ const OUTRUN: u32 = 3;
 impl Consul {
     /// Undoes whatever the ask has left at the server.
     pub async fn leave(&self, ask: &Ask) -> Result<Released> {
-        let trace = self.trace(&ask.owner);
+        let trace = self.trace(ask);
         trace.leaving.set(true);
         let Some(sessions) = self.present_sessions() else {
             // What a session locked, it leaves when it ends.
@@ -46,7 +47,7 @@ impl Consul {
                 None => {
                     // Readers of this process who have left it to others count on it that somebody closes behind them, and what they have sent
                     // may be slower than what is sent now.
-                    for other in self.other_readers(ask, true) {
+                    for other in self.other_readers(ask, true, usize::MAX) {
                         self.settle(&other, &sessions).await?;
                     }
                     sight.look(&ask.owner, sight.now()).await?
@@ -101,7 +102,7 @@ impl Consul {
         let Some((index, Some(group))) = trace.hold().map(|hold| (hold.index, hold.group)) else {
             return Ok(false);
         };
-        if self.other_readers(ask, false).is_empty() {
+        if self.other_readers(ask, false, 1).is_empty() {
             return Ok(false);
         }
         let mut ops = Vec::from(txn::delete(&keys::reader(&ask.id, &ask.owner.0), index));
@@ -109,14 +110,16 @@ impl Consul {
         Ok(matches!(self.write(trace, ops, true).await?, Outcome::Done(_)))
     }
 
-    /// The other readers of this lock in this process: those that stay, or those that are on their way out.
-    fn other_readers(&self, ask: &Ask, are_leaving: bool) -> Vec<Rc<Trace>> {
+    /// The `most` latest other readers of this lock in this process: of those that stay, or of those that are on their way out.
+    fn other_readers(&self, ask: &Ask, are_leaving: bool, most: usize) -> Vec<Rc<Trace>> {
         let traces = self.traces.borrow();
-        let reads = |trace: &Trace| matches!(trace.hold(), Some(hold) if hold.ask.id == ask.id && hold.group.is_some());
+        let [first, last] = ["", "~"].map(|owner| (ask.id.clone(), Owner(owner.into())));
+        let reads = |trace: &Trace| trace.hold.borrow().as_ref().is_some_and(|hold| hold.group.is_some());
         let others = traces
-            .iter()
-            .filter(|(owner, trace)| **owner != ask.owner && trace.leaving.get() == are_leaving && reads(trace));
-        others.map(|(_, trace)| trace.clone()).collect()
+            .range(first..last)
+            .rev()
+            .filter(|((_, owner), trace)| trace.leaving.get() == are_leaving && reads(trace) && *owner != ask.owner);
+        others.take(most).map(|(_, trace)| trace.clone()).collect()
     }
 
     /// The next transaction on the way out, without operations if there is nothing left to do; and whether the leader key may stay locked after it
@@ -194,7 +197,7 @@ impl Consul {
         }
         session::renew(&self.link, Lane::Call, next).await?;
         let value = view.readers_value(&ask.owner.0, view.unbroken());
-        let others = view.holders().into_iter().filter(|other| other.process != sessions.key);
+        let others = view.holders().filter(|other| other.process != sessions.key);
         let mut ops = liveness::alarm(others, &[]);
         ops.extend([
             match &view.leader {
@@ -213,7 +216,7 @@ impl Consul {
 
     /// A process that has lost one of its sessions has lost all: the lock is not handed to it, and what is left of it must not be in the way.
     async fn end_remains(&self, view: &View, why: &[Objection]) -> Result<()> {
-        for entry in view.queue.iter().chain(&view.readers) {
+        for entry in view.queue.iter().chain(view.readers.iter()) {
             let invalid = format!("invalid session \"{}\"", entry.record.session);
             if why.iter().any(|why| why.what.contains(&invalid)) {
                 session::destroy(&self.link, &entry.session).await?;

@@ -9,7 +9,7 @@ use super::http::txn::{self, Op, Outcome, Pair};
 use super::http::{Fault, Lane, Link};
 use super::keys;
 use super::legacy;
-use super::process::{Consul, Hold};
+use super::process::{Consul, Hold, trace_key};
 use super::session::{self, Sessions};
 use super::view::View;
 use crate::backend::{Ask, Owner, Stage};
@@ -183,7 +183,7 @@ impl Consul {
                 }
             };
             let traces = self.traces.borrow();
-            let Some(trace) = traces.get(&hold.ask.owner).filter(|trace| !trace.leaving.get()) else {
+            let Some(trace) = traces.get(&trace_key(&hold.ask)).filter(|trace| !trace.leaving.get()) else {
                 continue;
             };
             // What was released, or taken again, while we asked is neither here nor gone.

@@ -1,10 +1,14 @@
 //! One lock as the server shows it at one index, and what an ask has to do next. Pure.
 
+use super::entries::{Entries, Entry};
 use super::http::txn::{self, Op, Pair};
 use super::keys::{self, Occupant, Record};
 use crate::backend::{Ask, Attempt, Info, Owner, Snapshot};
 use crate::core::mode::Mode;
 use std::collections::BTreeMap;
+
+/// How many waiters before it, and how many holders, a reader looks after.
+const NEAREST: usize = 64;
 
 /// The leader key.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -15,24 +19,13 @@ pub struct Leader {
     pub occupant: Occupant,
 }
 
-/// A place in the queue, or the key of a reader.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Entry {
-    pub key: String,
-    pub index: u64,
-    pub session: String,
-    pub record: Record,
-    created: u64,
-}
-
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct View {
     /// From which a change would be one.
     pub index: u64,
     pub leader: Option<Leader>,
-    /// In the order of arrival.
-    pub queue: Vec<Entry>,
-    pub readers: Vec<Entry>,
+    pub queue: Entries,
+    pub readers: Entries,
 }
 
 /// The index of whatever shows that this ask is in, in line, or not there.
@@ -65,15 +58,8 @@ pub enum Step {
     Await(String),
 }
 
-impl Entry {
-    /// Deletes it, if it is as it was read.
-    pub fn delete(&self) -> [Op; 2] {
-        txn::delete(&self.key, self.index)
-    }
-}
-
 impl View {
-    /// Of several pairs with one key, the last counts. Keys without a live session or a readable value are nobody's.
+    /// Of several pairs with one key, the last counts.
     pub fn new(id: &str, pairs: &[Pair]) -> Self {
         let latest: BTreeMap<&str, &Pair> = pairs.iter().map(|pair| (pair.key.as_str(), pair)).collect();
         let leader = latest.get(keys::leader(id).as_str()).map(|pair| Leader {
@@ -91,17 +77,16 @@ impl View {
 
     /// What `owner` is here, whose process locks leader keys with the session `leads` and its other keys with `own`. What former sessions lock is no hold.
     pub fn role(&self, owner: &Owner, [own, leads]: [&str; 2]) -> Role {
-        let is_own = |record: &Record| *record.owner == *owner.0;
         if let Some((leader, session)) = self.locked()
             && session == leads
-            && matches!(&leader.occupant, Occupant::One(record) if is_own(record))
+            && matches!(&leader.occupant, Occupant::One(record) if *record.owner == *owner.0)
         {
             return Role::Holder {
                 index: leader.index,
                 group: None,
             };
         }
-        if let Some(reader) = self.readers.iter().find(|entry| is_own(&entry.record)) {
+        if let Some(reader) = self.readers.position(owner).map(|at| &self.readers[at]) {
             let index = reader.index;
             let group = self.group().map(str::to_owned);
             return if group.is_some() && reader.session == own {
@@ -110,7 +95,7 @@ impl View {
                 Role::Stray { index }
             };
         }
-        match self.queue.iter().position(|entry| is_own(&entry.record)) {
+        match self.queue.position(owner) {
             Some(place) => Role::Waiter { place },
             None => Role::Nobody,
         }
@@ -202,17 +187,21 @@ impl View {
     /// The nearest waiter that an ask at `place`, or a newcomer, has to let go first. Readers do not wait for each other, but for one with a longer
     /// time to live: it may have to move the leader key, for which that must stand still.
     pub fn before(&self, ask: &Ask, place: Option<usize>) -> Option<&Entry> {
-        let is_like = |other: &Record| other.info.mode == Mode::Shared && !other.outlasts(ask.lease.terms.ttl);
-        let mut ahead = self.queue[..place.unwrap_or(self.queue.len())].iter();
-        ahead.rfind(|other| ask.mode == Mode::Exclusive || !is_like(&other.record))
+        let end = place.unwrap_or(self.queue.len());
+        let before = match ask.mode {
+            Mode::Exclusive => end.checked_sub(1),
+            Mode::Shared => self.queue.last_above(ask.lease.terms.ttl, end),
+        };
+        self.queue.get(before?)
     }
 
     /// Who holds the lock, as far as they say.
-    pub fn holders(&self) -> Vec<&Record> {
-        match self.locked().map(|(leader, _)| &leader.occupant) {
-            Some(Occupant::One(record)) => vec![record],
-            _ => self.readers.iter().map(|reader| &reader.record).collect(),
-        }
+    pub fn holders(&self) -> impl Iterator<Item = &Record> {
+        let (one, readers) = match self.locked().map(|(leader, _)| &leader.occupant) {
+            Some(Occupant::One(record)) => (Some(&**record), &[][..]),
+            _ => (None, &*self.readers),
+        };
+        one.into_iter().chain(readers.iter().map(|reader| &reader.record))
     }
 
     /// Gives the lock to `record`: its leader key, which is unlocked by then, to `session`, and to a reader a key of its own, locked by `own`.
@@ -235,14 +224,16 @@ impl View {
     }
 
     /// Those that wait for the ask at `place`.
-    pub fn behind(&self, place: usize) -> Vec<Entry> {
-        self.queue.iter().skip(place + 1).cloned().collect()
+    pub fn behind(&self, place: usize) -> &[Entry] {
+        self.queue.get(place + 1..).unwrap_or_default()
     }
 
-    /// Those that the ask at `place` waits for, the nearest first.
-    pub fn ahead_of(&self, place: usize) -> Vec<&Record> {
+    /// Those that the ask at `place` waits for, the nearest first. A process has one writer in line at most, but any number of readers: each of those
+    /// gets only the nearest.
+    pub fn ahead_of(&self, mode: Mode, place: usize) -> impl Iterator<Item = &Record> {
+        let most = if mode == Mode::Shared { NEAREST } else { usize::MAX };
         let before = self.queue.iter().take(place).rev().map(|before| &before.record);
-        before.chain(self.holders()).collect()
+        before.take(most).chain(self.holders().take(most))
     }
 
     /// The reader whose session locks the leader key when `leaving` goes: that with the longest time to live, since the others renew it in time
@@ -266,22 +257,9 @@ impl View {
     }
 }
 
-fn entries(latest: &BTreeMap<&str, &Pair>, prefix: &str) -> Vec<Entry> {
-    let mut found: Vec<Entry> = latest
-        .range(prefix..)
-        .take_while(|(key, _)| key.starts_with(prefix))
-        .filter_map(|(_, pair)| {
-            Some(Entry {
-                key: pair.key.clone(),
-                index: pair.modify_index,
-                session: pair.session()?.to_owned(),
-                record: Record::parse(&pair.value())?,
-                created: pair.create_index,
-            })
-        })
-        .collect();
-    found.sort_by_key(|entry| entry.created);
-    found
+fn entries(latest: &BTreeMap<&str, &Pair>, prefix: &str) -> Entries {
+    let below = latest.range(prefix..).take_while(|(key, _)| key.starts_with(prefix));
+    below.filter_map(|(_, pair)| Entry::new(pair)).collect()
 }
 
 #[cfg(test)]

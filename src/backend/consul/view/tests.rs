@@ -93,9 +93,36 @@ fn a_reader_waits_for_the_nearest_writer_and_for_no_reader() {
         View::new("x", &[room, places[0].clone()]).step(&me, None),
         Step::Enqueue
     );
-    let mut lasting = View::new("x", &places[..1]);
-    lasting.queue[0].record.ttl = 10_001;
-    assert_eq!(lasting.step(&me, None), Step::Enqueue);
+}
+
+#[test]
+fn a_reader_waits_for_the_nearest_reader_with_a_longer_time_to_live() {
+    let ttls = [10_000, 30_000, 10_001, 10_000, 5_000, 10_000];
+    let waiter = |(ttl, index): (u64, u64)| {
+        let value = keys::to_bytes(&record(&index.to_string(), Mode::Shared, ttl));
+        pair(
+            keys::place("x", &Owner(index.to_string().into())),
+            &value,
+            Some("own"),
+            index,
+        )
+    };
+    let view = View::new("x", &Vec::from_iter(ttls.into_iter().zip(0..).map(waiter)));
+    let before = |place| view.before(&ask("me", Mode::Shared), place).map(|entry| entry.index);
+    let places = [Some(0), Some(1), Some(2), Some(3), Some(5), None];
+    assert_eq!(places.map(before), [None, None, Some(1), Some(2), Some(2), Some(2)]);
+}
+
+#[test]
+fn a_reader_looks_after_the_holder_and_few_of_a_long_queue() {
+    let holder = leader(&value("h", Mode::Exclusive), Some("leads"));
+    let places = (6..1006).map(|index| place(&index.to_string(), Mode::Shared, index));
+    let view = View::new("x", &Vec::from_iter(places.chain([holder])));
+    let ahead = Vec::from_iter(view.ahead_of(Mode::Shared, 999));
+    assert_eq!(
+        (ahead.len(), &*ahead[0].owner, &*ahead[NEAREST].owner),
+        (NEAREST + 1, "1004", "h")
+    );
 }
 
 #[test]
@@ -133,7 +160,7 @@ fn a_writer_waits_for_readers_whose_leader_key_is_unlocked_or_gone() {
         let me = ask("me", Mode::Exclusive);
         assert_eq!(view.step(&me, None), Step::Enqueue);
         assert_eq!(view.step(&me, Some(0)), Step::Await(keys::readers("x")));
-        assert_eq!(view.ahead_of(0)[0].owner, "r");
+        assert_eq!(view.ahead_of(me.mode, 0).next().unwrap().owner, "r");
         assert_eq!(view.step(&ask("s", Mode::Shared), None), Step::Take);
     }
 }
@@ -143,7 +170,11 @@ fn each_waiter_depends_on_those_before_it_and_on_the_holder() {
     let holder = leader(&value("h", Mode::Exclusive), Some("leads"));
     let waiter = |owner: &str, index| place(owner, Mode::Exclusive, index);
     let view = View::new("x", &[holder, waiter("a", 6), waiter("b", 7), waiter("c", 8)]);
-    let owners = |place| -> Vec<_> { view.ahead_of(place).iter().map(|one| one.owner.clone()).collect() };
+    let owners = |place| -> Vec<_> {
+        view.ahead_of(Mode::Exclusive, place)
+            .map(|one| one.owner.clone())
+            .collect()
+    };
     assert_eq!(owners(0), ["h"]);
     assert_eq!(owners(1), ["a", "h"]);
     assert_eq!(owners(2), ["b", "a", "h"]);
@@ -177,7 +208,7 @@ fn whatever_a_server_answers_an_ask_knows_its_next_step() {
                 _ => None,
             };
             let _ = (view.step(ask, place), view.heir(&ask.owner));
-            assert!(view.ahead_of(place.unwrap_or(0)).len() <= pairs.len());
+            assert!(view.ahead_of(ask.mode, place.unwrap_or(0)).count() <= pairs.len());
         }
     });
 }
