@@ -76,7 +76,11 @@ impl Consul {
         sessions: &Rc<Sessions>,
         ops: Vec<Op>,
     ) -> Result<Result<View, Vec<Objection>>, Refusal> {
-        let why = match self.write(trace, ops, false).await.map_err(Error::from)? {
+        // It is never closed.
+        let turn = self.link.taking.acquire().await;
+        let outcome = self.write(trace, ops, false).await;
+        drop(turn);
+        let why = match outcome.map_err(Error::from)? {
             Outcome::Done(pairs) => return Ok(Ok(View::new(&ask.id, &pairs))),
             Outcome::Refused(why) => why,
         };
