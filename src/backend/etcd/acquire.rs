@@ -15,7 +15,7 @@ use super::bundle::Answer;
 use super::fault::Fault;
 use super::keys::{Keys, SHARED, absent, delete, put, value_of};
 use super::lease::Renewal;
-use super::store::{Etcd, Session};
+use super::store::{Etcd, Session, Urgency};
 use super::view::{Contender, Next, View};
 use super::watch::MENDING;
 use crate::backend::{Ask, Attempt, Refusal, Taken};
@@ -42,6 +42,7 @@ struct Asking<'a> {
     /// The last renewal of the readers' common lease.
     common: Option<Renewal>,
     has_waited: bool,
+    urgency: Urgency,
 }
 
 /// The ask has the lock, or there is something new to see.
@@ -60,6 +61,7 @@ impl Etcd {
                 is_hopeful: !self.contention.is_recent(&ask.id),
                 common: None,
                 has_waited: false,
+                urgency: Urgency::InLine,
             };
             let mut over = session.over.subscribe();
             let answer = tokio::select! {
@@ -97,7 +99,7 @@ impl Asking<'_> {
                     Step::Continue(self.look(None).await?)
                 }
                 Next::Await(obstacle) => {
-                    self.has_waited = true;
+                    (self.has_waited, self.urgency) = (true, Urgency::InLine);
                     self.who.ask.waits();
                     self.etcd.contention.see(&self.who.ask.id, obstacle);
                     let key = obstacle.key.clone();
@@ -163,7 +165,9 @@ impl Asking<'_> {
         let txn = Txn::new().when(conditions).and_then(operations).or_else(otherwise);
         // Nobody renews a common lease before the main key is there, so that must not wait for a turn.
         let moves = lease != session.lease && seen.main.as_ref().is_some_and(|main| main.lease != lease);
-        let answer = etcd.take((&ask.id, owner), session.lease, txn, moves).await?;
+        let urgency = if moves { Urgency::Now } else { self.urgency };
+        self.urgency = Urgency::Next;
+        let answer = etcd.take((&ask.id, owner), session.lease, txn, urgency).await?;
         Ok(match answer.response.succeeded() {
             true => self.hold(answer.header.as_ref(), answer.revision(), lease).await?,
             // The same once more, with a place in the queue.
@@ -203,7 +207,9 @@ impl Asking<'_> {
             .when([absent(tombstone)])
             .and_then(take.into_iter().chain(who.reads(None)).collect::<Vec<_>>())
             .or_else(who.reads(None));
-        let answer = etcd.take((&ask.id, &ask.owner), session.lease, txn, false).await?;
+        let answer = etcd
+            .take((&ask.id, &ask.owner), session.lease, txn, Urgency::InLine)
+            .await?;
         self.seen(&answer).await
     }
 

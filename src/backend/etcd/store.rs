@@ -34,6 +34,15 @@ const TAKING: usize = 16;
 /// Gaps for 1.1.2 at a time. Each has a lease, whose end costs newer servers a write to their disk, and they serve nobody meanwhile.
 const GAPS: usize = 32;
 
+/// When a transaction that may take something is sent.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Urgency {
+    InLine,
+    /// It goes by what the refusal of the last one has shown. At the end of a long line that would be out of date again.
+    Next,
+    Now,
+}
+
 pub struct Etcd {
     /// For the tasks that run beside.
     pub me: Weak<Etcd>,
@@ -55,6 +64,8 @@ pub struct Etcd {
     /// The same for what waiters read and watch.
     pub looking: Semaphore,
     taking: Arc<Semaphore>,
+    /// Only the first of those [in line](Urgency::InLine) waits for `taking`.
+    line: Mutex<()>,
     /// The same for releases that put a key under a lease: a waiter's, or a tombstone under our own.
     pub handing: Semaphore,
     /// The same for asks that hold nothing, behind thousands of which no release may wait.
@@ -158,6 +169,7 @@ impl Etcd {
             holds: RefCell::default(),
             beginning: Rc::new(Semaphore::new(BEGINNING)),
             looking: Semaphore::new(LOOKING),
+            line: Mutex::default(),
             taking: Arc::new(Semaphore::new(puts)),
             handing: Semaphore::new(puts),
             withdrawing: Semaphore::new(puts),
@@ -220,9 +232,11 @@ impl Etcd {
         (id, owner): (&Arc<str>, &Owner),
         lease: i64,
         txn: Txn,
-        is_urgent: bool,
+        urgency: Urgency,
     ) -> Result<Answer, Fault> {
-        let turn = OptionFuture::from((!is_urgent).then(|| self.taking.clone().acquire_owned())).await;
+        let head = OptionFuture::from((urgency == Urgency::InLine).then(|| self.line.lock())).await;
+        let turn = OptionFuture::from((urgency != Urgency::Now).then(|| self.taking.clone().acquire_owned())).await;
+        drop(head);
         let is_first = !self.messages.borrow().contains_key(owner);
         let last = self.messages.borrow_mut().entry(owner.clone()).or_default().clone();
         let mut unsure = last.lock_owned().await;
