@@ -12,6 +12,7 @@ use crate::core::time::Moment;
 use crate::error::{Error, Kind, Result};
 use crate::options::RemoteOptions;
 use crate::url::Server;
+use futures_util::future::OptionFuture;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::rc::{Rc, Weak};
@@ -96,6 +97,15 @@ pub struct Trace {
     pub view: RefCell<Option<Rc<View>>>,
     /// Its release is under way, and how that goes says what became of the hold.
     pub leaving: Cell<bool>,
+}
+
+/// What a transaction of an ask is for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Write {
+    Take,
+    Leave,
+    /// It only gives something up, and may share its message with others.
+    LeaveWithOthers,
 }
 
 /// A hold that the server has confirmed.
@@ -219,16 +229,16 @@ impl Consul {
         Ok(())
     }
 
-    /// Sends a transaction of this ask, alone among those of the ask and to its end, whoever waits for it. One that only gives something
-    /// up (`is_release`) may share its message with others.
-    pub async fn write(&self, trace: &Rc<Trace>, ops: Vec<Op>, is_release: bool) -> Result<Outcome, Fault> {
+    /// Sends a transaction of this ask, alone among those of the ask and to its end, whoever waits for it.
+    pub async fn write(&self, trace: &Rc<Trace>, ops: Vec<Op>, kind: Write) -> Result<Outcome, Fault> {
+        let taking = OptionFuture::from((kind == Write::Take).then(|| self.link.taking.clone().acquire_owned())).await;
         let turn = trace.writing.clone().lock_owned().await;
         let (link, doubted) = (self.link.clone(), trace.clone());
         let task = tokio::task::spawn_local(async move {
-            let _turn = turn;
-            let answer = match is_release {
-                true => link.txn_with_others(Lane::Call, ops).await,
-                false => link.txn(Lane::Call, &ops).await,
+            let _turns = (turn, taking);
+            let answer = match kind {
+                Write::LeaveWithOthers => link.txn_with_others(Lane::Call, ops).await,
+                Write::Take | Write::Leave => link.txn(Lane::Call, &ops).await,
             };
             if matches!(&answer, Err(fault) if fault.unanswered) {
                 doubted.doubtful.set(true);

@@ -6,7 +6,7 @@ use super::http::txn::{self, Objection, Op, Outcome};
 use super::keys::{self, Occupant};
 use super::legacy;
 use super::liveness;
-use super::process::{Consul, Trace};
+use super::process::{Consul, Trace, Write};
 use super::session::{self, Sessions};
 use super::view::{Leader, Role, View};
 use crate::backend::{Ask, Owner, Released, Stage};
@@ -72,7 +72,8 @@ impl Consul {
                 self.unlocked.borrow_mut().insert(&ask.id, &view);
                 break;
             }
-            let after = match self.write(&trace, ops, is_known).await? {
+            let kind = if is_known { Write::LeaveWithOthers } else { Write::Leave };
+            let after = match self.write(&trace, ops, kind).await? {
                 Outcome::Done(pairs) => View::new(&ask.id, &pairs),
                 Outcome::Refused(why) => {
                     self.end_remains(&view, &why).await?;
@@ -107,7 +108,10 @@ impl Consul {
         }
         let mut ops = Vec::from(txn::delete(&keys::reader(&ask.id, &ask.owner.0), index));
         ops.push(Op::CheckSession(keys::leader(&ask.id), group));
-        Ok(matches!(self.write(trace, ops, true).await?, Outcome::Done(_)))
+        Ok(matches!(
+            self.write(trace, ops, Write::LeaveWithOthers).await?,
+            Outcome::Done(_)
+        ))
     }
 
     /// The `most` latest other readers of this lock in this process: of those that stay, or of those that are on their way out.

@@ -7,7 +7,7 @@ use super::keys;
 use super::view::View;
 use crate::backend::Owner;
 use crate::error::Result;
-use futures_util::future::{FutureExt, LocalBoxFuture, Shared};
+use futures_util::future::{FutureExt, LocalBoxFuture, Shared, WeakShared};
 use reqwest::Method;
 use std::cell::{Cell, RefCell};
 use std::collections::{HashMap, HashSet};
@@ -23,7 +23,7 @@ const BEHIND: Duration = Duration::from_secs(1);
 /// With more waiters and readers than this, a transaction does not bring them all along.
 const CROWD: usize = 16;
 
-type Read = Shared<LocalBoxFuture<'static, Result<Rc<Seen>>>>;
+type Read = LocalBoxFuture<'static, Result<Rc<Seen>>>;
 
 /// Those of the locks that somebody is asking for, leaving or reading.
 #[derive(Default)]
@@ -36,8 +36,8 @@ pub struct Sight {
     /// Reads are numbered. This many have begun, and up to this one they are known to be out of date.
     begun: Cell<u64>,
     outdated: Cell<u64>,
-    /// The read that has not begun yet, or else the last one.
-    next: RefCell<Option<(u64, Read)>>,
+    /// The read that has not begun yet, or else the last one. It ends when nobody waits for it: thousands of those would stand before all other calls.
+    next: RefCell<Option<(u64, WeakShared<Read>)>>,
     answered: RefCell<Option<(u64, Rc<Seen>)>>,
     pub turns: Semaphore,
 }
@@ -109,22 +109,23 @@ impl Sight {
         if let Some((_, seen)) = self.answered.borrow().clone().filter(|(number, _)| *number > since) {
             return Ok(seen);
         }
-        let read = match self.next.take() {
+        let next = self
+            .next
+            .take()
+            .and_then(|(number, read)| Some((number, read.upgrade()?)));
+        let (number, read) = match next {
             Some((number, read)) if number > since => (number, read),
             last => {
                 let number = self.begun.get() + 1;
                 let read = self.clone().read(number, last.map(|(_, read)| read));
-                let read = read.boxed_local().shared();
-                // To the end, whoever waits for it: the next one waits for that.
-                tokio::task::spawn_local(read.clone());
-                (number, read)
+                (number, read.boxed_local().shared())
             }
         };
-        self.next.replace(Some(read.clone()));
-        read.1.await
+        self.next.replace(read.downgrade().map(|read| (number, read)));
+        read.await
     }
 
-    async fn read(self: Rc<Self>, number: u64, last: Option<Read>) -> Result<Rc<Seen>> {
+    async fn read(self: Rc<Self>, number: u64, last: Option<Shared<Read>>) -> Result<Rc<Seen>> {
         if let Some(last) = last {
             let _ = tokio::time::timeout(BEHIND, last).await;
         }

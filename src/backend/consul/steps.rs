@@ -5,7 +5,7 @@ use super::http::Lane;
 use super::http::txn::{self, Objection, Op, Outcome, Pair};
 use super::keys;
 use super::liveness;
-use super::process::{Consul, Hold, Trace};
+use super::process::{Consul, Hold, Trace, Write};
 use super::session::{self, Sessions};
 use super::view::View;
 use crate::backend::{Ask, Refusal, Taken};
@@ -76,11 +76,7 @@ impl Consul {
         sessions: &Rc<Sessions>,
         ops: Vec<Op>,
     ) -> Result<Result<View, Vec<Objection>>, Refusal> {
-        // It is never closed.
-        let turn = self.link.taking.acquire().await;
-        let outcome = self.write(trace, ops, false).await;
-        drop(turn);
-        let why = match outcome.map_err(Error::from)? {
+        let why = match self.write(trace, ops, Write::Take).await.map_err(Error::from)? {
             Outcome::Done(pairs) => return Ok(Ok(View::new(&ask.id, &pairs))),
             Outcome::Refused(why) => why,
         };

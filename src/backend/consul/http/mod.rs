@@ -77,7 +77,7 @@ pub struct Link {
     /// Tries that have begun. Each needs several requests within its time, so the others wait here, before that time begins.
     pub tries: Semaphore,
     /// Transactions that may take something. The others wait here, so that no release waits behind thousands of them.
-    pub taking: Semaphore,
+    pub taking: Arc<Semaphore>,
     /// The blocking queries of those who wait, by their paths.
     queries: RefCell<HashMap<String, Rc<Query>>>,
     /// How long a blocking query takes at most.
@@ -120,7 +120,7 @@ impl Link {
             calls: Turns::new(CALLS),
             waits: Turns::new(WAITS),
             tries: Semaphore::new(2 * CALLS),
-            taking: Semaphore::new(CALLS),
+            taking: Arc::new(Semaphore::new(CALLS)),
             queries: RefCell::default(),
             read_wait: server.options.read_wait,
             releases: Batch::new(CALLS / 2),
