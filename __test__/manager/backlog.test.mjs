@@ -70,3 +70,23 @@ test("etcd: with a password, a reader whose view was out of date does not go to 
     await Promise.all([ writer.close(), readers.close() ])
     assert.ok(sent < asked.length, `${sent} transactions until ten were in`)
 })
+
+test("consul: a release does not wait for the reads of new calls", async (t) => {
+    const server = await consul(t, { params: { ttl: 600, connect_timeout: 120 } })
+    let reads = 0, readsBefore, letThrough
+    const held = new Promise((resolve) => { letThrough = resolve })
+    const port = await startFront(t, server, () => {}, (body, url) => {
+        if (body.includes("/kept/") && body.includes("unlock"))
+            readsBefore ??= reads
+        return url.includes("/backlog") ? (reads++, held) : undefined
+    })
+    const manager = new LockManager(server.url("", {}, port))
+    const lock = await manager.lock("kept")
+    const calls = Array.from({ length: COUNT }, (_, at) => manager.withLock(`backlog${at}`, () => {}))
+    await waitFor(() => reads > 0, { what: "the first read" })
+    const released = lock.release()
+    letThrough()
+    await Promise.all([ released, ...calls ])
+    await manager.close()
+    assert.ok(readsBefore < COUNT / 2, `${readsBefore} reads came first`)
+})

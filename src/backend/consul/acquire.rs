@@ -101,7 +101,7 @@ impl<'a> Asking<'a> {
         let since = since.unwrap_or(sight.now());
         let (view, is_stolen) = match self.known.take() {
             Some(known) => (Rc::new(known), false),
-            None => sight.look(&ask.owner, since).await?,
+            None => sight.look(&ask.owner, since, true).await?,
         };
         // Their holds were ended then, and this one would be dated by the next sessions.
         if sessions.ended.get() {

@@ -50,7 +50,7 @@ impl Consul {
                     for other in self.other_readers(ask, true, usize::MAX) {
                         self.settle(&other, &sessions).await?;
                     }
-                    sight.look(&ask.owner, sight.now()).await?
+                    sight.look(&ask.owner, sight.now(), false).await?
                 }
             };
             let is_outrun = in_vain >= OUTRUN;

@@ -7,7 +7,7 @@ use super::keys;
 use super::view::View;
 use crate::backend::Owner;
 use crate::error::Result;
-use futures_util::future::{FutureExt, LocalBoxFuture, Shared, WeakShared};
+use futures_util::future::{FutureExt, LocalBoxFuture, OptionFuture, Shared, WeakShared};
 use reqwest::Method;
 use std::cell::{Cell, RefCell};
 use std::collections::{HashMap, HashSet};
@@ -94,17 +94,18 @@ impl Sight {
 
     /// The lock as it is now.
     pub async fn view(self: &Rc<Self>) -> Result<Rc<View>> {
-        Ok(self.seen(self.now()).await?.view.clone())
+        Ok(self.seen(self.now(), false).await?.view.clone())
     }
 
-    /// The lock as it was at some time after `since`, and whether a thief had left `owner` a note.
-    pub async fn look(self: &Rc<Self>, owner: &Owner, since: Mark) -> Result<(Rc<View>, bool)> {
-        let seen = self.seen(since).await?;
+    /// The lock as it was at some time after `since`, and whether a thief had left `owner` a note. To take it, the read waits in the same line as the
+    /// transactions: if it went ahead of them, new calls could use up all connections, and none would be granted.
+    pub async fn look(self: &Rc<Self>, owner: &Owner, since: Mark, to_take: bool) -> Result<(Rc<View>, bool)> {
+        let seen = self.seen(since, to_take).await?;
         let is_stolen = seen.notes.contains(&keys::stolen(&self.id, &owner.0));
         Ok((seen.view.clone(), is_stolen))
     }
 
-    async fn seen(self: &Rc<Self>, since: Mark) -> Result<Rc<Seen>> {
+    async fn seen(self: &Rc<Self>, since: Mark, to_take: bool) -> Result<Rc<Seen>> {
         let since = since.0.max(self.outdated.get());
         if let Some((_, seen)) = self.answered.borrow().clone().filter(|(number, _)| *number > since) {
             return Ok(seen);
@@ -117,7 +118,7 @@ impl Sight {
             Some((number, read)) if number > since => (number, read),
             last => {
                 let number = self.begun.get() + 1;
-                let read = self.clone().read(number, last.map(|(_, read)| read));
+                let read = self.clone().read(number, last.map(|(_, read)| read), to_take);
                 (number, read.boxed_local().shared())
             }
         };
@@ -125,11 +126,12 @@ impl Sight {
         read.await
     }
 
-    async fn read(self: Rc<Self>, number: u64, last: Option<Shared<Read>>) -> Result<Rc<Seen>> {
+    async fn read(self: Rc<Self>, number: u64, last: Option<Shared<Read>>, to_take: bool) -> Result<Rc<Seen>> {
         if let Some(last) = last {
             let _ = tokio::time::timeout(BEHIND, last).await;
         }
         self.begun.set(number);
+        let _turn = OptionFuture::from(to_take.then(|| self.link.taking.acquire())).await;
         let path = keys::path(&keys::folder(&self.id));
         let reply = self.link.request(Lane::Call, Method::GET, &path, Vec::new()).await?;
         let pairs = self.link.pairs(&reply)?;

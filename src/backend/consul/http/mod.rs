@@ -76,7 +76,7 @@ pub struct Link {
     waits: Rc<Turns>,
     /// Tries that have begun. Each needs several requests within its time, so the others wait here, before that time begins.
     pub tries: Semaphore,
-    /// Transactions that may take something. The others wait here, so that no release waits behind thousands of them.
+    /// Reads and transactions of those who want a lock. The others wait here, so that no release waits behind thousands of them.
     pub taking: Arc<Semaphore>,
     /// The blocking queries of those who wait, by their paths.
     queries: RefCell<HashMap<String, Rc<Query>>>,
