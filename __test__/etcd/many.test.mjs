@@ -57,6 +57,7 @@ test("a server that takes few operations in one transaction", async (t) => {
     const mutexes = await openAll(server)
     for (let round = 0; round < 5; round++)
         await releaseAll(await lockAll(mutexes))
+    await releaseAll(await Promise.all(mutexes.map((mutex) => mutex.lock({ shared: true }))))
     await closeAll(mutexes)
     await noLeftovers(server, IN_TIME)
 })

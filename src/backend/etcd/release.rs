@@ -60,8 +60,9 @@ impl Etcd {
             held = Some(begun.since(hold.since));
             revision = Some(hold.revision);
         }
-        let is_crowded = self.holds.borrow().len() > CROWD;
-        let leaving = Leaving::of(ask, &value_of(ask, &self.context.identity), is_crowded);
+        let mut is_crowded = self.holds.borrow().len() > CROWD;
+        let value = value_of(ask, &self.context.identity);
+        let mut leaving = Leaving::of(ask, &value, is_crowded);
         let mut heir = successor.map_or(Heir::Nobody, Heir::Waiter);
         let mut in_vain = 0;
         let (mut has_left, full) = loop {
@@ -102,6 +103,11 @@ impl Etcd {
                 }
                 // Newer servers want rights on all keys of a lease, and the waiter may have other locks. It takes this one itself then.
                 Err(Fault::Forbidden(_)) if heir.spare_lease() => continue,
+                // A server that takes only few operations at a time.
+                Err(Fault::TooMuch(_)) if std::mem::take(&mut is_crowded) => {
+                    leaving = Leaving::of(ask, &value, false);
+                    continue;
+                }
                 other => other?,
             };
             // The tombstone that a full server does not take is for the next try.
