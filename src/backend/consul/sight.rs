@@ -7,7 +7,7 @@ use super::keys;
 use super::view::View;
 use crate::backend::Owner;
 use crate::error::Result;
-use futures_util::future::{FutureExt, LocalBoxFuture, OptionFuture, Shared, WeakShared};
+use futures_util::future::{FutureExt, LocalBoxFuture, Shared, WeakShared};
 use reqwest::Method;
 use std::cell::{Cell, RefCell};
 use std::collections::{HashMap, HashSet};
@@ -36,8 +36,10 @@ pub struct Sight {
     /// Reads are numbered. This many have begun, and up to this one they are known to be out of date.
     begun: Cell<u64>,
     outdated: Cell<u64>,
-    /// The read that has not begun yet, or else the last one. It ends when nobody waits for it: thousands of those would stand before all other calls.
+    /// The read that has not begun yet, or else the last one. It leaves the line when nobody waits for it: thousands of those would stand before all other calls.
     next: RefCell<Option<(u64, WeakShared<Read>)>>,
+    /// Somebody who leaves or only asks waits for the read that has not begun yet.
+    is_urgent: Cell<bool>,
     answered: RefCell<Option<(u64, Rc<Seen>)>>,
     pub turns: Semaphore,
 }
@@ -62,6 +64,7 @@ impl Sights {
                 begun: Cell::new(0),
                 outdated: Cell::new(0),
                 next: RefCell::default(),
+                is_urgent: Cell::new(false),
                 answered: RefCell::default(),
                 turns: Semaphore::new(TURNS),
             });
@@ -118,22 +121,30 @@ impl Sight {
             Some((number, read)) if number > since => (number, read),
             last => {
                 let number = self.begun.get() + 1;
-                let read = self.clone().read(number, last.map(|(_, read)| read), to_take);
+                let read = self.clone().read(number, last.map(|(_, read)| read));
                 (number, read.boxed_local().shared())
             }
         };
+        self.is_urgent.set(self.is_urgent.get() || !to_take);
         self.next.replace(read.downgrade().map(|read| (number, read)));
         read.await
     }
 
-    async fn read(self: Rc<Self>, number: u64, last: Option<Shared<Read>>, to_take: bool) -> Result<Rc<Seen>> {
+    async fn read(self: Rc<Self>, number: u64, last: Option<Shared<Read>>) -> Result<Rc<Seen>> {
         if let Some(last) = last {
             let _ = tokio::time::timeout(BEHIND, last).await;
         }
         self.begun.set(number);
-        let _turn = OptionFuture::from(to_take.then(|| self.link.taking.acquire())).await;
-        let path = keys::path(&keys::folder(&self.id));
-        let reply = self.link.request(Lane::Call, Method::GET, &path, Vec::new()).await?;
+        let (link, path) = (self.link.clone(), keys::path(&keys::folder(&self.id)));
+        let request = async move { link.request(Lane::Call, Method::GET, &path, Vec::new()).await };
+        let reply = if self.is_urgent.take() {
+            request.await?
+        } else {
+            let turn = self.link.taking.clone().acquire_owned().await;
+            // From here on to its end, whoever waits for it: Consul counts the connection until it has answered.
+            let sent = tokio::task::spawn_local(request.inspect(|_| drop(turn)));
+            sent.await.map_err(|_| self.link.closed())??
+        };
         let pairs = self.link.pairs(&reply)?;
         let mut view = View::new(&self.id, &pairs);
         // Only the reply's index counts deletions. A blocking query from an older one would return at once.
