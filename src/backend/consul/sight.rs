@@ -7,7 +7,7 @@ use super::keys;
 use super::view::View;
 use crate::backend::Owner;
 use crate::error::Result;
-use futures_util::future::{FutureExt, LocalBoxFuture, Shared, WeakShared};
+use futures_util::future::{FutureExt, LocalBoxFuture, OptionFuture, Shared, WeakShared};
 use reqwest::Method;
 use std::cell::{Cell, RefCell};
 use std::collections::{HashMap, HashSet};
@@ -135,16 +135,10 @@ impl Sight {
             let _ = tokio::time::timeout(BEHIND, last).await;
         }
         self.begun.set(number);
-        let (link, path) = (self.link.clone(), keys::path(&keys::folder(&self.id)));
-        let request = async move { link.request(Lane::Call, Method::GET, &path, Vec::new()).await };
-        let reply = if self.is_urgent.take() {
-            request.await?
-        } else {
-            let turn = self.link.taking.clone().acquire_owned().await;
-            // From here on to its end, whoever waits for it: Consul counts the connection until it has answered.
-            let sent = tokio::task::spawn_local(request.inspect(|_| drop(turn)));
-            sent.await.map_err(|_| self.link.closed())??
-        };
+        let turn = OptionFuture::from((!self.is_urgent.take()).then(|| self.link.taking.acquire())).await;
+        let path = keys::path(&keys::folder(&self.id));
+        let reply = self.link.request(Lane::Call, Method::GET, &path, Vec::new()).await?;
+        drop(turn);
         let pairs = self.link.pairs(&reply)?;
         let mut view = View::new(&self.id, &pairs);
         // Only the reply's index counts deletions. A blocking query from an older one would return at once.

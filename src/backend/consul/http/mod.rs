@@ -209,7 +209,7 @@ impl Link {
         let path = format!("{path}&index={}&wait={}ms", index.max(1), wait.as_millis().max(1));
         // The server adds up to a sixteenth, so that not all clients come back at once.
         let limit = wait + wait / 16 + self.patience;
-        let way = Way::new(self.brief.borrow().clone(), None);
+        let way = Way::new(self.brief.borrow().clone(), None, None);
         self.exchange(&way, Method::GET, &path, Vec::new(), limit).await
     }
 
