@@ -104,7 +104,8 @@ pub fn sort(error: &etcd_client::Error, peer: &str, credentials: &Credentials) -
         Code::InvalidArgument if says("too many operations") || says("request is too large") => too_much(peer, text),
         // What the gRPC library says of an answer.
         Code::OutOfRange if says("message length too large") => too_much(peer, text),
-        Code::ResourceExhausted if says("too many requests") => unreachable(peer, text),
+        // Version 3.4 has no code for that.
+        _ if says("too many requests") => unreachable(peer, text),
         Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::Aborted => unreachable(peer, reason()),
         Code::Unknown | Code::Internal if is_passing(text) || !text.starts_with("etcdserver:") => {
             unreachable(peer, reason())

@@ -43,6 +43,7 @@ mod session;
 mod store;
 #[cfg(test)]
 mod tests;
+mod turns;
 mod view;
 mod watch;
 

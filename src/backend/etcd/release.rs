@@ -6,12 +6,12 @@ use super::keys::{Keys, Pair, SHARED, delete, is_thiefs, mode_of, present, put, 
 use super::lease::Purpose;
 use super::legacy;
 use super::store::{Etcd, NewLease};
+use super::turns::Urgency;
 use crate::backend::{Ask, Attempt, Released};
 use crate::clock;
 use crate::core::mode::Mode;
 use crate::error::Error;
 use etcd_client::{Compare, GetOptions, KeyValue, Txn, TxnOp, TxnOpResponse};
-use futures_util::future::OptionFuture;
 use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
@@ -78,11 +78,11 @@ impl Etcd {
             let harmful = unsure.filter(|lease| self.current().is_some_and(|session| session.lease == *lease));
             let puts = harmful.is_some() || matches!(heir, Heir::Waiter(_));
             let turns = if revision.is_some() {
-                &self.handing
+                &self.releasing
             } else {
                 &self.withdrawing
             };
-            let turn = OptionFuture::from(puts.then(|| turns.acquire())).await;
+            let turn = turns.turn(&ask.id, puts, Urgency::InLine).await;
             let (answer, again) = self.send(&ask.id, || leaving.txn(&heir, harmful)).await;
             drop(turn);
             // Also if the last message was refused: one before it may have freed the lock.

@@ -8,13 +8,14 @@ use super::lease::{Purpose, Renewal, grant, revoke, whole_seconds};
 use super::legacy::Contention;
 use super::link::Link;
 use super::login::Connection;
+use super::turns::{Turns, Urgency};
 use super::watch::Hub;
 use crate::backend::{Ask, Background, Context, Owner};
 use crate::clock;
 use crate::core::time::Moment;
 use crate::url::Server;
 use etcd_client::{GetOptions, GetResponse, Txn, TxnResponse};
-use futures_util::future::{LocalBoxFuture, OptionFuture};
+use futures_util::future::LocalBoxFuture;
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::{Rc, Weak};
@@ -29,19 +30,8 @@ const HOLDS_PER_READ: usize = 60;
 const BEGINNING: usize = 20;
 /// Waiters that read, or begin to watch, at a time.
 const LOOKING: usize = 256;
-/// Transactions of a user that may take something, at a time. For each, newer servers check the rights on all keys of the lease, and serve nobody meanwhile.
-const TAKING: usize = 16;
 /// Gaps for 1.1.2 at a time. Each has a lease, whose end costs newer servers a write to their disk, and they serve nobody meanwhile.
 const GAPS: usize = 32;
-
-/// When a transaction that may take something is sent.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Urgency {
-    InLine,
-    /// It goes by what the refusal of the last one has shown. At the end of a long line that would be out of date again.
-    Next,
-    Now,
-}
 
 pub struct Etcd {
     /// For the tasks that run beside.
@@ -63,13 +53,10 @@ pub struct Etcd {
     pub beginning: Rc<Semaphore>,
     /// The same for what waiters read and watch.
     pub looking: Semaphore,
-    taking: Arc<Semaphore>,
-    /// Only the first of those [in line](Urgency::InLine) waits for `taking`.
-    line: Mutex<()>,
-    /// The same for releases that put a key under a lease: a waiter's, or a tombstone under our own.
-    pub handing: Semaphore,
-    /// The same for asks that hold nothing, behind thousands of which no release may wait.
-    pub withdrawing: Semaphore,
+    taking: Turns,
+    pub releasing: Turns,
+    /// For asks that hold nothing, behind thousands of which no release may wait.
+    pub withdrawing: Turns,
     pub gaps: Arc<Semaphore>,
     pub messages: RefCell<HashMap<Owner, LastMessage>>,
     /// Leases that it keeps alive together with others.
@@ -146,7 +133,6 @@ impl Etcd {
         let ttl = Duration::from_secs(whole_seconds(server.options.ttl).unsigned_abs());
         let patience = server.options.patience();
         let has_user = bundle::has_user(server);
-        let puts = if has_user { TAKING } else { Semaphore::MAX_PERMITS };
         // A quarter of its time may be too little to connect and log in, and the next renewal goes on at the next address.
         let renewer = Link::new(server, patience.min(ttl / 3), 1, None, None);
         Rc::new_cyclic(|me| Etcd {
@@ -169,10 +155,9 @@ impl Etcd {
             holds: RefCell::default(),
             beginning: Rc::new(Semaphore::new(BEGINNING)),
             looking: Semaphore::new(LOOKING),
-            line: Mutex::default(),
-            taking: Arc::new(Semaphore::new(puts)),
-            handing: Semaphore::new(puts),
-            withdrawing: Semaphore::new(puts),
+            taking: Turns::new(has_user),
+            releasing: Turns::new(has_user),
+            withdrawing: Turns::new(has_user),
             gaps: Arc::new(Semaphore::new(GAPS)),
             messages: RefCell::default(),
             commons: Mutex::default(),
@@ -234,9 +219,7 @@ impl Etcd {
         txn: Txn,
         urgency: Urgency,
     ) -> Result<Answer, Fault> {
-        let head = OptionFuture::from((urgency == Urgency::InLine).then(|| self.line.lock())).await;
-        let turn = OptionFuture::from((urgency != Urgency::Now).then(|| self.taking.clone().acquire_owned())).await;
-        drop(head);
+        let turn = self.taking.turn(id, true, urgency).await;
         let is_first = !self.messages.borrow().contains_key(owner);
         let last = self.messages.borrow_mut().entry(owner.clone()).or_default().clone();
         let mut unsure = last.lock_owned().await;
