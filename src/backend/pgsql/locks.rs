@@ -222,6 +222,11 @@ impl Locks {
             other.gone().await;
         }
         claim.moves_to(Some(&main));
+        let turn = main.tries.acquire().await;
+        if claim.state() == State::Ending {
+            claim.moves_to(None);
+            return Err(withdrawn());
+        }
         let call = |verb| main.call(verb, claim.mode, claim.key, None);
         let tried = uncancelled(async |again| {
             if again {
@@ -231,6 +236,7 @@ impl Locks {
             call(Verb::Try).await
         });
         let tried = tried.await;
+        drop(turn);
         if matches!(tried, Ok(true)) && main.is_open() {
             return Ok(true);
         }

@@ -14,7 +14,7 @@ use crate::core::mode::Mode;
 use crate::core::time::Moment;
 use crate::error::{Error, Kind, Result};
 use crate::url::Address;
-use futures_util::future::{OptionFuture, join_all, try_join_all};
+use futures_util::future::{join_all, try_join_all};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::future::poll_fn;
 use std::pin::pin;
@@ -56,7 +56,7 @@ pub struct Session {
     client: RefCell<Option<Rc<Client>>>,
     came: Came,
     /// Further tries wait here. In line for the window, thousands would take their locks before one is given back, and fill the server's table.
-    tries: Semaphore,
+    pub tries: Semaphore,
     window: Semaphore,
     /// What a statement takes of it: all, after one was cancelled. While a catalog is locked each keeps the heartbeats waiting, and is repeated.
     share: Cell<u32>,
@@ -197,8 +197,7 @@ impl Session {
     /// Executes a statement about the lock `key`, prepared at its first use. `pid` is for those that are about a session as well.
     pub async fn call(&self, verb: Verb, mode: Mode, key: Key, pid: Option<i32>) -> Result<bool, Fault> {
         let shape = key.shape();
-        // Neither is ever closed.
-        let _try = OptionFuture::from((verb == Verb::Try).then(|| self.tries.acquire())).await;
+        // It is never closed.
         let _turn = self.window.acquire_many(self.share.get()).await;
         let mut parameters: Vec<Parameter<'_>> = match &key {
             Key::Big(n) => vec![(n, Type::INT8)],
