@@ -1,6 +1,7 @@
 // A backlog of calls, as after an outage, on the servers that a process asks only a few things at a time.
 import assert from "node:assert/strict"
 import { test } from "node:test"
+import { setTimeout } from "node:timers/promises"
 import { LockManager, Mutex } from "../../index.mjs"
 import { startFront } from "../consul/front.mjs"
 import { opened, pending } from "../support/contenders.mjs"
@@ -89,4 +90,71 @@ test("consul: a release does not wait for the reads of new calls", async (t) => 
     await Promise.all([ released, ...calls ])
     await manager.close()
     assert.ok(readsBefore < COUNT / 2, `${readsBefore} reads came first`)
+})
+
+test("consul: waiters that give up while the server is silent do not each leave it a request, which it would count as a connection", async (t) => {
+    const LIMIT = 3000, AT_A_TIME = 8
+    const server = await consul(t, { params: { ttl: 600, connect_timeout: 120 } })
+    let frozen, thaw, reads = 0
+    const port = await startFront(t, server, () => {}, (_, url) => frozen && !url.includes("index=") ? (reads++, frozen) : undefined)
+    const [ holder, waiters ] = [ new LockManager(server.url("")), new LockManager(server.url("", { connect_timeout: LIMIT / 1000 }, port)) ]
+    const names = Array.from({ length: 200 }, (_, at) => `backlog${at}`)
+    const lock = await holder.lock(names)
+    const aborts = names.map(() => new AbortController())
+    const calls = Promise.allSettled(aborts.map(({ signal }, at) => waiters.lock(names[at], { signal })))
+    await waitFor(async () => (await holder.query()).pending.length === names.length, { timeout: 60_000, what: "all to wait" })
+    frozen = new Promise((resolve) => { thaw = resolve })
+    const start = performance.now(), passed = () => performance.now() - start
+    await waitFor(() => (aborts.pop()?.abort(), aborts.length === 0 && passed() > 2 * LIMIT), { timeout: 60_000, every: 10 })
+    // Each that has left may take all its time, and be sent again on another connection.
+    const [ sent, most ] = [ reads, 2 * AT_A_TIME * Math.ceil(passed() / LIMIT) ]
+    frozen = thaw()
+    await calls
+    await lock.release()
+    await Promise.all([ holder.close(), waiters.close() ])
+    assert.ok(sent <= most, `${sent} reads`)
+})
+
+test("consul: a release does not wait for the read of a new call for the same lock", async (t) => {
+    const server = await consul(t, { params: { ttl: 600, connect_timeout: 120 } })
+    let reads = 0, latency = 200
+    const port = await startFront(t, server, () => {}, (_, url) => url.includes("/backlog") ? (reads++, setTimeout(latency)) : undefined)
+    const manager = new LockManager(server.url("", {}, port))
+    const [ first, second ] = [ await manager.lock("kept", { shared: true }), await manager.lock("kept", { shared: true }) ]
+    await first.release()
+    const other = new LockManager(server.url("")), written = other.withLock("kept", () => {})
+    await waitFor(async () => (await other.query()).pending.length === 1, { what: "the writer to wait" })
+    const calls = Array.from({ length: COUNT }, (_, at) => manager.withLock(`backlog${at}`, () => {}))
+    for (let count = 0; count < 4; count++) {
+        const before = reads
+        await waitFor(() => reads > before + 8, { what: "some reads" })
+        calls.push(manager.withLock("kept", { shared: true }, () => {}))
+    }
+    await second.release()
+    const readsBefore = reads
+    latency = 0
+    await Promise.all([ written, ...calls ])
+    await Promise.all([ manager.close(), other.close() ])
+    assert.ok(readsBefore < COUNT / 2, `${readsBefore} reads came first`)
+})
+
+test("postgres: calls that were given up in line are not sent", async (t) => {
+    const server = await postgres(t, { params: { ttl: 600, connect_timeout: 120 } })
+    const proxy = await startProxy(server, t)
+    const manager = new LockManager(server.url("", {}, proxy.port))
+    const sentFor = async (work) => {
+        const before = proxy.bytes.requests
+        await work()
+        return proxy.bytes.requests - before
+    }
+    const names = Array.from({ length: COUNT }, (_, at) => `backlog${at}`)
+    const served = await sentFor(() => Promise.all(names.map((name) => manager.withLock(name, () => {}))))
+    proxy.delay(200)
+    const givenUp = await sentFor(async () => {
+        await Promise.allSettled(names.map((name) => manager.withLock(name, { timeout: 100 }, () => {})))
+        proxy.delay(0)
+        await manager.withLock("next", () => {})
+    })
+    await manager.close()
+    assert.ok(givenUp < served / 2, `${givenUp} of ${served} bytes`)
 })
