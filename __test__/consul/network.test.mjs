@@ -10,6 +10,7 @@ import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { consul } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
+import { startFront } from "./front.mjs"
 
 watchLeaks()
 
@@ -78,3 +79,26 @@ for (const [ status, body ] of [ [ 500, "" ], [ 404, "404 page not found" ], [ 3
         await mutex.withLock({ timeout: 60_000 }, () => {})
         await mutex.close()
     })
+
+test("behind a balancer, a process leaves an agent that fails only after each call was given up", async (t) => {
+    const server = await consul(t)
+    let abort, call, failed = 0
+    const agent = await startFront(t, server, () => {}, async (_, url) => {
+        if (!url.includes("/foo"))
+            return
+        failed++
+        abort.abort()
+        await call
+        return { status: 500 }
+    })
+    const balancer = await startProxy(agent, t)
+    const manager = new LockManager(server.url("", { ttl: 600, connect_timeout: 30, readwait: 600 }, balancer.port))
+    await manager.open()
+    balancer.turnTo(server.port, { keep: true })
+    for (let round = 0; round < 20; round++) {
+        abort = new AbortController()
+        await (call = manager.withLock(`foo${round}`, { signal: abort.signal }, () => {}).catch(() => {}))
+    }
+    await manager.close()
+    assert.ok(failed > 0 && failed < 5, `${failed} calls failed`)
+})

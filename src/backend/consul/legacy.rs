@@ -32,7 +32,7 @@ const REST: Duration = Duration::from_secs(2);
 
 /// Since when the lock has gone from waiter to waiter, for whoever passes it on (milliseconds since 1970). `None` if the leader key should be
 /// left unlocked instead.
-pub async fn unbroken(link: &Link, id: &str, view: &View) -> Option<u64> {
+pub async fn unbroken(link: &Rc<Link>, id: &str, view: &View) -> Option<u64> {
     let now = clock::wall_ms();
     match view.unbroken() {
         None => Some(now),

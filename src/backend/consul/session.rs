@@ -63,7 +63,7 @@ pub struct Sessions {
 
 impl Sessions {
     /// Makes the sessions and the process's key.
-    pub async fn make(link: &Link, identity: &Identity, options: &RemoteOptions) -> Result<Rc<Self>> {
+    pub async fn make(link: &Rc<Link>, identity: &Identity, options: &RemoteOptions) -> Result<Rc<Self>> {
         let leader = link.leader(Lane::Call).await?;
         let sent = clock::now();
         let own = create(link, identity, options, "delete").await?;
@@ -128,7 +128,7 @@ impl Sessions {
     }
 
     /// Ends them, but for that of the readers if others may read under it. They are not renewed any more, and end by themselves if this fails.
-    pub async fn destroy(&self, link: &Link) {
+    pub async fn destroy(&self, link: &Rc<Link>) {
         for session in [&self.leads, &self.own] {
             if !session.is_empty() {
                 let _ = insist(link, || destroy(link, session)).await;
@@ -141,7 +141,7 @@ impl Sessions {
 
     /// Whether `readers` may lock a leader key, now or later. Only the server knows, because others hand locks to that session. They cannot once
     /// `own` has ended, which the absence of the process's key shows.
-    async fn may_have_readers(&self, link: &Link) -> bool {
+    async fn may_have_readers(&self, link: &Rc<Link>) -> bool {
         if !self.is_shared.get() {
             return false;
         }
@@ -153,7 +153,7 @@ impl Sessions {
     }
 
     /// Makes every request that is still on its way ineffective. `false` if the session has ended.
-    pub async fn write_fence(&self, link: &Link, identity: &Identity) -> Result<bool, Fault> {
+    pub async fn write_fence(&self, link: &Rc<Link>, identity: &Identity) -> Result<bool, Fault> {
         let value = json!({
             "host": identity.host,
             "pid": identity.pid,
@@ -172,7 +172,7 @@ impl Sessions {
 
     /// After a transaction was refused at its fence: reads what the fence is now. `false` if the process's key is gone, and
     /// with it the session.
-    pub async fn read_fence(&self, link: &Link) -> Result<bool> {
+    pub async fn read_fence(&self, link: &Rc<Link>) -> Result<bool> {
         let pairs = link.read(Lane::Call, &self.path()).await?;
         match pairs.first() {
             Some(pair) if pair.session() == Some(self.own.as_str()) => {
@@ -191,7 +191,10 @@ pub fn leads_of(process: &txn::Pair) -> Option<String> {
 }
 
 /// Repeats a request once if it fails early, as on a connection that was just cut, or at one address of several. For what nobody else asks again.
-pub async fn insist<T, F: Future<Output = Result<T, Fault>>>(link: &Link, request: impl Fn() -> F) -> Result<T, Fault> {
+pub async fn insist<T, F: Future<Output = Result<T, Fault>>>(
+    link: &Rc<Link>,
+    request: impl Fn() -> F,
+) -> Result<T, Fault> {
     let begun = clock::now();
     match request().await {
         Err(_) if clock::now().since(begun) < link.patience / 2 => request().await,
@@ -212,7 +215,12 @@ pub fn lock_delay(options: &RemoteOptions) -> Duration {
 }
 
 /// Makes a session. `behavior` is what becomes of its keys when it ends: `delete` or `release`.
-async fn create(link: &Link, identity: &Identity, options: &RemoteOptions, behavior: &str) -> Result<String, Fault> {
+async fn create(
+    link: &Rc<Link>,
+    identity: &Identity,
+    options: &RemoteOptions,
+    behavior: &str,
+) -> Result<String, Fault> {
     // The delay is for leader keys. A place that went with its session must not keep its owner from taking another.
     let lock_delay = match behavior {
         "delete" => Duration::ZERO,
@@ -241,7 +249,7 @@ pub fn path(session: &str) -> String {
 
 /// Renews a session; `false` if the server does not have it any more. The answer of a server that is not the leader any more, and
 /// does not know it, is no different: see [`super::renewal`].
-pub async fn renew(link: &Link, lane: Lane, session: &str) -> Result<bool, Fault> {
+pub async fn renew(link: &Rc<Link>, lane: Lane, session: &str) -> Result<bool, Fault> {
     let renewal = format!("/v1/session/renew/{session}");
     let reply = link.request(lane, Method::PUT, &renewal, Vec::new()).await?;
     if reply.status != StatusCode::NOT_FOUND {
@@ -264,7 +272,7 @@ pub async fn renew(link: &Link, lane: Lane, session: &str) -> Result<bool, Fault
 }
 
 /// Ends a session, whoever made it.
-pub async fn destroy(link: &Link, session: &str) -> Result<(), Fault> {
+pub async fn destroy(link: &Rc<Link>, session: &str) -> Result<(), Fault> {
     let path = format!("/v1/session/destroy/{session}");
     let reply = link.request(Lane::Call, Method::PUT, &path, Vec::new()).await?;
     match reply.body.starts_with(b"true") {
@@ -290,7 +298,7 @@ pub async fn free(link: &Rc<Link>, session: &str, belief: Duration, lock_delay: 
 }
 
 /// The names of all sessions at the server, or `None` if it does not say.
-pub async fn names(link: &Link) -> Option<HashSet<String>> {
+pub async fn names(link: &Rc<Link>) -> Option<HashSet<String>> {
     #[derive(Deserialize)]
     struct Session {
         #[serde(rename = "Name", default)]

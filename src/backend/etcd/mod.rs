@@ -22,7 +22,7 @@
 //!
 //! The tests in `interleavings/` try every order in which the messages of two processes can arrive.
 //!
-//! All that only 1.1.2 needs is in [`legacy`]. [`bundle`] sends short transactions of many locks as one; [`hold`] watches
+//! All that only 1.1.2 needs is in [`legacy`]. [`bundle`] sends short transactions of many locks as one, [`turns`] the others a few at a time; [`hold`] watches
 //! what is held, and knows who comes next.
 
 mod acquire;

@@ -66,7 +66,7 @@ impl Link {
     }
 
     /// If the whole is refused, those at fault are told so, and the others, of which nothing was done, go again.
-    async fn send(&self, lane: Lane, mut parts: Vec<Part>) {
+    async fn send(self: &Rc<Self>, lane: Lane, mut parts: Vec<Part>) {
         while !parts.is_empty() {
             let ops: Vec<Op> = parts.iter().flat_map(|part| part.ops.iter().cloned()).collect();
             match self.txn(lane, &ops).await {

@@ -4,7 +4,6 @@
 //! A renewal that is not answered soon is asked again on another connection, and the first answer counts: the server may be only slow.
 
 use super::client::{Connections, client};
-use super::turns::Turn;
 use super::{CALLS, Fault, IDLE, Lane, Link, Reply};
 use crate::backend::bounded::LONGEST;
 use crate::error::Kind;
@@ -16,6 +15,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::{Instant, sleep, timeout};
 
 /// How often a renewal is sent at most. The pauses in between add up to the time that it has.
@@ -44,30 +44,25 @@ pub struct Way {
     pub connections: Connections,
     /// The right to the lasting one.
     turn: Option<Rc<OwnedSemaphorePermit>>,
-    /// That of the call which it serves.
-    call: Option<Rc<Turn>>,
 }
 
 impl Way {
-    pub fn new(connections: Connections, turn: Option<OwnedSemaphorePermit>, call: Option<Rc<Turn>>) -> Self {
+    pub fn new(connections: Connections, turn: Option<OwnedSemaphorePermit>) -> Self {
         let turn = turn.map(Rc::new);
-        Self {
-            connections,
-            turn,
-            call,
-        }
+        Self { connections, turn }
     }
 
-    /// The answer, and who gave it. An exchange that has a turn goes on if its caller leaves, and keeps the turn. To drop it would close the
-    /// connection: the lasting one would be lost, and Consul counts any other until it has answered.
+    /// The answer, and who gave it. On the lasting connection the exchange goes on if its caller leaves: to drop it would close the connection.
     pub async fn send(&self, request: RequestBuilder) -> reqwest::Result<(Reply, Option<IpAddr>)> {
-        let turns = (self.turn.clone(), self.call.clone());
-        if matches!(turns, (None, None)) {
+        let Some(turn) = self.turn.clone() else {
             return fetch(request).await;
-        }
-        let exchange = tokio::task::spawn_local(fetch(request).inspect(|_| drop(turns)));
-        (exchange.await).unwrap_or_else(|failure| std::panic::resume_unwind(failure.into_panic()))
+        };
+        outcome(spawn_local(fetch(request).inspect(|_| drop(turn)))).await
     }
+}
+
+async fn outcome<T>(task: JoinHandle<T>) -> T {
+    (task.await).unwrap_or_else(|failure| std::panic::resume_unwind(failure.into_panic()))
 }
 
 async fn fetch(request: RequestBuilder) -> reqwest::Result<(Reply, Option<IpAddr>)> {
@@ -87,14 +82,27 @@ async fn fetch(request: RequestBuilder) -> reqwest::Result<(Reply, Option<IpAddr
 impl Link {
     /// One exchange that the server should answer at once. Statuses 200, 404 and 409 are replies, everything else is a [`Fault`].
     /// The time limit begins when the request leaves.
-    pub async fn request(&self, lane: Lane, method: Method, path: &str, body: Vec<u8>) -> Result<Reply, Fault> {
-        let call = match lane {
-            Lane::Call => Some(Rc::new(self.calls.turn().await)),
-            Lane::Renewal => None,
-        };
+    ///
+    /// A call that has its turn goes on if its caller leaves: Consul counts the connection until it has answered, and a failure says where to turn next.
+    pub async fn request(
+        self: &Rc<Self>,
+        lane: Lane,
+        method: Method,
+        path: &str,
+        body: Vec<u8>,
+    ) -> Result<Reply, Fault> {
+        if lane == Lane::Renewal {
+            return self.by_any_route(lane, method, path, body).await;
+        }
+        let (turn, link, path) = (self.calls.turn().await, self.clone(), path.to_owned());
+        let call = async move { link.by_any_route(lane, method, &path, body).await };
+        outcome(spawn_local(call.inspect(|_| drop(turn)))).await
+    }
+
+    async fn by_any_route(&self, lane: Lane, method: Method, path: &str, body: Vec<u8>) -> Result<Reply, Fault> {
         let first = self.first_route(lane).await;
         let (mut has_tried_lasting, mut sent) = (matches!(first, Route::Lasting(_)), Instant::now());
-        let send = |route| self.send_by(route, call.clone(), method.clone(), path, body.clone());
+        let send = |route| self.send_by(route, method.clone(), path, body.clone());
         let mut under_way = FuturesUnordered::from_iter([send(first)]);
         let mut count = 1;
         loop {
@@ -149,14 +157,7 @@ impl Link {
     }
 
     /// The answer, and whether it came on the lasting connection.
-    async fn send_by(
-        &self,
-        route: Route,
-        call: Option<Rc<Turn>>,
-        method: Method,
-        path: &str,
-        body: Vec<u8>,
-    ) -> (Result<Reply, Fault>, bool) {
+    async fn send_by(&self, route: Route, method: Method, path: &str, body: Vec<u8>) -> (Result<Reply, Fault>, bool) {
         let is_new = matches!(route, Route::New);
         let (client, turn) = match route {
             Route::Lasting(turn) => {
@@ -169,7 +170,7 @@ impl Link {
             Route::Brief => (self.brief.borrow().clone(), None),
             Route::New => (self.new_client(1, None), None),
         };
-        let way = Way::new(client, turn, call);
+        let way = Way::new(client, turn);
         let answer = self.exchange(&way, method, path, body, self.patience).await;
         let by_lasting = way.turn.is_some();
         if answer.is_ok() {

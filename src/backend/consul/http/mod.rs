@@ -154,7 +154,7 @@ impl Link {
     }
 
     /// Whom the server takes for the leader of the cluster. A [`Fault`] if there is none.
-    pub async fn leader(&self, lane: Lane) -> Result<String, Fault> {
+    pub async fn leader(self: &Rc<Self>, lane: Lane) -> Result<String, Fault> {
         let sent = Instant::now();
         let reply = self.request(lane, Method::GET, "/v1/status/leader", Vec::new()).await?;
         let leader: String = serde_json::from_slice(&reply.body).map_err(|error| self.peer.nonsense(error))?;
@@ -168,7 +168,7 @@ impl Link {
     }
 
     /// The keys at this path, see [`super::keys::path`].
-    pub async fn read(&self, lane: Lane, path: &str) -> Result<Vec<Pair>, Fault> {
+    pub async fn read(self: &Rc<Self>, lane: Lane, path: &str) -> Result<Vec<Pair>, Fault> {
         let reply = self.request(lane, Method::GET, path, Vec::new()).await?;
         self.pairs(&reply)
     }
@@ -182,12 +182,12 @@ impl Link {
     }
 
     /// Whether none of these keys exists. A read says so too if the token may not read them; this is refused then.
-    pub async fn are_absent(&self, keys: impl IntoIterator<Item = String>) -> Result<bool, Fault> {
+    pub async fn are_absent(self: &Rc<Self>, keys: impl IntoIterator<Item = String>) -> Result<bool, Fault> {
         let ops: Vec<_> = keys.into_iter().map(Op::CheckAbsent).collect();
         Ok(matches!(self.txn(Lane::Call, &ops).await?, Outcome::Done(_)))
     }
 
-    pub async fn txn(&self, lane: Lane, ops: &[Op]) -> Result<Outcome, Fault> {
+    pub async fn txn(self: &Rc<Self>, lane: Lane, ops: &[Op]) -> Result<Outcome, Fault> {
         // Consistent as [`super::keys::path`], if it only reads.
         let reply = self
             .request(lane, Method::PUT, "/v1/txn?consistent", txn::to_body(ops))
@@ -209,7 +209,7 @@ impl Link {
         let path = format!("{path}&index={}&wait={}ms", index.max(1), wait.as_millis().max(1));
         // The server adds up to a sixteenth, so that not all clients come back at once.
         let limit = wait + wait / 16 + self.patience;
-        let way = Way::new(self.brief.borrow().clone(), None, None);
+        let way = Way::new(self.brief.borrow().clone(), None);
         self.exchange(&way, Method::GET, &path, Vec::new(), limit).await
     }
 

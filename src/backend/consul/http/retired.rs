@@ -38,7 +38,7 @@ impl Link {
         Ok(link)
     }
 
-    /// Nothing but blocking queries is under way, and no more will begin.
+    /// Nothing is under way that anybody waits for, and no more will begin.
     pub fn retire(self: &Rc<Self>) {
         RETIRED.with_borrow_mut(|all| {
             all.retain(|link| link.strong_count() > 0);
