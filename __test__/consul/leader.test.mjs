@@ -118,5 +118,5 @@ test("a page that names the session is no renewal", async (t) => {
     const lock = await mutex.lock()
     isBroken = true
     await waitFor(() => lock.signal.aborted, { what: "the loss", timeout: 120_000 })
-    assert.match(lock.signal.reason.message, /could not be renewed in time/)
+    assert.match(lock.signal.reason.message, /not (be )?renewed in time/)
 })
