@@ -95,3 +95,21 @@ test("a waiter whose lease is revoked queues anew; a holder whose lease is revok
     assert.equal((await child.message("aborted")).code, "ERR_LOCK_LOST")
     await (await waiting).release()
 })
+
+test("readers and waiters that come one after another have the same keys, as etcd goes through all that a lock ever had", async (t) => {
+    const server = await etcd(t, { params: { ttl: 60, connect_timeout: 60 } })
+    const [ mutex, writer ] = [ await opened(t, server.url("foo")), await opened(t, server.url("foo", { ttl: 61 })) ]
+    const names = new Set()
+    const note = async () => (await server.admin.keys()).forEach(({ key }) => key.includes("/") && names.add(key))
+    for (let round = 0; round < 10; round++) {
+        await mutex.withLock({ shared: true }, note)
+        const lock = await writer.lock()
+        assert.equal(await mutex.tryLock(), null)
+        const waiting = mutex.withLock(() => {})
+        await pending(writer, 1)
+        await note()
+        await lock.release()
+        await waiting
+    }
+    assert.equal(names.size, 2, [ ...names ].join(" "))
+})

@@ -52,7 +52,8 @@ type Step = ControlFlow<Taken, View>;
 impl Etcd {
     pub async fn take_lock(&self, ask: &Rc<Ask>) -> Result<Taken, Refusal> {
         let (keys, value) = (Keys::new(&ask.id), value_of(ask, &self.context.identity));
-        let who = Contender { ask, keys, value };
+        let slot = self.slots.take(&ask.owner);
+        let who = Contender { ask, keys, slot, value };
         loop {
             let session = self.session(&who.keys).await?;
             let asking = Asking {
@@ -118,7 +119,7 @@ impl Asking<'_> {
     /// Comes in if all is as it was seen; takes a place in the queue if there is somebody to wait for.
     async fn enter(&mut self, seen: &View) -> Result<Step, Fault> {
         let Self { etcd, who, session, .. } = *self;
-        let Contender { ask, keys, value } = who;
+        let Contender { ask, keys, slot, value } = who;
         let owner = &ask.owner;
         let is_shared = ask.mode == Mode::Shared;
         let mut conditions = vec![
@@ -129,7 +130,7 @@ impl Asking<'_> {
             },
         ];
         // An ask that begins anew may have a place without having seen it, and that of a reader is in nobody's way here.
-        conditions.extend((is_shared && seen.place.is_none()).then(|| absent(keys.place(owner, ask.mode))));
+        conditions.extend((is_shared && seen.place.is_none()).then(|| absent(keys.place(slot, ask.mode))));
         let mut operations = Vec::new();
         // That of the main key.
         let mut lease = session.lease;
@@ -155,7 +156,7 @@ impl Asking<'_> {
                 operations.extend((lease != readers.lease).then(|| put(&*keys.main, SHARED, lease)));
             }
         }
-        operations.extend(is_shared.then(|| put(keys.reader(owner), value, session.lease)));
+        operations.extend(is_shared.then(|| put(keys.reader(slot), value, session.lease)));
         operations.extend(seen.place.as_ref().map(|place| delete(&*place.key)));
         // A reader that has seen nobody may find others that it can join.
         let queues =
@@ -180,11 +181,11 @@ impl Asking<'_> {
 
     /// Takes a place, unless an earlier message has already done so or come in.
     fn queue(&self) -> TxnOp {
-        let Contender { ask, keys, value } = self.who;
-        let place = keys.place(&ask.owner, ask.mode);
+        let Contender { ask, keys, slot, value } = self.who;
+        let place = keys.place(slot, ask.mode);
         let conditions = [
             absent(&*place),
-            absent(keys.reader(&ask.owner)),
+            absent(keys.reader(slot)),
             absent(keys.tombstone(&ask.owner)),
         ];
         let take = Txn::new()
@@ -197,7 +198,7 @@ impl Asking<'_> {
     /// there, so none of that has an effect any more. Nor has a copy of this message, because it leaves the ask's tombstone.
     async fn steal(&self) -> Result<View, Fault> {
         let Self { etcd, who, session, .. } = *self;
-        let Contender { ask, keys, value } = who;
+        let Contender { ask, keys, value, .. } = who;
         let tombstone = keys.tombstone(&ask.owner);
         let take = [
             put(&*keys.main, value, session.lease),
@@ -236,7 +237,7 @@ impl Asking<'_> {
             leased_at = leased_at.min(renewal.sent);
         }
         let is_contended = self.has_waited || who.ask.attempt == Attempt::Steal;
-        etcd.granted(who.ask, since, lease, is_contended);
+        etcd.granted(who, since, lease, is_contended);
         Ok(Step::Break(Taken {
             token: Some(since.unsigned_abs()),
             leased_at,

@@ -9,7 +9,9 @@
 use super::bundle::pair;
 use super::fault::Fault;
 use super::keys::{Keys, Pair, SHARED, value_of};
+use super::slots::Slot;
 use super::store::{Etcd, Hold};
+use super::view::Contender;
 use super::watch::{MENDING, Watcher};
 use crate::backend::{Ask, Identity, Owner};
 use crate::clock;
@@ -28,9 +30,9 @@ const PATIENCE: Duration = Duration::from_secs(1);
 
 impl Etcd {
     /// Notes the grant and begins to watch it. `is_contended`: others held the lock, or waited, and may want it again.
-    pub fn granted(&self, ask: &Rc<Ask>, revision: i64, lease: i64, is_contended: bool) {
-        let mut watch = JoinSet::new();
-        watch.spawn_local(watch_over(self.me.clone(), ask.clone(), is_contended));
+    pub fn granted(&self, who: &Contender<'_>, revision: i64, lease: i64, is_contended: bool) {
+        let (ask, mut watch) = (who.ask, JoinSet::new());
+        watch.spawn_local(watch_over(self.me.clone(), ask.clone(), who.slot.clone(), is_contended));
         let hold = Hold {
             ask: ask.clone(),
             revision,
@@ -70,9 +72,9 @@ pub fn stands(ask: &Ask, identity: &Identity, main: Option<&KeyValue>, reader: O
 }
 
 /// Runs as long as the hold. Keeps no backend alive while it only waits.
-async fn watch_over(etcd: Weak<Etcd>, ask: Rc<Ask>, is_contended: bool) {
+async fn watch_over(etcd: Weak<Etcd>, ask: Rc<Ask>, slot: Slot, is_contended: bool) {
     let keys = Keys::new(&ask.id);
-    let watching = Watching { etcd, ask, keys };
+    let watching = Watching { etcd, ask, keys, slot };
     // In a busy queue most holds are over before a watch of them would pay; one look finds the next waiter.
     let is_shared = watching.ask.mode == Mode::Shared;
     if !is_contended || is_shared || matches!(watching.look().await, Ok((_, true))) {
@@ -94,6 +96,7 @@ struct Watching {
     etcd: Weak<Etcd>,
     ask: Rc<Ask>,
     keys: Keys,
+    slot: Slot,
 }
 
 impl Watching {
@@ -107,7 +110,7 @@ impl Watching {
         let owner = &self.ask.owner;
         let own = match self.ask.mode {
             Mode::Exclusive => self.keys.first_waiter(),
-            Mode::Shared => TxnOp::get(self.keys.reader(owner), None),
+            Mode::Shared => TxnOp::get(self.keys.reader(&self.slot), None),
         };
         let txn = Txn::new().and_then([TxnOp::get(&*self.keys.main, None), own]);
         let answer = etcd.read(txn).await?;
@@ -139,7 +142,7 @@ impl Watching {
         let etcd = self.etcd()?;
         let other = match self.ask.mode {
             Mode::Exclusive => self.keys.queue.clone(),
-            Mode::Shared => self.keys.reader(&self.ask.owner),
+            Mode::Shared => self.keys.reader(&self.slot),
         };
         let main = etcd.hub.watch(&etcd.link, &self.keys.main).await?;
         Ok((main, etcd.hub.watch(&etcd.link, &other).await?))

@@ -2,9 +2,9 @@
 //!
 //! ```text
 //! IPC-Mutex-RPM-<id>-lock              exists while anybody holds the lock: 1.1.2 takes it by creating it
-//! IPC-Mutex-RPM-<id>-queue/<owner>     one waiter; the queue's order is the order of the create revisions
-//! IPC-Mutex-RPM-<id>-queue/~<owner>    one that wants to share the lock: behind the others by name, so that those are a range
-//! IPC-Mutex-RPM-<id>-readers/<owner>   one shared hold
+//! IPC-Mutex-RPM-<id>-queue/<slot>      one waiter; the queue's order is the order of the create revisions
+//! IPC-Mutex-RPM-<id>-queue/~<slot>     one that wants to share the lock: behind the others by name, so that those are a range
+//! IPC-Mutex-RPM-<id>-readers/<slot>    one shared hold
 //! IPC-Mutex-RPM-<id>-gap               the lock is left to 1.1.2 for the moment, see the module `legacy`
 //! IPC-Mutex-RPM-<id>-gone/<owner>      a theft, or a withdrawn ask, of which a message may still be on its way
 //! ```
@@ -14,6 +14,7 @@
 //!
 //! The values say who waits or holds, as JSON, for whoever asks.
 
+use super::slots::Slot;
 use crate::backend::{Ask, Attempt, Identity, Info, Owner};
 use crate::core::mode::Mode;
 use etcd_client::{Compare, CompareOp, GetOptions, KeyValue, SortOrder, SortTarget, TxnOp};
@@ -40,9 +41,9 @@ impl Keys {
         }
     }
 
-    pub fn place(&self, owner: &Owner, mode: Mode) -> String {
+    pub fn place(&self, slot: &Slot, mode: Mode) -> String {
         let mark = if mode == Mode::Shared { SHARES } else { "" };
-        format!("{}{mark}{}", self.queue, owner.0)
+        format!("{}{mark}{}", self.queue, slot.0)
     }
 
     /// Where the places end that an ask of this mode has to wait for. Readers do not wait for each other.
@@ -53,8 +54,8 @@ impl Keys {
         }
     }
 
-    pub fn reader(&self, owner: &Owner) -> String {
-        format!("{}{}", self.readers, owner.0)
+    pub fn reader(&self, slot: &Slot) -> String {
+        format!("{}{}", self.readers, slot.0)
     }
 
     pub fn tombstone(&self, owner: &Owner) -> String {
@@ -75,10 +76,10 @@ impl Keys {
     }
 
     /// Two ranges around the one key, because a comparison cannot count. The server loads all keys of a range, but stops at the first comparison that
-    /// fails: so among many readers (`is_crowded`) narrow ranges come first, those of the owners that were numbered at about the same time.
-    pub fn nobody_else_reads(&self, owner: &Owner, is_crowded: bool) -> Vec<Compare> {
-        let own = self.reader(owner);
-        let digits = if is_crowded { owner.0.len().min(3) } else { 0 };
+    /// fails: so among many readers (`is_crowded`) narrow ranges come first, those of the slots that were numbered at about the same time.
+    pub fn nobody_else_reads(&self, slot: &Slot, is_crowded: bool) -> Vec<Compare> {
+        let own = self.reader(slot);
+        let digits = if is_crowded { slot.0.len().min(3) } else { 0 };
         let stems = (1..=digits).map(|cut| &own[..own.len() - cut]).chain([&*self.readers]);
         let around = |stem: &str| {
             [
@@ -108,7 +109,7 @@ impl Keys {
     }
 }
 
-/// Sorts behind all characters of an [`Owner`].
+/// Sorts behind all characters of a [`Slot`].
 const SHARES: &str = "~";
 
 /// The end of the range of keys with a prefix that ends with a slash.

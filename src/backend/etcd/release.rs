@@ -5,6 +5,7 @@ use super::fault::{Fault, unreachable};
 use super::keys::{Keys, Pair, SHARED, delete, is_thiefs, mode_of, present, put, value_of};
 use super::lease::Purpose;
 use super::legacy;
+use super::slots::Slot;
 use super::store::{Etcd, NewLease};
 use super::turns::Urgency;
 use crate::backend::{Ask, Attempt, Released};
@@ -47,8 +48,10 @@ impl Etcd {
     /// Idempotent: what an ask left is recognised by its owner. A repeated message that finds nothing any more means
     /// success, if nothing else has taken the hold away.
     pub async fn give_back(&self, ask: &Ask) -> Result<Released, Fault> {
-        let Some(last) = self.messages.borrow().get(&ask.owner).cloned() else {
+        let last = self.messages.borrow().get(&ask.owner).cloned();
+        let Some((last, slot)) = last.zip(self.slots.to_release(&ask.owner)) else {
             // No message of it can have had an effect.
+            self.slots.leave(&ask.owner, false);
             return Ok(Released::NotHeld);
         };
         let mut unsure = last.lock().await;
@@ -62,7 +65,7 @@ impl Etcd {
         }
         let mut is_crowded = self.holds.borrow().len() > CROWD;
         let value = value_of(ask, &self.context.identity);
-        let mut leaving = Leaving::of(ask, &value, is_crowded);
+        let mut leaving = Leaving::of(ask, &slot, &value, is_crowded);
         let mut heir = successor.map_or(Heir::Nobody, Heir::Waiter);
         let mut in_vain = 0;
         let (mut has_left, full) = loop {
@@ -105,7 +108,7 @@ impl Etcd {
                 Err(Fault::Forbidden(_)) if heir.spare_lease() => continue,
                 // A server that takes only few operations at a time.
                 Err(Fault::TooMuch(_)) if std::mem::take(&mut is_crowded) => {
-                    leaving = Leaving::of(ask, &value, false);
+                    leaving = Leaving::of(ask, &slot, &value, false);
                     continue;
                 }
                 other => other?,
@@ -149,7 +152,7 @@ impl Etcd {
             && ask.lease.is_believed(clock::now())
         {
             // An earlier message has freed the lock, unless the hold was stolen before that.
-            has_left = !self.was_stolen(ask, revision).await?;
+            has_left = !self.was_stolen(ask, &slot, revision).await?;
             if !has_left {
                 ask.lease.end();
             }
@@ -159,16 +162,17 @@ impl Etcd {
         }
         self.messages.borrow_mut().remove(&ask.owner);
         self.holds.borrow_mut().remove(&ask.owner);
+        self.slots.leave(&ask.owner, repeated);
         Ok(if has_left { Released::Freed } else { Released::NotHeld })
     }
 
     /// Whether the hold that this ask had since `revision`, and has no more, was ended by a thief. The server's history tells; an error if it does not
     /// go back so far any more.
-    async fn was_stolen(&self, ask: &Ask, revision: i64) -> Result<bool, Fault> {
+    async fn was_stolen(&self, ask: &Ask, slot: &Slot, revision: i64) -> Result<bool, Fault> {
         let keys = Keys::new(&ask.id);
         let own = match ask.mode {
             Mode::Exclusive => keys.main.clone(),
-            Mode::Shared => keys.reader(&ask.owner),
+            Mode::Shared => keys.reader(slot),
         };
         let mut history = self.hub.watch_from(revision + 1, &self.link, &own).await?;
         let end = history.next().await;
@@ -204,28 +208,29 @@ impl Etcd {
 /// What an ask that leaves may have at the server.
 struct Leaving<'a> {
     ask: &'a Ask,
+    slot: &'a Slot,
     keys: Keys,
     /// The conditions under which the main key goes with it: it is the holder, or the last reader.
     held: Vec<Compare>,
 }
 
 impl<'a> Leaving<'a> {
-    fn of(ask: &'a Ask, value: &[u8], is_crowded: bool) -> Self {
+    fn of(ask: &'a Ask, slot: &'a Slot, value: &[u8], is_crowded: bool) -> Self {
         let keys = Keys::new(&ask.id);
         let held = match ask.mode {
             Mode::Exclusive => vec![keys.main_is(value)],
             Mode::Shared => {
-                let is_in = vec![keys.main_is(SHARED), present(keys.reader(&ask.owner))];
-                [is_in, keys.nobody_else_reads(&ask.owner, is_crowded)].concat()
+                let is_in = vec![keys.main_is(SHARED), present(keys.reader(slot))];
+                [is_in, keys.nobody_else_reads(slot, is_crowded)].concat()
             }
         };
-        Self { ask, keys, held }
+        Self { ask, slot, keys, held }
     }
 
     /// Leaves the lock to `heir`. If there is somebody else to leave it to, shows who; and if it is not to be left, clears away what there is.
     fn txn(&self, heir: &Heir, harmful: Option<i64>) -> Txn {
-        let Self { ask, keys, held } = self;
-        let reader = (ask.mode == Mode::Shared).then(|| delete(keys.reader(&ask.owner)));
+        let Self { ask, slot, keys, held } = self;
+        let reader = (ask.mode == Mode::Shared).then(|| delete(keys.reader(slot)));
         let tombstone = match harmful {
             Some(_) if matches!(heir, Heir::Whoever(_)) => None,
             Some(lease) => Some(put(keys.tombstone(&ask.owner), b"", lease)),
@@ -245,7 +250,7 @@ impl<'a> Leaving<'a> {
         let leave = pass.into_iter().chain(reader.clone()).chain(tombstone.clone());
         let rest = reader
             .into_iter()
-            .chain([delete(keys.place(&ask.owner, ask.mode))])
+            .chain([delete(keys.place(slot, ask.mode))])
             .chain(tombstone);
         let otherwise = Txn::new()
             .when(held.clone())

@@ -155,7 +155,7 @@ impl Etcd {
                 if some.len() > self.holds_per_read.get() {
                     rest.push(some.split_off(self.holds_per_read.get()));
                 }
-                under_way.push(async move { (read_keys(link, &session.key, &some).await, some) });
+                under_way.push(async move { (self.read_keys(link, &session.key, &some).await, some) });
             }
             let Some((answer, mut some)) = under_way.next().await else {
                 break;
@@ -278,18 +278,22 @@ impl Etcd {
         self.end_common().await;
         self.background.done().await;
     }
-}
 
-/// Reads the keys of these holds or, without holds, the key `any`, which shows no more than the term.
-async fn read_keys(link: &Link, any: &str, some: &[Rc<Ask>]) -> Result<TxnResponse, Fault> {
-    let mut reads = Vec::with_capacity(some.len() * 2);
-    for ask in some {
-        let keys = Keys::new(&ask.id);
-        reads.push(TxnOp::get(&*keys.main, None));
-        reads.extend((ask.mode == Mode::Shared).then(|| TxnOp::get(keys.reader(&ask.owner), None)));
+    /// Reads the keys of these holds or, without holds, the key `any`, which shows no more than the term.
+    async fn read_keys(&self, link: &Link, any: &str, some: &[Rc<Ask>]) -> Result<TxnResponse, Fault> {
+        let mut reads = Vec::with_capacity(some.len() * 2);
+        for ask in some {
+            let keys = Keys::new(&ask.id);
+            reads.push(TxnOp::get(&*keys.main, None));
+            if ask.mode == Mode::Shared {
+                // For one that has left meanwhile, a key that is never there.
+                let own = self.slots.of(&ask.owner).map(|slot| keys.reader(&slot));
+                reads.push(TxnOp::get(own.unwrap_or(keys.readers), None));
+            }
+        }
+        if reads.is_empty() {
+            reads.push(TxnOp::get(any, None));
+        }
+        read(link, Txn::new().and_then(reads)).await
     }
-    if reads.is_empty() {
-        reads.push(TxnOp::get(any, None));
-    }
-    read(link, Txn::new().and_then(reads)).await
 }

@@ -8,6 +8,7 @@ use super::lease::{Purpose, Renewal, grant, revoke, whole_seconds};
 use super::legacy::Contention;
 use super::link::Link;
 use super::login::Connection;
+use super::slots::Slots;
 use super::turns::{Turns, Urgency};
 use super::watch::Hub;
 use crate::backend::{Ask, Background, Context, Owner};
@@ -59,6 +60,7 @@ pub struct Etcd {
     pub withdrawing: Turns,
     pub gaps: Arc<Semaphore>,
     pub messages: RefCell<HashMap<Owner, LastMessage>>,
+    pub slots: Slots,
     /// Leases that it keeps alive together with others.
     pub commons: Mutex<Commons>,
     /// How many holds the server is believed to show in one read.
@@ -160,6 +162,7 @@ impl Etcd {
             withdrawing: Turns::new(has_user),
             gaps: Arc::new(Semaphore::new(GAPS)),
             messages: RefCell::default(),
+            slots: Slots::default(),
             commons: Mutex::default(),
             holds_per_read: Cell::new(HOLDS_PER_READ),
             background: Background::default(),
@@ -256,13 +259,14 @@ impl Etcd {
             .await
     }
 
-    /// Whether nothing can arrive any more that may take something for this ask. Then there is nothing left to know of its messages.
+    /// Whether nothing can arrive any more that may take something for this refused try. Then, as it has no key, there is nothing left to know of it.
     pub fn is_settled(&self, owner: &Owner) -> bool {
         let mut messages = self.messages.borrow_mut();
         let last = messages.get(owner);
         let is_settled = last.is_none_or(|last| last.try_lock().is_ok_and(|unsure| unsure.is_none()));
         if is_settled {
             messages.remove(owner);
+            self.slots.leave(owner, false);
         }
         is_settled
     }

@@ -2,6 +2,7 @@
 
 use super::bundle::{Answer, pair, pairs};
 use super::keys::{Keys, Pair, SHARED};
+use super::slots::Slot;
 use crate::backend::{Ask, Attempt};
 use crate::core::mode::Mode;
 use etcd_client::{Compare, GetOptions, ResponseHeader, TxnOp};
@@ -48,6 +49,7 @@ pub enum Next<'a> {
 pub struct Contender<'a> {
     pub ask: &'a Rc<Ask>,
     pub keys: Keys,
+    pub slot: Slot,
     pub value: Vec<u8>,
 }
 
@@ -95,13 +97,13 @@ impl Contender<'_> {
 
     /// Everything that decides about the next step. Of the waiters only the last two, or those before `place`.
     pub fn reads(&self, place: Option<i64>) -> [TxnOp; READS] {
-        let Self { ask, keys, .. } = self;
+        let Self { ask, keys, slot, .. } = self;
         // The server counts them all, so a reader, whom they do not concern, asks for none.
         let any = (ask.mode == Mode::Exclusive).then(|| GetOptions::new().with_prefix().with_limit(1).with_keys_only());
         [
             TxnOp::get(&*keys.main, None),
-            TxnOp::get(keys.place(&ask.owner, ask.mode), None),
-            TxnOp::get(keys.reader(&ask.owner), None),
+            TxnOp::get(keys.place(slot, ask.mode), None),
+            TxnOp::get(keys.reader(slot), None),
             keys.last_waiters(ask.mode, place),
             TxnOp::get(&*keys.gap, None),
             TxnOp::get(&*keys.readers, any),

@@ -27,3 +27,8 @@ pub fn next_number() -> Option<i64> {
 }
 
 crate::backend::interleavings::in_every_order!(Memory);
+
+#[test]
+fn a_release_that_comes_late_takes_nothing_from_the_next_ask() {
+    explore::<Memory>(&[(&[READ, READ], 10), (&[TRY], 10)], Faults { losses: 1, ..NONE });
+}
