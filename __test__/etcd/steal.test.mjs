@@ -39,3 +39,14 @@ test("a release ends although each first waiter gives up before the lock can be 
     await proxy.pass()
     await over(all)
 })
+
+test("a release that is repeated until etcd is back without its data says that the hold was lost", async (t) => {
+    const server = await etcd(t, { params: { ttl: 600, connect_timeout: 60 } })
+    const mutex = await opened(t, server.url("foo"))
+    await mutex.withLock(() => {})
+    const lock = await mutex.lock()
+    await server.kill()
+    const failed = assert.rejects(lock.release(), { code: "ERR_LOCK_LOST" })
+    await server.restart({ wipe: true })
+    await failed
+})

@@ -68,7 +68,7 @@ impl Etcd {
         let mut leaving = Leaving::of(ask, &slot, &value, is_crowded);
         let mut heir = successor.map_or(Heir::Nobody, Heir::Waiter);
         let mut in_vain = 0;
-        let (mut has_left, full) = loop {
+        let (mut has_left, full, latest) = loop {
             if let Some(held) = &mut held
                 && let Ok(turn) = self.gaps.clone().try_acquire_owned()
                 && self.contention.is_due(&ask.id, held, matches!(heir, Heir::Waiter(_)))
@@ -123,7 +123,7 @@ impl Etcd {
                 if let Heir::Legacy(gap, turn) = heir {
                     self.leave_room(ask.id.clone(), leaving.keys.main, gap, turn);
                 }
-                break (true, full);
+                break (true, full, answer.revision());
             }
             let Some(TxnOpResponse::Txn(otherwise)) = answers.first() else {
                 continue;
@@ -141,7 +141,7 @@ impl Etcd {
             // A reader has left the lock to the others if its key was there.
             let cleared = otherwise.op_responses();
             let has_deleted = matches!(cleared.first(), Some(TxnOpResponse::Delete(gone)) if gone.deleted() > 0);
-            break (ask.mode == Mode::Shared && has_deleted, full);
+            break (ask.mode == Mode::Shared && has_deleted, full, answer.revision());
         };
         if let Some(error) = full {
             return Err(Fault::Full(error));
@@ -151,8 +151,8 @@ impl Etcd {
             && let Some(revision) = revision
             && ask.lease.is_believed(clock::now())
         {
-            // An earlier message has freed the lock, unless the hold was stolen before that.
-            has_left = !self.was_stolen(ask, &slot, revision).await?;
+            // An earlier message has freed the lock, unless the hold was stolen before that, or the server has gone back and has no history of it.
+            has_left = latest > revision && !self.was_stolen(ask, &slot, revision).await?;
             if !has_left {
                 ask.lease.end();
             }
