@@ -3,6 +3,7 @@ import assert from "node:assert/strict"
 import { setTimeout as sleep } from "node:timers/promises"
 import { test } from "node:test"
 import { holds, testRestart } from "../servers/holds.mjs"
+import { split } from "../servers/network.mjs"
 import { holder, opened, pending } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { etcd, noLeftovers } from "../support/servers.mjs"
@@ -112,4 +113,15 @@ test("readers and waiters that come one after another have the same keys, as etc
         await waiting
     }
     assert.equal(names.size, 2, [ ...names ].join(" "))
+})
+
+test("nobody gets the key of a reader whose request was sent twice", async (t) => {
+    const { server, proxy, far } = await split(t, etcd, { ttl: 60, connect_timeout: 60 })
+    const key = async () => (await server.admin.keys()).find(({ key }) => key.includes("-readers/"))?.key
+    await far.withLock(() => {})
+    proxy.dropReplies()
+    const first = far.withLock({ shared: true }, key)
+    await waitFor(key, { what: "the first request to arrive" })
+    await proxy.pass()
+    assert.notEqual(await first, await far.withLock({ shared: true }, key))
 })

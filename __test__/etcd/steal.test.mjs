@@ -40,13 +40,17 @@ test("a release ends although each first waiter gives up before the lock can be 
     await over(all)
 })
 
-test("a release that is repeated until etcd is back without its data says that the hold was lost", async (t) => {
-    const server = await etcd(t, { params: { ttl: 600, connect_timeout: 60 } })
-    const mutex = await opened(t, server.url("foo"))
-    await mutex.withLock(() => {})
-    const lock = await mutex.lock()
-    await server.kill()
-    const failed = assert.rejects(lock.release(), { code: "ERR_LOCK_LOST" })
-    await server.restart({ wipe: true })
-    await failed
-})
+for (const others of [ 0, 10 ])
+    test(`a release that is repeated until etcd is back without its data, and has seen ${others} other holds, says that the hold was lost`, async (t) => {
+        const { server, proxy, far } = await split(t, etcd, { ttl: 600, connect_timeout: 60 })
+        await far.withLock(() => {})
+        const lock = await far.lock()
+        proxy.blackhole()
+        const failed = assert.rejects(lock.release(), { code: "ERR_LOCK_LOST" })
+        await server.restart({ wipe: true })
+        const other = await opened(t, server.url("other", { ttl: 601 }))
+        for (let hold = 0; hold < others; hold++)
+            await other.withLock(() => {})
+        await proxy.pass()
+        await failed
+    })

@@ -24,6 +24,7 @@ pub mod express;
 mod interleavings;
 pub mod pgsql;
 pub mod redis;
+mod slots;
 pub mod tls;
 
 pub use crate::core::attempt::Attempt;

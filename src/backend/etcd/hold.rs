@@ -9,10 +9,10 @@
 use super::bundle::pair;
 use super::fault::Fault;
 use super::keys::{Keys, Pair, SHARED, value_of};
-use super::slots::Slot;
 use super::store::{Etcd, Hold};
 use super::view::Contender;
 use super::watch::{MENDING, Watcher};
+use crate::backend::slots::Slot;
 use crate::backend::{Ask, Identity, Owner};
 use crate::clock;
 use crate::core::mode::Mode;

@@ -14,7 +14,7 @@
 //!
 //! The values say who waits or holds, as JSON, for whoever asks.
 
-use super::slots::Slot;
+use crate::backend::slots::Slot;
 use crate::backend::{Ask, Attempt, Identity, Info, Owner};
 use crate::core::mode::Mode;
 use etcd_client::{Compare, CompareOp, GetOptions, KeyValue, SortOrder, SortTarget, TxnOp};

@@ -16,7 +16,7 @@
 //!    keeps changing, it only deletes the key, and the queue keeps newcomers out ([`release`]).
 //! 5. **A message that arrives late does nothing.** Every exchange may reach the server twice, and after its author gave up ([`link`]). One that may
 //!    take something does nothing if a tombstone says that the ask was withdrawn ([`store`]). A theft writes its own tombstone, so it takes effect
-//!    once at most ([`acquire`]). No other ask gets the key names of one whose release may still arrive ([`slots`]).
+//!    once at most ([`acquire`]). No other ask gets the key names of one of which a message may still arrive ([`super::slots`]).
 //! 6. **Clearing away ends when the server has confirmed it**, or with the lease. A failure never ends it ([`fault`]).
 //! 7. **A fencing token is a revision**: that of the main key's last change or of a reader's key. Revisions only grow.
 //!
@@ -40,7 +40,6 @@ mod link;
 mod login;
 mod release;
 mod session;
-mod slots;
 mod store;
 #[cfg(test)]
 mod tests;

@@ -5,14 +5,14 @@ use super::fault::{Fault, unreachable};
 use super::keys::{Keys, Pair, SHARED, delete, is_thiefs, mode_of, present, put, value_of};
 use super::lease::Purpose;
 use super::legacy;
-use super::slots::Slot;
 use super::store::{Etcd, NewLease};
 use super::turns::Urgency;
+use crate::backend::slots::Slot;
 use crate::backend::{Ask, Attempt, Released};
 use crate::clock;
 use crate::core::mode::Mode;
 use crate::error::Error;
-use etcd_client::{Compare, GetOptions, KeyValue, Txn, TxnOp, TxnOpResponse};
+use etcd_client::{Compare, GetOptions, Txn, TxnOp, TxnOpResponse};
 use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
@@ -51,11 +51,11 @@ impl Etcd {
         let last = self.messages.borrow().get(&ask.owner).cloned();
         let Some((last, slot)) = last.zip(self.slots.to_release(&ask.owner)) else {
             // No message of it can have had an effect.
-            self.slots.leave(&ask.owner, false);
+            self.slots.leave(&ask.owner);
             return Ok(Released::NotHeld);
         };
         let mut unsure = last.lock().await;
-        let begun = clock::now();
+        let (begun, was_unsure) = (clock::now(), unsure.is_some());
         let (mut successor, mut repeated, mut held, mut revision) = (None, false, None, None);
         if let Some(hold) = self.holds.borrow_mut().get_mut(&ask.owner) {
             successor = hold.successor.clone();
@@ -152,7 +152,7 @@ impl Etcd {
             && ask.lease.is_believed(clock::now())
         {
             // An earlier message has freed the lock, unless the hold was stolen before that, or the server has gone back and has no history of it.
-            has_left = latest > revision && !self.was_stolen(ask, &slot, revision).await?;
+            has_left = latest > revision && !self.was_taken_away(ask, &slot, &value, revision).await?;
             if !has_left {
                 ask.lease.end();
             }
@@ -162,25 +162,35 @@ impl Etcd {
         }
         self.messages.borrow_mut().remove(&ask.owner);
         self.holds.borrow_mut().remove(&ask.owner);
-        self.slots.leave(&ask.owner, repeated);
+        // A tombstone is not enough: it goes with its lease, which a late copy of the grant can bring back.
+        if repeated || was_unsure {
+            self.slots.spoil(&ask.owner);
+        }
+        self.slots.leave(&ask.owner);
         Ok(if has_left { Released::Freed } else { Released::NotHeld })
     }
 
-    /// Whether the hold that this ask had since `revision`, and has no more, was ended by a thief. The server's history tells; an error if it does not
-    /// go back so far any more.
-    async fn was_stolen(&self, ask: &Ask, slot: &Slot, revision: i64) -> Result<bool, Fault> {
+    /// Whether the hold that this ask had at `revision`, and has no more, was ended by a thief or went with the server's data. The server's history
+    /// tells; an error if it does not go back so far any more.
+    async fn was_taken_away(&self, ask: &Ask, slot: &Slot, value: &[u8], revision: i64) -> Result<bool, Fault> {
         let keys = Keys::new(&ask.id);
         let own = match ask.mode {
             Mode::Exclusive => keys.main.clone(),
             Mode::Shared => keys.reader(slot),
         };
+        let read = async |key: &str, revision| {
+            let then = TxnOp::get(key, Some(GetOptions::new().with_revision(revision)));
+            let answer = self.read(Txn::new().and_then([then])).await?;
+            Ok::<_, Fault>(pair(&answer.response.op_responses(), 0).map(Pair::from))
+        };
+        if read(&own, revision).await?.is_none_or(|own| own.value != value) {
+            return Ok(true);
+        }
         let mut history = self.hub.watch_from(revision + 1, &self.link, &own).await?;
         let end = history.next().await;
         let end = end.ok_or_else(|| unreachable(&self.link.peer(), "the watch of the lock's history broke"))?;
-        let main = TxnOp::get(&*keys.main, Some(GetOptions::new().with_revision(end.revision)));
-        let answer = self.read(Txn::new().and_then([main])).await?;
-        let is_theft = |main: &KeyValue| main.mod_revision() == end.revision && is_thiefs(main.value());
-        Ok(pair(&answer.response.op_responses(), 0).is_some_and(is_theft))
+        let main = read(&keys.main, end.revision).await?;
+        Ok(main.is_some_and(|main| main.changed == end.revision && is_thiefs(&main.value)))
     }
 
     /// Ends a gap when the lock was free for long enough, and sees whether 1.1.2 makes use of it.

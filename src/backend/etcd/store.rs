@@ -8,9 +8,9 @@ use super::lease::{Purpose, Renewal, grant, revoke, whole_seconds};
 use super::legacy::Contention;
 use super::link::Link;
 use super::login::Connection;
-use super::slots::Slots;
 use super::turns::{Turns, Urgency};
 use super::watch::Hub;
+use crate::backend::slots::Slots;
 use crate::backend::{Ask, Background, Context, Owner};
 use crate::clock;
 use crate::core::time::Moment;
@@ -266,7 +266,7 @@ impl Etcd {
         let is_settled = last.is_none_or(|last| last.try_lock().is_ok_and(|unsure| unsure.is_none()));
         if is_settled {
             messages.remove(owner);
-            self.slots.leave(owner, false);
+            self.slots.leave(owner);
         }
         is_settled
     }

@@ -2,7 +2,7 @@
 
 use super::bundle::{Answer, pair, pairs};
 use super::keys::{Keys, Pair, SHARED};
-use super::slots::Slot;
+use crate::backend::slots::Slot;
 use crate::backend::{Ask, Attempt};
 use crate::core::mode::Mode;
 use etcd_client::{Compare, GetOptions, ResponseHeader, TxnOp};

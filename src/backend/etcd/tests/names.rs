@@ -2,7 +2,7 @@
 
 use crate::backend::Owner;
 use crate::backend::etcd::keys::{Keys, Part, part_of};
-use crate::backend::etcd::slots::Slot;
+use crate::backend::slots::Slot;
 use crate::core::mode::Mode;
 
 #[test]

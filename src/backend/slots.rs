@@ -1,12 +1,11 @@
-//! The names of places and of readers' keys, which one ask after another uses.
+//! The names of places in a queue and of readers' keys, which one ask after another uses.
 //!
-//! etcd keeps a deleted key in its index until a compaction, and goes through it for every range that it lies in. With a new name for each ask, a
-//! lock would grow slower with every waiter and reader that it ever had.
+//! etcd keeps a deleted key until a compaction, Consul for a quarter of an hour, and both go through it for every range that it lies in. With a new name
+//! for each ask, a lock would grow slower with every waiter and reader that it had.
 //!
-//! A release deletes these keys by name, so a slot is used again only if no copy of a release can still arrive. Whatever else may come late is bound to
-//! a create revision, or to a tombstone, which has the owner's own name.
+//! An ask has one slot for all its life. It passes that on only if the server has no key of it, and nothing can arrive that writes or deletes one.
 
-use crate::backend::Owner;
+use super::Owner;
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -24,17 +23,18 @@ pub struct Slots {
 
 struct Taken {
     slot: Slot,
-    /// How many have begun. Of one that was cut off, nobody knows where its message is.
-    releases: usize,
+    is_leaving: bool,
+    is_spoiled: bool,
 }
 
 impl Slots {
-    /// That of this ask, from now until it has [left](Self::leave).
+    /// That of this ask, from now until it has [left](Self::leave) for good.
     pub fn take(&self, owner: &Owner) -> Slot {
         let mut all = self.taken.borrow_mut();
         let taken = all.entry(owner.clone()).or_insert_with(|| Taken {
             slot: self.free.borrow_mut().pop().unwrap_or_else(|| Slot(owner.0.clone())),
-            releases: 0,
+            is_leaving: false,
+            is_spoiled: false,
         });
         taken.slot.clone()
     }
@@ -44,16 +44,25 @@ impl Slots {
         self.taken.borrow().get(owner).map(|taken| taken.slot.clone())
     }
 
-    /// The same for a release that begins.
+    /// The same for a release that begins, and deletes by name. Of one before it, nobody knows where its message is.
     pub fn to_release(&self, owner: &Owner) -> Option<Slot> {
-        self.taken.borrow_mut().get_mut(owner)?.releases += 1;
-        self.of(owner)
+        let mut all = self.taken.borrow_mut();
+        let taken = all.get_mut(owner)?;
+        taken.is_spoiled |= std::mem::replace(&mut taken.is_leaving, true);
+        Some(taken.slot.clone())
     }
 
-    /// The server has no key of the ask. `was_repeated`: a message of its release was sent more than once.
-    pub fn leave(&self, owner: &Owner, was_repeated: bool) {
+    /// Nobody else is to get the slot of this ask.
+    pub fn spoil(&self, owner: &Owner) {
+        if let Some(taken) = self.taken.borrow_mut().get_mut(owner) {
+            taken.is_spoiled = true;
+        }
+    }
+
+    /// The ask is over, and will not ask again.
+    pub fn leave(&self, owner: &Owner) {
         let taken = self.taken.borrow_mut().remove(owner);
-        let clean = taken.filter(|taken| taken.releases <= 1 && !was_repeated);
+        let clean = taken.filter(|taken| !taken.is_spoiled);
         self.free.borrow_mut().extend(clean.map(|taken| taken.slot));
     }
 }
@@ -65,16 +74,11 @@ mod tests {
     #[test]
     fn a_slot_is_used_again_unless_a_release_may_still_arrive() {
         let [first, next] = ["first", "next"].map(|name| Owner(name.into()));
-        for (releases, was_repeated, expected) in [
-            (0, false, &first),
-            (1, false, &first),
-            (1, true, &next),
-            (2, false, &next),
-        ] {
+        for (releases, expected) in [(0, &first), (1, &first), (2, &next)] {
             let slots = Slots::default();
             slots.take(&first);
             (0..releases).for_each(|_| drop(slots.to_release(&first)));
-            slots.leave(&first, was_repeated);
+            slots.leave(&first);
             assert_eq!(slots.take(&next).0, expected.0);
         }
     }
