@@ -2,7 +2,7 @@
 // these tests run side by side, each with a lock of its own.
 import assert from "node:assert/strict"
 import { test } from "node:test"
-import { holds, testRestart } from "../servers/holds.mjs"
+import { holds, testRestart, testSameKeys } from "../servers/holds.mjs"
 import { contender, ended, freed, holder, opened, pending } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { legacy } from "../support/legacy.mjs"
@@ -106,3 +106,18 @@ test("holds on Consul", { concurrency: true }, async (t) => {
 })
 
 testRestart((t) => consul(t, { params: { ttl: 60, connect_timeout: 30 } })) // no matter how long Consul takes to be back
+
+testSameKeys(consul)
+
+test("nobody gets the key of a reader whose sessions have ended, as they may lock it still", async (t) => {
+    const server = await consul(t, { params: { ttl: 600, connect_timeout: 30, lockdelay: 0 } })
+    const mutex = await opened(t, server.url("foo"))
+    const [ own ] = await server.admin.keys()
+    const key = async () => (await server.admin.keys()).find(({ key }) => key.includes("/readers/"))?.key
+    const lock = await mutex.lock({ shared: true })
+    const first = await key()
+    await server.admin.destroy(JSON.parse(own.value).leads)
+    await waitFor(async () => lock.signal.aborted && await key() === undefined, { what: "the loss" })
+    await lock.release().catch(({ code }) => assert.equal(code, "ERR_LOCK_LOST"))
+    assert.notEqual(await mutex.withLock({ shared: true }, key), first)
+})

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict"
 import { setTimeout as sleep } from "node:timers/promises"
 import { test } from "node:test"
-import { holds, testRestart } from "../servers/holds.mjs"
+import { holds, testRestart, testSameKeys } from "../servers/holds.mjs"
 import { split } from "../servers/network.mjs"
 import { holder, opened, pending } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
@@ -97,23 +97,7 @@ test("a waiter whose lease is revoked queues anew; a holder whose lease is revok
     await (await waiting).release()
 })
 
-test("readers and waiters that come one after another have the same keys, as etcd goes through all that a lock ever had", async (t) => {
-    const server = await etcd(t, { params: { ttl: 60, connect_timeout: 60 } })
-    const [ mutex, writer ] = [ await opened(t, server.url("foo")), await opened(t, server.url("foo", { ttl: 61 })) ]
-    const names = new Set()
-    const note = async () => (await server.admin.keys()).forEach(({ key }) => key.includes("/") && names.add(key))
-    for (let round = 0; round < 10; round++) {
-        await mutex.withLock({ shared: true }, note)
-        const lock = await writer.lock()
-        assert.equal(await mutex.tryLock(), null)
-        const waiting = mutex.withLock(() => {})
-        await pending(writer, 1)
-        await note()
-        await lock.release()
-        await waiting
-    }
-    assert.equal(names.size, 2, [ ...names ].join(" "))
-})
+testSameKeys(etcd)
 
 test("nobody gets the key of a reader whose request was sent twice", async (t) => {
     const { server, proxy, far } = await split(t, etcd, { ttl: 60, connect_timeout: 60 })

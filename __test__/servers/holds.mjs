@@ -130,3 +130,24 @@ export function testRestart (start) {
         await noLeftovers(server)
     })
 }
+
+/** For servers that go through the deleted keys of a lock with each request for it. */
+export function testSameKeys (start) {
+    test("readers and waiters that come one after another have the same keys", async (t) => {
+        const server = await start(t, { params: { ttl: 60, connect_timeout: 60 } })
+        const [ mutex, writer ] = [ await opened(t, server.url("foo")), await opened(t, server.url("foo", { ttl: 61 })) ]
+        const names = new Set()
+        const note = async () => (await server.admin.keys()).forEach(({ key }) => /(queue|readers)\//.test(key) && names.add(key))
+        for (let round = 0; round < 10; round++) {
+            await mutex.withLock({ shared: true }, note)
+            const lock = await writer.lock()
+            assert.equal(await mutex.tryLock(), null)
+            const waiting = mutex.withLock(() => {})
+            await pending(writer, 1)
+            await note()
+            await lock.release()
+            await waiting
+        }
+        assert.equal(names.size, 2, [ ...names ].join(" "))
+    })
+}

@@ -59,6 +59,13 @@ impl Slots {
         }
     }
 
+    /// The same for all asks that there are.
+    pub fn spoil_all(&self) {
+        for taken in self.taken.borrow_mut().values_mut() {
+            taken.is_spoiled = true;
+        }
+    }
+
     /// The ask is over, and will not ask again.
     pub fn leave(&self, owner: &Owner) {
         let taken = self.taken.borrow_mut().remove(owner);

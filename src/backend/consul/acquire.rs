@@ -10,6 +10,7 @@ use super::session::Sessions;
 use super::sight::{Mark, Sight};
 use super::steps::{dismiss, is_about};
 use super::view::{Role, Step, View};
+use crate::backend::slots::Slot;
 use crate::backend::{Ask, Attempt, Refusal, Taken};
 use crate::clock;
 use crate::core::mode::Mode;
@@ -27,6 +28,7 @@ const DELAYED: Duration = Duration::from_millis(200);
 struct Asking<'a> {
     consul: &'a Consul,
     ask: &'a Rc<Ask>,
+    slot: Slot,
     sight: &'a Rc<Sight>,
     /// The lock, if it need not be read.
     known: Option<View>,
@@ -64,6 +66,7 @@ impl Consul {
         let mut asking = Asking {
             consul: self,
             ask,
+            slot: self.slots.take(&ask.owner),
             sight: &sight,
             known: self.unlocked.borrow_mut().take(&ask.id).filter(|_| is_new),
             turn: None,
@@ -119,6 +122,7 @@ impl<'a> Asking<'a> {
                 trace.view.replace(Some(view).filter(|_| is_enough));
                 trace.hold.replace(Some(Hold {
                     ask: ask.clone(),
+                    slot: self.slot.clone(),
                     index,
                     since: clock::now(),
                     group,
@@ -195,7 +199,9 @@ impl<'a> Asking<'a> {
     async fn enter(&mut self, round: &Round, step: &Step, turn: Option<SemaphorePermit<'a>>) -> Result<(), Refusal> {
         let Self { consul, ask, .. } = *self;
         let &Round { ref view, place, .. } = round;
-        let mut ops = consul.plan_to_enter(ask, view, place, &round.sessions).await?;
+        let mut ops = consul
+            .plan_to_enter(ask, &self.slot, view, place, &round.sessions)
+            .await?;
         if ask.attempt == Attempt::Steal {
             dismiss(ask, view, &self.refused, &mut ops);
         } else if place.is_none() && !(*step == Step::Join && self.sight.is_crowded(view)) {
@@ -242,7 +248,7 @@ impl<'a> Asking<'a> {
 
     async fn enqueue(&mut self, round: &Round) -> Result<(), Refusal> {
         let Self { consul, ask, .. } = *self;
-        let mut ops = consul.plan_to_wait(ask, &round.sessions);
+        let mut ops = consul.plan_to_wait(ask, &self.slot, &round.sessions);
         // Shows the lock as it is right after that.
         let shows = !self.sight.is_crowded(&round.view);
         ops.extend(shows.then(|| Op::Tree(keys::folder(&ask.id))));

@@ -1,13 +1,14 @@
 //! Where a lock lives in Consul's key-value store.
 //!
 //! `IPC-Mutex-RPM/<id>/leader` is the key of 1.1.2 and tells who holds the lock. The rest stands beside it:
-//! `queue/<owner>` is a waiter's place in the queue, `readers/<owner>` a shared hold, `stolen/<owner>` a hold that was stolen, for as long as its
+//! `queue/<slot>` is a waiter's place in the queue, `readers/<slot>` a shared hold, `stolen/<owner>` a hold that was stolen, for as long as its
 //! owner's process has not cleared it away. `IPC-Mutex-RPM/<session>` belongs to one process, whatever the number of its locks (see
 //! [`super::session`]).
 //!
 //! The values are JSON. They say who holds or waits, for `query()`, and which sessions a hand-over needs.
 
-use crate::backend::{Info, Owner};
+use crate::backend::Info;
+use crate::backend::slots::Slot;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -39,16 +40,21 @@ pub fn queue(id: &str) -> String {
     format!("{ROOT}/{id}/queue/")
 }
 
-pub fn place(id: &str, owner: &Owner) -> String {
-    format!("{ROOT}/{id}/queue/{}", owner.0)
+pub fn place(id: &str, slot: &Slot) -> String {
+    format!("{ROOT}/{id}/queue/{}", slot.0)
+}
+
+/// That of a place or a reader's key.
+pub fn slot_of(key: &str) -> Slot {
+    Slot(key.rsplit('/').next().unwrap_or(key).into())
 }
 
 pub fn readers(id: &str) -> String {
     format!("{ROOT}/{id}/readers/")
 }
 
-pub fn reader(id: &str, owner: &str) -> String {
-    format!("{ROOT}/{id}/readers/{owner}")
+pub fn reader(id: &str, slot: &Slot) -> String {
+    format!("{ROOT}/{id}/readers/{}", slot.0)
 }
 
 pub fn stolen(id: &str, owner: &str) -> String {

@@ -17,7 +17,7 @@
 //!    its leader keys closed for as long ([`session`]).
 //! 4. *No late message.* Nothing is written but in a transaction that checks what its author read. One that makes a place or a hold
 //!    also checks that the process's own key is as it was, the fence, so it is refused after its author gave up ([`http::txn`], [`session`]).
-//!    An ask that has begun to leave finishes that before it asks again ([`acquire`]).
+//!    An ask that has begun to leave finishes that before it asks again ([`acquire`]). So the next ask can have the same key names ([`super::slots`]).
 //!
 //! Around it:
 //!
@@ -119,13 +119,17 @@ impl Backend for Consul {
             Attempt::Try => {
                 let _turn = self.link.tries.acquire().await;
                 let answer = tokio::time::timeout(self.link.patience, self.strive(&ask)).await;
+                // Nobody withdraws a try that was refused.
+                if answer == Ok(Err(Refusal::Busy)) {
+                    self.slots.leave(&ask.owner);
+                }
                 answer.unwrap_or_else(|_| Err(Refusal::Away(self.no_answer())))
             }
         }
     }
 
     async fn release(&self, ask: Rc<Ask>) -> Result<Released> {
-        self.leave(&ask).await
+        self.leave(&ask).await.inspect(|_| self.slots.leave(&ask.owner))
     }
 
     async fn renew(&self, asks: Vec<Rc<Ask>>) -> Result<Vec<Owner>> {

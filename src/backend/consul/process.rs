@@ -6,6 +6,7 @@ use super::legacy::Unlocked;
 use super::session::{self, Sessions};
 use super::sight::Sights;
 use super::view::View;
+use crate::backend::slots::{Slot, Slots};
 use crate::backend::{Ask, Background, Context, Owner, SingleFlight, Stage};
 use crate::clock;
 use crate::core::time::Moment;
@@ -47,6 +48,7 @@ pub struct Consul {
     pub background: Background,
     /// Everything that this process has asked for and not given back, lock by lock.
     pub traces: RefCell<BTreeMap<TraceKey, Rc<Trace>>>,
+    pub slots: Slots,
     /// The sessions of other processes that lock leader keys for readers here, and from when they count: their last renewal that is proven, or the look that found them there.
     pub groups: RefCell<HashMap<String, Moment>>,
     pub unlocked: RefCell<Unlocked>,
@@ -112,6 +114,7 @@ pub enum Write {
 #[derive(Debug, Clone)]
 pub struct Hold {
     pub ask: Rc<Ask>,
+    pub slot: Slot,
     /// That of the leader key, or of the reader's key: the fencing token.
     pub index: u64,
     pub since: Moment,
@@ -132,6 +135,7 @@ impl Consul {
             establishing: SingleFlight::default(),
             background: Background::default(),
             traces: RefCell::default(),
+            slots: Slots::default(),
             groups: RefCell::default(),
             unlocked: RefCell::default(),
             sights: Sights::default(),
@@ -163,6 +167,8 @@ impl Consul {
         if sessions.ended.replace(true) {
             return;
         }
+        // Until they are destroyed, they lock these keys, and what was sent under them can make more.
+        self.slots.spoil_all();
         let may_hold = !self.traces.borrow().is_empty();
         for hold in self.traces.borrow().values().filter_map(|trace| trace.hold.take()) {
             // Whoever has not been told of the grant asks again.

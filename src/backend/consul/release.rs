@@ -9,6 +9,7 @@ use super::liveness;
 use super::process::{Consul, Trace, Write};
 use super::session::{self, Sessions};
 use super::view::{Leader, Role, View};
+use crate::backend::slots::Slot;
 use crate::backend::{Ask, Owner, Released, Stage};
 use crate::clock;
 use crate::error::Result;
@@ -23,8 +24,8 @@ impl Consul {
     pub async fn leave(&self, ask: &Ask) -> Result<Released> {
         let trace = self.trace(ask);
         trace.leaving.set(true);
-        let Some(sessions) = self.present_sessions() else {
-            // What a session locked, it leaves when it ends.
+        let Some((sessions, slot)) = self.present_sessions().zip(self.slots.of(&ask.owner)) else {
+            // What a session locked, it leaves when it ends; and an ask without a slot has sent nothing.
             self.forget(ask);
             return Ok(Released::NotHeld);
         };
@@ -34,7 +35,7 @@ impl Consul {
             self.forget(ask);
             return Ok(Released::NotHeld);
         }
-        if self.leave_to_others(ask, &trace).await? {
+        if self.leave_to_others(ask, &slot, &trace).await? {
             self.forget(ask);
             return Ok(Released::Freed);
         }
@@ -54,7 +55,7 @@ impl Consul {
                 }
             };
             let is_outrun = in_vain >= OUTRUN;
-            let (mut ops, is_open) = self.way_out(ask, &view, &sessions, is_freed, is_outrun).await?;
+            let (mut ops, is_open) = self.way_out(ask, &slot, &view, &sessions, is_freed, is_outrun).await?;
             if is_stolen {
                 if ask.stage.get() == Stage::Held {
                     ask.lease.end();
@@ -62,8 +63,8 @@ impl Consul {
                 ops.push(Op::Delete(keys::stolen(&ask.id, &ask.owner.0)));
             }
             if ops.is_empty() {
-                let place = keys::place(&ask.id, &ask.owner);
-                let reader = keys::reader(&ask.id, &ask.owner.0);
+                let place = keys::place(&ask.id, &slot);
+                let reader = keys::reader(&ask.id, &slot);
                 let is_empty = view.leader.is_none() && view.queue.is_empty() && view.readers.is_empty();
                 if is_known || is_empty && !self.link.are_absent([keys::leader(&ask.id), place, reader]).await? {
                     continue;
@@ -99,14 +100,14 @@ impl Consul {
     }
 
     /// One of several readers of this process just goes, without a look at the lock: another one closes behind them, and waits for that.
-    async fn leave_to_others(&self, ask: &Ask, trace: &Rc<Trace>) -> Result<bool> {
+    async fn leave_to_others(&self, ask: &Ask, slot: &Slot, trace: &Rc<Trace>) -> Result<bool> {
         let Some((index, Some(group))) = trace.hold().map(|hold| (hold.index, hold.group)) else {
             return Ok(false);
         };
         if self.other_readers(ask, false, 1).is_empty() {
             return Ok(false);
         }
-        let mut ops = Vec::from(txn::delete(&keys::reader(&ask.id, &ask.owner.0), index));
+        let mut ops = Vec::from(txn::delete(&keys::reader(&ask.id, slot), index));
         ops.push(Op::CheckSession(keys::leader(&ask.id), group));
         Ok(matches!(
             self.write(trace, ops, Write::LeaveWithOthers).await?,
@@ -131,12 +132,13 @@ impl Consul {
     async fn way_out(
         &self,
         ask: &Ask,
+        slot: &Slot,
         view: &View,
         sessions: &Sessions,
         is_freed: bool,
         is_outrun: bool,
     ) -> Result<(Vec<Op>, bool)> {
-        let reader = |index| Vec::from(txn::delete(&keys::reader(&ask.id, &ask.owner.0), index));
+        let reader = |index| Vec::from(txn::delete(&keys::reader(&ask.id, slot), index));
         let (all, leader) = (Op::Tree(keys::folder(&ask.id)), Op::Tree(keys::leader(&ask.id)));
         Ok(match view.role(&ask.owner, sessions.names()) {
             Role::Holder { index, group: Some(_) } if is_outrun => ([reader(index), vec![all]].concat(), true),
@@ -239,7 +241,8 @@ impl Consul {
         if let (Some(next), Some(_)) = (next, unbroken) {
             let mut ops = view.unlock(&ask.id, b"");
             ops.extend(next.delete());
-            ops.extend(view.grant(&ask.id, &next.record, &next.record.session, &next.session, unbroken));
+            let to = (&next.record, &keys::slot_of(&next.key));
+            ops.extend(view.grant(&ask.id, to, &next.record.session, &next.session, unbroken));
             return ops;
         }
         let room = next.map(|_| keys::to_bytes(&Occupant::Room { room: clock::wall_ms() }));

@@ -216,10 +216,7 @@ impl Consul {
 /// Looks for the keys of this hold. It comes back as it is now, and with whether it is there.
 async fn find(link: &Rc<Link>, mut hold: Hold) -> Result<(Hold, bool), Fault> {
     let leader = keys::leader(&hold.ask.id);
-    let reader = hold
-        .group
-        .as_ref()
-        .map(|_| keys::reader(&hold.ask.id, &hold.ask.owner.0));
+    let reader = hold.group.as_ref().map(|_| keys::reader(&hold.ask.id, &hold.slot));
     let own = reader.as_ref().unwrap_or(&leader);
     // Reads, which cannot fail. A check fails for each hold that is released meanwhile, and all that travel with it would have to go again.
     let reads = reader.iter().chain([&leader]).cloned().map(Op::Tree).collect();

@@ -8,6 +8,7 @@ use super::liveness;
 use super::process::{Consul, Hold, Trace, Write};
 use super::session::{self, Sessions};
 use super::view::View;
+use crate::backend::slots::Slot;
 use crate::backend::{Ask, Refusal, Taken};
 use crate::core::mode::Mode;
 use crate::error::Error;
@@ -20,6 +21,7 @@ impl Consul {
     pub async fn plan_to_enter(
         &self,
         ask: &Ask,
+        slot: &Slot,
         view: &View,
         place: Option<usize>,
         sessions: &Sessions,
@@ -44,7 +46,7 @@ impl Consul {
         // A leader key is written in any case, so that whoever thinks the readers are gone finds out that they are not.
         ops.extend(view.grant(
             &ask.id,
-            &record,
+            (&record, slot),
             session,
             &sessions.own,
             group.and_then(|_| view.unbroken()),
@@ -59,8 +61,8 @@ impl Consul {
     }
 
     /// Takes a place in line.
-    pub fn plan_to_wait(&self, ask: &Ask, sessions: &Sessions) -> Vec<Op> {
-        let place = keys::place(&ask.id, &ask.owner);
+    pub fn plan_to_wait(&self, ask: &Ask, slot: &Slot, sessions: &Sessions) -> Vec<Op> {
+        let place = keys::place(&ask.id, slot);
         let record = sessions.record(ask, &self.context.identity);
         vec![
             sessions.fence(),

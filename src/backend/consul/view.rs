@@ -3,6 +3,7 @@
 use super::entries::{Entries, Entry};
 use super::http::txn::{self, Op, Pair};
 use super::keys::{self, Occupant, Record};
+use crate::backend::slots::Slot;
 use crate::backend::{Ask, Attempt, Info, Owner, Snapshot};
 use crate::core::mode::Mode;
 use std::collections::BTreeMap;
@@ -205,9 +206,16 @@ impl View {
     }
 
     /// Gives the lock to `record`: its leader key, which is unlocked by then, to `session`, and to a reader a key of its own, locked by `own`.
-    pub fn grant(&self, id: &str, record: &Record, session: &str, own: &str, unbroken: Option<u64>) -> Vec<Op> {
+    pub fn grant(
+        &self,
+        id: &str,
+        (record, slot): (&Record, &Slot),
+        session: &str,
+        own: &str,
+        unbroken: Option<u64>,
+    ) -> Vec<Op> {
         let lock = |key, session: &str, value| Op::Lock(key, session.to_owned(), value);
-        let (leader, reader) = (keys::leader(id), keys::reader(id, &record.owner));
+        let (leader, reader) = (keys::leader(id), keys::reader(id, slot));
         match record.info.mode {
             Mode::Exclusive => {
                 let record = Record {

@@ -42,7 +42,7 @@ fn value(owner: &str, mode: Mode) -> Vec<u8> {
 }
 
 fn place(owner: &str, mode: Mode, index: u64) -> Pair {
-    let key = keys::place("x", &Owner(owner.into()));
+    let key = keys::place("x", &Slot(owner.into()));
     pair(key, &value(owner, mode), Some("own"), index)
 }
 
@@ -71,7 +71,10 @@ fn waiters_stand_in_the_order_in_which_their_places_were_made() {
     );
     let (a, b) = (ask("a", Mode::Exclusive), ask("b", Mode::Shared));
     assert_eq!(view.role(&a.owner, ["own", "leads"]), Role::Waiter { place: 1 });
-    assert_eq!(view.step(&a, Some(1)), Step::Await(keys::place("x", &b.owner)));
+    assert_eq!(
+        view.step(&a, Some(1)),
+        Step::Await(keys::place("x", &Slot(b.owner.0.clone())))
+    );
     assert_eq!(view.step(&b, Some(0)), Step::Await(keys::leader("x")));
     assert_eq!(view.snapshot().held[0].pid, None);
 }
@@ -101,7 +104,7 @@ fn a_reader_waits_for_the_nearest_reader_with_a_longer_time_to_live() {
     let waiter = |(ttl, index): (u64, u64)| {
         let value = keys::to_bytes(&record(&index.to_string(), Mode::Shared, ttl));
         pair(
-            keys::place("x", &Owner(index.to_string().into())),
+            keys::place("x", &Slot(index.to_string().into())),
             &value,
             Some("own"),
             index,
@@ -142,7 +145,12 @@ fn a_leader_key_of_a_former_session_is_not_mine() {
 fn a_writer_waits_for_the_readers_and_takes_over_what_the_last_of_them_left_locked() {
     let me = ask("me", Mode::Exclusive);
     let group = leader(&View::new("x", &[]).readers_value("e", None), Some("group"));
-    let reader = pair(keys::reader("x", "r"), &value("r", Mode::Shared), Some("own"), 6);
+    let reader = pair(
+        keys::reader("x", &Slot("r".into())),
+        &value("r", Mode::Shared),
+        Some("own"),
+        6,
+    );
     let waiting = View::new("x", &[group.clone(), reader, place("me", Mode::Exclusive, 7)]);
     let readers = Step::Await(keys::readers("x"));
     assert_eq!(waiting.step(&me, Some(0)), readers);
@@ -154,7 +162,12 @@ fn a_writer_waits_for_the_readers_and_takes_over_what_the_last_of_them_left_lock
 
 #[test]
 fn a_writer_waits_for_readers_whose_leader_key_is_unlocked_or_gone() {
-    let reader = pair(keys::reader("x", "r"), &value("r", Mode::Shared), Some("own"), 6);
+    let reader = pair(
+        keys::reader("x", &Slot("r".into())),
+        &value("r", Mode::Shared),
+        Some("own"),
+        6,
+    );
     for leader in [Some(leader(b"", None)), None] {
         let view = View::new("x", &Vec::from_iter(leader.into_iter().chain([reader.clone()])));
         let me = ask("me", Mode::Exclusive);
@@ -184,7 +197,7 @@ fn each_waiter_depends_on_those_before_it_and_on_the_holder() {
 fn of_the_readers_that_stay_the_first_with_the_longest_time_to_live_is_the_heir() {
     let reader = |owner: &str, ttl| {
         let value = keys::to_bytes(&record(owner, Mode::Shared, ttl));
-        pair(keys::reader("x", owner), &value, Some("own"), 6)
+        pair(keys::reader("x", &Slot(owner.into())), &value, Some("own"), 6)
     };
     let view = View::new("x", &[reader("a", 10), reader("b", 60), reader("c", 60)]);
     let heir = |leaving: &str| view.heir(&Owner(leaving.into())).map(|heir| heir.record.owner.clone());
