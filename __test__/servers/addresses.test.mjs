@@ -10,6 +10,7 @@ import { test } from "node:test"
 import { promisify } from "node:util"
 import { opened } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
+import { returnPort, takePort } from "../support/ports.mjs"
 import { redis, servers } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
 
@@ -31,7 +32,9 @@ async function withHosts (t, hosts, program, env) {
     return isPossible ? (await inside(process.execPath, "-e", program)).stdout.trim() : undefined
 }
 
-async function listening (t, port, host, accept) {
+/** Without a port it takes one that is free at the other address too, which one of the kernel's choice need not be. */
+async function listening (t, wanted, host, accept) {
+    const port = wanted || await takePort()
     const sockets = new Set()
     const server = createServer((socket) => {
         sockets.add(socket)
@@ -44,7 +47,9 @@ async function listening (t, port, host, accept) {
         for (const socket of sockets)
             socket.destroy()
     }))
-    return server.address().port
+    if (!wanted)
+        t.after(() => returnPort(port))
+    return port
 }
 
 /** Passes on what comes at `host`, until `silence()`: from then on it says nothing, on old and new connections. */
