@@ -66,7 +66,7 @@ impl Consul {
         let mut asking = Asking {
             consul: self,
             ask,
-            slot: self.slots.take(&ask.owner),
+            slot: self.slots.take(ask),
             sight: &sight,
             known: self.unlocked.borrow_mut().take(&ask.id).filter(|_| is_new),
             turn: None,

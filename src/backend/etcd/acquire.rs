@@ -52,7 +52,7 @@ type Step = ControlFlow<Taken, View>;
 impl Etcd {
     pub async fn take_lock(&self, ask: &Rc<Ask>) -> Result<Taken, Refusal> {
         let (keys, value) = (Keys::new(&ask.id), value_of(ask, &self.context.identity));
-        let slot = self.slots.take(&ask.owner);
+        let slot = self.slots.take(ask);
         let who = Contender { ask, keys, slot, value };
         loop {
             let session = self.session(&who.keys).await?;

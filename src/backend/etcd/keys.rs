@@ -76,7 +76,7 @@ impl Keys {
     }
 
     /// Two ranges around the one key, because a comparison cannot count. The server loads all keys of a range, but stops at the first comparison that
-    /// fails: so among many readers (`is_crowded`) narrow ranges come first, those of the slots that were numbered at about the same time.
+    /// fails: so among many readers (`is_crowded`) narrow ranges come first, those of the slots with the nearest numbers.
     pub fn nobody_else_reads(&self, slot: &Slot, is_crowded: bool) -> Vec<Compare> {
         let own = self.reader(slot);
         let digits = if is_crowded { slot.0.len().min(3) } else { 0 };
