@@ -101,7 +101,8 @@ impl Etcd {
                     continue;
                 }
                 Err(Fault::Full(error)) if !matches!(heir, Heir::Whoever(_)) => {
-                    heir = Heir::Whoever(error);
+                    // The transaction that reaches the quota is refused after it has had its effect.
+                    (heir, repeated) = (Heir::Whoever(error), true);
                     continue;
                 }
                 // Newer servers want rights on all keys of a lease, and the waiter may have other locks. It takes this one itself then.
