@@ -55,11 +55,26 @@ function abort (controller, reason) {
     schedule()
 }
 
+/**
+ * For a getter that finds a hold over whose signal somebody has: the signal says so at once, but its listeners are called soon. Else the second
+ * `lock.signal` of `if (!lock.signal.aborted) lock.signal.addEventListener(…)` could abort it before anybody listens.
+ */
+function foretell (controller, reason) {
+    const { signal } = controller
+    if (signal.aborted)
+        return
+    for (const [ name, value ] of Object.entries({ aborted: true, reason, throwIfAborted () { throw reason } }))
+        Object.defineProperty(signal, name, { value, configurable: true })
+    abort(controller, reason)
+}
+
 /** Aborts now what is to be aborted: for whoever is about to give control back to the caller. */
 function flush () {
     while (aborts.length > 0) {
         const { controller, reason } = aborts.shift()
         try {
+            // What was foretold: some runtimes do not abort a signal that says it is aborted.
+            Reflect.deleteProperty(controller.signal, "aborted")
             controller.abort(reason)
         }
         catch (error) {
@@ -93,4 +108,4 @@ function tell (of, call, first, second) {
     }
 }
 
-module.exports = { abort, Context, flush, later }
+module.exports = { abort, Context, flush, foretell, later }

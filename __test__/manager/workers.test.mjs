@@ -297,3 +297,22 @@ test("spm: threads that steal from each other hundreds of times leave nothing be
         return once(worker, "exit")
     }))
 })
+
+for (const names of [ (name) => name, (name) => [ name, fresh() ] ])
+    test(`spm: who has found lock.signal not aborted and listens to it hears of a theft in between, of ${[ names("") ].flat().length} name(s)`, async (t) => {
+        const name = fresh()
+        const locks = manager(t, { url: () => "spm:" })
+        const worker = await thread(t, "spm:")
+        const lock = await locks.lock(names(name))
+        const heard = []
+        lock.signal.addEventListener("abort", () => heard.push("before"))
+        assert.equal(lock.signal.aborted, false)
+        unheard(worker, "rob", name)
+        lock.signal.addEventListener("abort", () => heard.push("after"))
+        const { aborted, reason } = lock.signal
+        assert.deepEqual([ aborted, reason.code ], [ true, "ERR_LOCK_LOST" ])
+        assert.throws(() => lock.signal.throwIfAborted(), reason)
+        await rejection(lock.release())
+        assert.deepEqual(heard, [ "before", "after" ])
+        assert.deepEqual([ lock.signal.aborted, lock.signal.reason ], [ true, reason ])
+    })

@@ -4,6 +4,7 @@ const { inspect } = require("node:util")
 const aborts = require("../aborts.js")
 const errors = require("../errors.js")
 const { asyncDispose, holdOf } = require("../lock.js")
+const notify = require("../notify.js")
 const realm = require("../realm.js")
 const { clearTimeout, now, setTimeout } = require("../timing.js")
 
@@ -46,7 +47,7 @@ class LockSet {
         }
         const reason = this.#reason()
         if (reason !== undefined)
-            this.#controller.abort(reason)
+            notify.foretell(this.#controller, reason)
         return this.#controller.signal
     }
 
