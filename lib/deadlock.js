@@ -296,8 +296,8 @@ class Group {
 function over (flow) {
     flow.isAsked = flow.isHeld = false
     promised.delete(flow.number)
-    // It keeps what ran when it was made, and so all that the flow had before.
-    flow.trace = undefined
+    // These keep what ran when it was made, and so all that the flow had before.
+    flow.trace = flow.suspicion = undefined
 }
 
 /** How many mutexes that use it are open. */

@@ -38,3 +38,29 @@ for (const [ url, names ] of [ [ "spm:", 100_000 ], [ "mpm:", 20_000 ], [ `lpm:?
         assert.ok(rss < 4 * NOISE, `the process has grown by ${rss} bytes`)
         t.diagnostic(`heap ${heap}, process ${rss}`)
     })
+
+test("with detectDeadlocks, callbacks that each ask for their name anew leave memory flat", async (t) => {
+    const chain = new URL(`data:text/javascript,${encodeURIComponent(`
+        import { LockManager } from ${JSON.stringify(new URL("../../index.mjs", import.meta.url).href)}
+        const locks = new LockManager("spm:", { detectDeadlocks: true })
+        const heaps = []
+        await new Promise((resolve) => {
+            const go = (round) => void locks.withLock("a", async () => {
+                if (round % 10_000 === 0) {
+                    await new Promise(setImmediate)
+                    gc()
+                    heaps.push(process.memoryUsage().heapUsed)
+                }
+                round < 30_000 ? go(round + 1) : resolve()
+            })
+            go(1)
+        })
+        await locks.close()
+        process.send({ name: "used", heap: heaps[2] - heaps[0] })
+        process.disconnect()
+    `)}`)
+    const child = await startChild(t, chain, [], { execArgv: [ "--expose-gc" ] })
+    const { heap } = await child.message("used", { timeout: 300_000 })
+    assert.ok(heap < NOISE, `the heap has grown by ${heap} bytes`)
+    t.diagnostic(`heap ${heap}`)
+})
