@@ -64,7 +64,7 @@ function foretell (controller, reason) {
     if (signal.aborted)
         return
     for (const [ name, value ] of Object.entries({ aborted: true, reason, throwIfAborted () { throw reason } }))
-        Object.defineProperty(signal, name, { value, configurable: true })
+        Reflect.defineProperty(signal, name, { value, configurable: true })
     abort(controller, reason)
 }
 
