@@ -54,6 +54,30 @@ test("more holds than one message proves outlast new connections that hang", asy
     await manager.close()
 })
 
+test("a hold outlasts refused connections while calls want the last one too", async (t) => {
+    const server = await consul(t)
+    const proxy = await startProxy(server, t)
+    const ttl = 20
+    const manager = new LockManager(server.url("", { ttl, connect_timeout: 30 }, proxy.port))
+    t.after(() => manager.close())
+    const lock = await manager.lock("job")
+    await proxy.refuse()
+    proxy.delay(125)
+    const end = performance.now() + 1500 * ttl
+    let isOver = false
+    const callers = Array.from({ length: 16 }, async (_, caller) => {
+        for (let round = 0; !isOver; round++)
+            await manager.withLock(`call${caller}-${round}`, () => {}).catch(({ code }) => assert.match(code, /ERR_LOCK_LOST|ERR_CONNECT/))
+    })
+    await waitFor(() => lock.signal.aborted || performance.now() > end, { timeout: 3000 * ttl })
+    const { aborted } = lock.signal
+    isOver = true
+    await proxy.pass()
+    await Promise.all(callers)
+    assert.equal(aborted, false)
+    await manager.close()
+})
+
 test("a call that is cancelled does not close the last connection", async (t) => {
     const server = await consul(t)
     const proxy = await startProxy(server, t)

@@ -7,6 +7,7 @@ use super::client::{Connections, client};
 use super::{CALLS, Fault, IDLE, Lane, Link, Reply};
 use crate::backend::bounded::LONGEST;
 use crate::error::Kind;
+use futures_util::future::OptionFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use reqwest::{Method, RequestBuilder};
@@ -102,7 +103,7 @@ impl Link {
     async fn by_any_route(&self, lane: Lane, method: Method, path: &str, body: Vec<u8>) -> Result<Reply, Fault> {
         let first = self.first_route(lane).await;
         let (mut has_tried_lasting, mut sent) = (matches!(first, Route::Lasting(_)), Instant::now());
-        let send = |route| self.send_by(route, method.clone(), path, body.clone());
+        let send = |route| self.send_by((lane, route), method.clone(), path, body.clone());
         let mut under_way = FuturesUnordered::from_iter([send(first)]);
         let mut count = 1;
         loop {
@@ -157,8 +158,16 @@ impl Link {
     }
 
     /// The answer, and whether it came on the lasting connection.
-    async fn send_by(&self, route: Route, method: Method, path: &str, body: Vec<u8>) -> (Result<Reply, Fault>, bool) {
+    async fn send_by(
+        &self,
+        (lane, route): (Lane, Route),
+        method: Method,
+        path: &str,
+        body: Vec<u8>,
+    ) -> (Result<Reply, Fault>, bool) {
         let is_new = matches!(route, Route::New);
+        let waits = lane != Lane::Renewal && matches!(route, Route::Lasting(None));
+        let _call = OptionFuture::from(waits.then(|| self.lasting_call.acquire())).await;
         let (client, turn) = match route {
             Route::Lasting(turn) => {
                 let (client, turns) = (self.lasting.borrow().clone(), self.lasting_turn.borrow().clone());

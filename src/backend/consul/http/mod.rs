@@ -69,6 +69,8 @@ pub struct Link {
     /// One connection that is open from the first exchange on, also when the server has none left to give.
     lasting: RefCell<Connections>,
     lasting_turn: RefCell<Arc<Semaphore>>,
+    /// Calls wait for it one at a time, or each step of a renewal would stand behind all of them.
+    lasting_call: Semaphore,
     /// Those beside it while that one is busy, and for blocking queries.
     brief: RefCell<Connections>,
     trouble: Cell<Option<Trouble>>,
@@ -115,6 +117,7 @@ impl Link {
         Ok(Self {
             lasting: RefCell::new(client(1, None, patience)?),
             lasting_turn: RefCell::new(Arc::new(Semaphore::new(1))),
+            lasting_call: Semaphore::new(1),
             brief: RefCell::new(client(CALLS, Some(IDLE), patience)?),
             trouble: Cell::new(None),
             calls: Turns::new(CALLS),
