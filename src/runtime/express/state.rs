@@ -173,6 +173,8 @@ impl Express {
                 && let Some(lane) = state.lanes.remove(&number)
             {
                 state.numbers.remove(&lane.server);
+                // Its keeper may never have looked.
+                state.table.sweep(clock::now());
             }
         }
     }

@@ -223,6 +223,7 @@ fn closing_a_mutex_hands_over_what_it_has_and_the_last_one_ends_the_lane() {
         }
     }
     assert!(world.express.address(lane).is_none());
+    assert!(world.express.state.lock().table.is_empty());
 }
 
 #[test]
