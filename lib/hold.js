@@ -84,14 +84,10 @@ class Hold extends Member {
 
     /** Aborts when the hold ends without `release()`. */
     get signal () {
+        this.#controller ??= new AbortController()
         const { reason } = this
-        if (this.#controller === undefined) {
-            this.#controller = new AbortController()
-            if (reason !== undefined)
-                this.#controller.abort(reason)
-        }
         if (reason !== undefined)
-            notify.foretell(this.#controller, reason)
+            notify.abortOnRead(this.#controller, reason)
         return this.#controller.signal
     }
 

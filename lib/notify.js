@@ -56,16 +56,18 @@ function abort (controller, reason) {
 }
 
 /**
- * For a getter that finds a hold over whose signal somebody has: the signal says so at once, but its listeners are called soon. Else the second
- * `lock.signal` of `if (!lock.signal.aborted) lock.signal.addEventListener(…)` could abort it before anybody listens.
+ * Aborts a signal now, for a getter that finds the hold over. That may be the second `lock.signal` of
+ * `if (!lock.signal.aborted) lock.signal.addEventListener(…)`, so listeners that come in this step of the program are still called.
  */
-function foretell (controller, reason) {
+function abortOnRead (controller, reason) {
     const { signal } = controller
     if (signal.aborted)
         return
-    for (const [ name, value ] of Object.entries({ aborted: true, reason, throwIfAborted () { throw reason } }))
-        Reflect.defineProperty(signal, name, { value, configurable: true })
-    abort(controller, reason)
+    controller.abort(reason)
+    const late = new AbortController()
+    for (const name of [ "addEventListener", "removeEventListener" ])
+        Reflect.defineProperty(signal, name, { value: late.signal[name].bind(late.signal), configurable: true, writable: true })
+    abort(late, reason)
 }
 
 /** Aborts now what is to be aborted: for whoever is about to give control back to the caller. */
@@ -73,8 +75,6 @@ function flush () {
     while (aborts.length > 0) {
         const { controller, reason } = aborts.shift()
         try {
-            // What was foretold: some runtimes do not abort a signal that says it is aborted.
-            Reflect.deleteProperty(controller.signal, "aborted")
             controller.abort(reason)
         }
         catch (error) {
@@ -108,4 +108,4 @@ function tell (of, call, first, second) {
     }
 }
 
-module.exports = { abort, Context, flush, foretell, later }
+module.exports = { abort, abortOnRead, Context, flush, later }

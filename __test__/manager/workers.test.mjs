@@ -309,6 +309,7 @@ for (const names of [ (name) => name, (name) => [ name, fresh() ] ])
         assert.equal(lock.signal.aborted, false)
         unheard(worker, "rob", name)
         lock.signal.addEventListener("abort", () => heard.push("after"))
+        assert.deepEqual(heard, [ "before" ], "it is aborted in earnest, also for those who do not ask its properties")
         const { aborted, reason } = lock.signal
         assert.deepEqual([ aborted, reason.code ], [ true, "ERR_LOCK_LOST" ])
         assert.throws(() => lock.signal.throwIfAborted(), reason)

@@ -47,7 +47,7 @@ class LockSet {
         }
         const reason = this.#reason()
         if (reason !== undefined)
-            notify.foretell(this.#controller, reason)
+            notify.abortOnRead(this.#controller, reason)
         return this.#controller.signal
     }
 
