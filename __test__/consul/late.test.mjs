@@ -94,3 +94,23 @@ test("a reader keeps its hold although the leader key has another session each t
     assert.ifError(reason)
     assert.ok(others.length > 1)
 })
+
+for (const shared of [ false, true ])
+    test(`a ${shared ? "reader" : "writer"} leaves no place behind that a balancer has asked for a second time after the hand-over`, async (t) => {
+        const server = await consul(t, { params: { ttl: 600, connect_timeout: 30 } })
+        const other = await opened(t, server.url("foo"))
+        // A thief reads the queue when it leaves, and so hands the lock over.
+        const first = await other.lock({ steal: true })
+        let isArmed = true
+        const port = await startFront(t, server, () => {}, async (body, url) => {
+            if (!isArmed || !/"Key":"[^"]*\/queue\/[^"]/.test(body))
+                return
+            isArmed = false
+            await (await fetch(`http://127.0.0.1:${server.port}${url}`, { method: "PUT", body, headers: { connection: "close" } })).text()
+            await first.release()
+        })
+        const mutex = await opened(t, server.url("foo", {}, port))
+        await mutex.withLock({ shared }, () => {})
+        assert.equal(isArmed, false)
+        assert.deepEqual(await other.query(), { held: [], pending: [] })
+    })

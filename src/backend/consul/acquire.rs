@@ -129,7 +129,7 @@ impl<'a> Asking<'a> {
                 }));
                 return Ok(None);
             }
-            Role::Stray { .. } => return self.begin_anew().await,
+            Role::Stray { .. } | Role::Twice { .. } => return self.begin_anew().await,
             Role::Waiter { place } => {
                 ask.waited.set(true);
                 Some(place)

@@ -84,6 +84,7 @@ impl Consul {
             };
             match view.role(&ask.owner, sessions.names()) {
                 Role::Holder { .. } => is_freed = true,
+                Role::Twice { .. } => continue,
                 // The last holder may have left the unlocked leader key to this waiter.
                 Role::Waiter { .. } if after.leader.is_some() && after.locked().is_none() => continue,
                 _ => {}
@@ -153,7 +154,9 @@ impl Consul {
                 (ops, true)
             }
             Role::Stray { index } => ([reader(index), vec![all]].concat(), true),
-            Role::Waiter { place } => ([view.queue[place].delete().into(), vec![leader]].concat(), false),
+            Role::Waiter { place } | Role::Twice { place } => {
+                ([view.queue[place].delete().into(), vec![leader]].concat(), false)
+            }
             // Whoever left as one of many, or whose session it is, closes behind the readers. So does it where somebody has edited the leader key: it
             // stays locked, and nobody else would unlock it as long as this process lives.
             Role::Nobody => {

@@ -44,6 +44,10 @@ pub enum Role {
     Waiter {
         place: usize,
     },
+    /// It is in, and has a place too: a balancer has sent the request for that once more after the hand-over.
+    Twice {
+        place: usize,
+    },
     Nobody,
 }
 
@@ -77,7 +81,15 @@ impl View {
     }
 
     /// What `owner` is here, whose process locks leader keys with the session `leads` and its other keys with `own`. What former sessions lock is no hold.
-    pub fn role(&self, owner: &Owner, [own, leads]: [&str; 2]) -> Role {
+    pub fn role(&self, owner: &Owner, sessions: [&str; 2]) -> Role {
+        match (self.role_inside(owner, sessions), self.queue.position(owner)) {
+            (role, None) => role,
+            (Role::Nobody, Some(place)) => Role::Waiter { place },
+            (_, Some(place)) => Role::Twice { place },
+        }
+    }
+
+    fn role_inside(&self, owner: &Owner, [own, leads]: [&str; 2]) -> Role {
         if let Some((leader, session)) = self.locked()
             && session == leads
             && matches!(&leader.occupant, Occupant::One(record) if *record.owner == *owner.0)
@@ -96,10 +108,7 @@ impl View {
                 Role::Stray { index }
             };
         }
-        match self.queue.position(owner) {
-            Some(place) => Role::Waiter { place },
-            None => Role::Nobody,
-        }
+        Role::Nobody
     }
 
     /// The leader key and the session that has it locked.
