@@ -86,9 +86,7 @@ class Hold extends Member {
     get signal () {
         this.#controller ??= new AbortController()
         const { reason } = this
-        if (reason !== undefined)
-            notify.abortOnRead(this.#controller, reason)
-        return this.#controller.signal
+        return reason === undefined ? this.#controller.signal : notify.abortOnRead(this.#controller, reason)
     }
 
     /** @returns {Promise<void>} the same for each call; rejects with the loss if the hold was lost */

@@ -27,6 +27,9 @@ let told = []
 /** Signals to abort, and with which reason. They are not made to wait for what is told before them. */
 const aborts = new Line()
 let scheduled = false
+/** How many aborts are under way, one within the listener of the other. Thousands of holds can end together, and the stack has no room for all. */
+let depth = 0
+const DEEPEST = 8
 
 function schedule () {
     if (!scheduled) {
@@ -58,28 +61,41 @@ function abort (controller, reason) {
 /**
  * Aborts a signal now, for a getter that finds the hold over. That may be the second `lock.signal` of
  * `if (!lock.signal.aborted) lock.signal.addEventListener(…)`, so listeners that come in this step of the program are still called.
+ * @returns {AbortSignal} an aborted one; deep within listeners it is a stand-in, and the controller's own follows soon
  */
 function abortOnRead (controller, reason) {
     const { signal } = controller
     if (signal.aborted)
-        return
-    controller.abort(reason)
+        return signal
+    const now = depth < DEEPEST ? controller : new AbortController()
+    if (now !== controller)
+        abort(controller, reason)
+    abortNow(now, reason)
     const late = new AbortController()
     for (const name of [ "addEventListener", "removeEventListener" ])
-        Reflect.defineProperty(signal, name, { value: late.signal[name].bind(late.signal), configurable: true, writable: true })
+        Reflect.defineProperty(now.signal, name, { value: late.signal[name].bind(late.signal), configurable: true, writable: true })
     abort(late, reason)
+    return now.signal
+}
+
+function abortNow (controller, reason) {
+    depth++
+    try {
+        controller.abort(reason)
+    }
+    catch (error) {
+        uncaught(error)
+    }
+    finally {
+        depth--
+    }
 }
 
 /** Aborts now what is to be aborted: for whoever is about to give control back to the caller. */
 function flush () {
-    while (aborts.length > 0) {
+    while (aborts.length > 0 && depth < DEEPEST) {
         const { controller, reason } = aborts.shift()
-        try {
-            controller.abort(reason)
-        }
-        catch (error) {
-            uncaught(error)
-        }
+        abortNow(controller, reason)
     }
 }
 

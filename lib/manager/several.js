@@ -46,9 +46,7 @@ class LockSet {
                 signal.addEventListener("abort", () => { this.#controller.abort(signal.reason) }, { once: true })
         }
         const reason = this.#reason()
-        if (reason !== undefined)
-            notify.abortOnRead(this.#controller, reason)
-        return this.#controller.signal
+        return reason === undefined ? this.#controller.signal : notify.abortOnRead(this.#controller, reason)
     }
 
     /** Why one of the holds is over. */
