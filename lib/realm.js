@@ -7,8 +7,12 @@ const { runInThisContext } = require("node:vm")
  * `process` is a copy: its list of modules is old, and its events never come.
  */
 
+const NativePromise = (async () => {})().constructor
+
 module.exports = {
     process: runInThisContext("globalThis.process") ?? process,
+    /** That of the language: a library that programs put in the place of the global `Promise` may give other results. */
+    allSettled: (promises) => NativePromise.allSettled(promises),
     /** The global one of some test environments knows no reasons. */
     get AbortController () {
         return runInThisContext("AbortController")

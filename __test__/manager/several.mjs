@@ -193,6 +193,18 @@ export function several (world) {
         assert.equal(set.signal.aborted, true)
     })
 
+    test("several: a loss is seen where the global Promise is a library's, whose allSettled() gives something else", async (t) => {
+        const { Promise } = globalThis
+        t.after(() => { globalThis.Promise = Promise })
+        globalThis.Promise = class extends Promise {
+            static allSettled = (all) => Promise.allSettled(all).then((results) => results.map(() => ({})))
+        }
+        const locks = manager(t, world)
+        const wanted = names()
+        const robbed = locks.withLock(wanted, () => locks.withLock(wanted[0], { steal: true }, () => {}))
+        await assert.rejects(robbed, { code: "ERR_LOCK_LOST" })
+    })
+
     test("several: a manager that a tracing subscriber closes while they are asked for", async (t) => {
         const locks = manager(t, world)
         await locks.open()

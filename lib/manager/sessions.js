@@ -1,6 +1,7 @@
 "use strict"
 
 const { Members } = require("../members.js")
+const realm = require("../realm.js")
 const { microtask } = require("../timing.js")
 
 /** @typedef {import("../session.js").Session} Session */
@@ -94,7 +95,7 @@ class Sessions {
     async close () {
         for (const session of [ ...this.#all.values() ])
             this.#close(session)
-        const results = await Promise.allSettled(this.#closing)
+        const results = await realm.allSettled(this.#closing)
         const failed = results.find(({ status }) => status === "rejected")
         if (failed !== undefined)
             throw failed.reason

@@ -80,7 +80,7 @@ delete LockSet.check
 
 /** Waits for all, whatever one of them says; then says that. A loss matters most. */
 async function settled (promises) {
-    const failed = (await Promise.allSettled(promises)).filter(({ status }) => status === "rejected")
+    const failed = (await realm.allSettled(promises)).filter(({ status }) => status === "rejected")
     if (failed.length > 0)
         throw (failed.find(({ reason }) => reason?.code === "ERR_LOCK_LOST") ?? failed[0]).reason
 }
@@ -178,7 +178,7 @@ async function takeAll (order, given, take, ahead, group) {
  * @returns {Promise<{ before: object[], behind: object[] }>} the locks that were free, before and behind the first that was not
  */
 async function takeFree (attempts) {
-    const locks = (await Promise.allSettled(attempts)).map(({ value }) => value ?? null)
+    const locks = (await realm.allSettled(attempts)).map(({ value }) => value ?? null)
     const first = locks.indexOf(null)
     return first < 0 ? { before: locks, behind: [] } : { before: locks.slice(0, first), behind: locks.slice(first).filter((lock) => lock !== null) }
 }
