@@ -30,6 +30,8 @@ let scheduled = false
 /** How many aborts are under way, one within the listener of the other. Thousands of holds can end together, and the stack has no room for all. */
 let depth = 0
 const DEEPEST = 8
+/** What is read at that depth in the place of a controller's signal, until that is aborted. */
+const standIns = new WeakMap()
 
 function schedule () {
     if (!scheduled) {
@@ -59,23 +61,29 @@ function abort (controller, reason) {
 }
 
 /**
- * Aborts a signal now, for a getter that finds the hold over. That may be the second `lock.signal` of
- * `if (!lock.signal.aborted) lock.signal.addEventListener(…)`, so listeners that come in this step of the program are still called.
+ * Aborts a signal now, for a getter that finds the hold over.
  * @returns {AbortSignal} an aborted one; deep within listeners it is a stand-in, and the controller's own follows soon
  */
 function abortOnRead (controller, reason) {
-    const { signal } = controller
-    if (signal.aborted)
-        return signal
-    const now = depth < DEEPEST ? controller : new AbortController()
-    if (now !== controller)
+    if (controller.signal.aborted)
+        return controller.signal
+    if (depth < DEEPEST)
+        return abortAndLinger(controller, reason)
+    if (!standIns.has(controller)) {
         abort(controller, reason)
-    abortNow(now, reason)
+        standIns.set(controller, abortAndLinger(new AbortController(), reason))
+    }
+    return standIns.get(controller)
+}
+
+/** The read may be the second of `if (!lock.signal.aborted) lock.signal.addEventListener(…)`, so listeners that come in this step are still called. */
+function abortAndLinger (controller, reason) {
+    abortNow(controller, reason)
     const late = new AbortController()
     for (const name of [ "addEventListener", "removeEventListener" ])
-        Reflect.defineProperty(now.signal, name, { value: late.signal[name].bind(late.signal), configurable: true, writable: true })
+        Reflect.defineProperty(controller.signal, name, { value: late.signal[name].bind(late.signal), configurable: true, writable: true })
     abort(late, reason)
-    return now.signal
+    return controller.signal
 }
 
 function abortNow (controller, reason) {
@@ -93,20 +101,26 @@ function abortNow (controller, reason) {
 
 /** Aborts now what is to be aborted: for whoever is about to give control back to the caller. */
 function flush () {
-    while (aborts.length > 0 && depth < DEEPEST) {
+    if (depth < DEEPEST)
+        abortAll()
+}
+
+function abortAll () {
+    while (aborts.length > 0) {
         const { controller, reason } = aborts.shift()
         abortNow(controller, reason)
     }
 }
 
+/** Some runtimes run microtasks within a listener, so this may run at any depth. It never runs within itself, and so needs no limit. */
 function drain () {
     while (told.length + aborts.length > 0) {
         const batch = told
         told = []
-        flush()
+        abortAll()
         for (let at = 0; at < batch.length; at += 4) {
             tell(batch[at], batch[at + 1], batch[at + 2], batch[at + 3])
-            flush()
+            abortAll()
         }
     }
     scheduled = false

@@ -1,6 +1,7 @@
 // Listeners of lock.signal that come back to the package, when thousands of holds end together.
 import assert from "node:assert/strict"
 import { test } from "node:test"
+import { startChild } from "../support/children.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { fresh, manager } from "./world.mjs"
 
@@ -29,4 +30,37 @@ test("listeners that each close something are all called", async (t) => {
     await locks.close()
     await Promise.all(closing)
     assert.equal(closing.length, MANY)
+})
+
+test("listeners that each read all signals make no new signal with each read", async (t) => {
+    const locks = manager(t, spm)
+    const held = await Promise.all(Array.from({ length: 100 }, () => locks.lock(fresh())))
+    const seen = new Set()
+    for (const { signal } of held)
+        signal.addEventListener("abort", () => held.forEach((lock) => seen.add(lock.signal)))
+    await locks.close()
+    assert.ok([ ...seen ].every((signal) => signal.aborted))
+    assert.ok(seen.size <= 2 * held.length, `${seen.size} signals`)
+})
+
+// Deno does that in a write to stdout, and packages that wait for a promise synchronously do it in Node.js.
+test("listeners within which microtasks run are all called", async (t) => {
+    const child = await startChild(t, new URL(`data:text/javascript,${encodeURIComponent(`
+        import { LockManager } from ${JSON.stringify(new URL("../../index.mjs", import.meta.url).href)}
+        const managers = Array.from({ length: ${MANY} }, () => new LockManager("spm:"))
+        let count = 0
+        for (const [ at, locks ] of managers.entries())
+            (await locks.lock("job:" + at)).signal.addEventListener("abort", () => {
+                if (count++ < 20)
+                    managers.forEach((each) => each.close())
+                process._tickCallback()
+            })
+        setImmediate(async () => {
+            await Promise.all(managers.map((each) => each.close()))
+            process.send({ name: "told", count })
+            process.disconnect()
+        })
+    `)}`))
+    assert.equal((await child.message("told")).count, MANY)
+    await child.success()
 })
