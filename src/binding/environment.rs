@@ -8,7 +8,7 @@ use super::local;
 use super::lock_file;
 use super::machine;
 use crate::core::ids::OwnerId;
-use crate::core::lease::Lease;
+use crate::core::lease::Leases;
 use crate::core::time::Moment;
 use crate::runtime::{Call, EnvId, Notice, Runtime, Sink};
 use parking_lot::{Mutex, RwLock};
@@ -23,7 +23,7 @@ pub struct Environment {
     pub thread: u32,
     pub inbox: Arc<Inbox>,
     /// How long each remote hold of this thread may be believed in.
-    pub leases: Mutex<HashMap<u32, Lease>>,
+    pub leases: Mutex<Leases>,
 }
 
 static ENVIRONMENTS: LazyLock<RwLock<HashMap<EnvId, Arc<Environment>>>> = LazyLock::new(RwLock::default);
@@ -130,10 +130,7 @@ unsafe extern "C" {
 
 /// Whether the remote hold that JavaScript named so may still be believed in. Once it may not, it never may again.
 pub fn is_believed(env: EnvId, cookie: u32, now: Moment) -> bool {
-    find(env).is_some_and(|environment| {
-        let leases = environment.leases.lock();
-        leases.get(&cookie).is_some_and(|lease| !lease.expire(now))
-    })
+    find(env).is_some_and(|environment| environment.leases.lock().is_believed(cookie, now))
 }
 
 /// Passes the runtime's notices on to the environments.
@@ -153,10 +150,7 @@ impl Sink for Answers {
             Notice::Snapshot(snapshot) => Event::Snapshot(number, snapshot),
             Notice::Snapshots(snapshots) => Event::Snapshots(number, snapshots),
             Notice::Failed(error) => Event::Failed(number, error),
-            Notice::Lost(error) => {
-                environment.leases.lock().remove(&number);
-                Event::Lost(number, error)
-            }
+            Notice::Lost(error) => Event::Lost(number, error),
             Notice::Disconnected => Event::Disconnected(number),
             Notice::Reconnected => Event::Reconnected(number),
         };

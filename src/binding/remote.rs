@@ -153,7 +153,7 @@ fn line(js: Js, value: Value) -> Option<u32> {
 
 fn forget(request: Call) {
     if let Some(environment) = find(request.env) {
-        environment.leases.lock().remove(&request.cookie);
+        environment.leases.lock().remove(request.cookie);
     }
 }
 

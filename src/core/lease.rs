@@ -1,6 +1,7 @@
 //! The lease rule: a holder stops believing in its hold before the server can give it to another.
 
 use super::time::Moment;
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -140,6 +141,34 @@ impl Lease {
     }
 }
 
+/// The leases of one thread's holds, by the thread's numbers for them.
+///
+/// A lease that is over says the same as one that is missing. So nobody has to remove it, however its hold has ended: it makes room for later ones.
+#[derive(Debug, Default)]
+pub struct Leases(HashMap<u32, Lease>);
+
+impl Leases {
+    /// Keeps the lease of a hold that was granted.
+    pub fn insert(&mut self, hold: u32, lease: Lease) {
+        if self.0.len() == self.0.capacity() {
+            self.0.retain(|_, lease| lease.state() != State::Over);
+            // As many insertions again pay for the next pass.
+            self.0.reserve(self.0.len());
+        }
+        self.0.insert(hold, lease);
+    }
+
+    /// Forgets a hold whose lease may not be over yet.
+    pub fn remove(&mut self, hold: u32) {
+        self.0.remove(&hold);
+    }
+
+    /// Whether the hold may still be believed in. Once it may not, it never may again.
+    pub fn is_believed(&self, hold: u32, now: Moment) -> bool {
+        self.0.get(&hold).is_some_and(|lease| !lease.expire(now))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -157,6 +186,21 @@ mod tests {
         let lease = Lease::new(TERMS);
         assert!(lease.begin(sent, sent));
         lease
+    }
+
+    #[test]
+    fn leases_that_are_over_make_room_and_the_others_stay() {
+        let mut leases = Leases::default();
+        let stays = |hold: u32| hold.is_multiple_of(1000);
+        for hold in 0..10_000 {
+            let lease = begun(at(1));
+            leases.insert(hold, lease.clone());
+            if !stays(hold) {
+                lease.end();
+            }
+        }
+        assert!(leases.0.len() < 100, "{} are kept", leases.0.len());
+        assert!((0..10_000).all(|hold| leases.is_believed(hold, at(2)) == stays(hold)));
     }
 
     #[test]
