@@ -18,6 +18,7 @@
 //! 4. *No late message.* Nothing is written but in a transaction that checks what its author read. One that makes a place or a hold
 //!    also checks that the process's own key is as it was, the fence, so it is refused after its author gave up ([`http::txn`], [`session`]).
 //!    An ask that has begun to leave finishes that before it asks again ([`acquire`]). So the next ask can have the same key names ([`super::slots`]).
+//!    This takes each request to be sent once. A balancer that repeats one can deliver the first copy after the second was answered: users must turn that off.
 //!
 //! Around it:
 //!
