@@ -4,6 +4,16 @@ import { createRequire } from "node:module"
 
 const Mutex = createRequire(import.meta.url)("../../../index.js")
 
+/** `process.ppid` changes too early: other threads of a dying process may still have its files open then. */
+function exists (pid) {
+    try {
+        return process.kill(pid, 0)
+    }
+    catch {
+        return false
+    }
+}
+
 if (cluster.isPrimary)
     cluster.fork().on("message", () => process.kill(process.pid, "SIGKILL"))
 else {
@@ -13,7 +23,7 @@ else {
     console.log(lock.signal.aborted, mutex.isHeld())
     const { ppid } = process
     process.send("held", () => {
-        while (process.ppid === ppid);
+        while (exists(ppid));
         console.log(lock.signal.aborted, mutex.isHeld())
         process.exit()
     })
