@@ -22,6 +22,15 @@ function load () {
     Session  = require("./session.js").Session
 }
 
+// Deno runs the program's microtasks when it first loads a built-in module. Within a call, they could make another one that finds half a state.
+if (process.versions.deno !== undefined) {
+    require("node:async_hooks")
+    require("node:crypto")
+    require("node:net")
+    require("node:tls")
+    require("node:worker_threads")
+}
+
 const debug = debuglog("ipc-mutex")
 /** As in lib/lock.js. */
 const asyncDispose = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose")

@@ -1,6 +1,7 @@
 // What a program or a test runner around the package may put in the place of things, and what must not matter.
 import { test } from "node:test"
 import assert from "node:assert/strict"
+import { readdirSync, readFileSync } from "node:fs"
 import { startChild } from "../support/children.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { Mutex, main } from "../conformance/world.mjs"
@@ -235,4 +236,21 @@ test("where deadlocks cannot be found, the option is refused", async (t) => {
     assert.deepEqual([ heard[0], heard[2] ], Array(2).fill("ERR_FEATURE_UNAVAILABLE_ON_PLATFORM"))
     assert.match(heard[1], /"detectDeadlocks" is not available: Bun /)
     assert.match(heard[3], /"detectDeadlocks" is not available: Deno /)
+})
+
+test("on Deno, no call is the first to load a built-in module: that would run the program's microtasks in the middle of it", async (t) => {
+    const required = (url) => readdirSync(url, { withFileTypes: true }).filter(({ name }) => name !== "cli").flatMap((entry) => entry.isDirectory()
+        ? required(new URL(`${entry.name}/`, url))
+        : readFileSync(new URL(entry.name, url), "utf8").match(/(?<=require\(")node:\w+/g) ?? [])
+    const loaded = await results(t, "results.push(...loaded); done()", undefined, `
+        Object.defineProperty(process.versions, "deno", { value: "2.0.0" })
+        const loaded = new Set(), { prototype } = createRequire(process.argv[2])("node:module"), { require: real } = prototype
+        prototype.require = function (name) {
+            loaded.add(name)
+            return real.call(this, name)
+        }
+    `)
+    const needed = [ ...new Set(required(new URL("../../lib/", import.meta.url))) ]
+    assert.ok(needed.includes("node:net"))
+    assert.deepEqual(needed.filter((name) => !loaded.includes(name)), [])
 })
