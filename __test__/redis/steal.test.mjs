@@ -1,6 +1,7 @@
 // Locks on Redis that are taken from whoever has them.
 import assert from "node:assert/strict"
 import { test } from "node:test"
+import { LockManager } from "../../index.mjs"
 import { testCutReleases, testCutThefts, testSteal } from "../servers/steal.mjs"
 import { startChild } from "../support/children.mjs"
 import { opened } from "../support/contenders.mjs"
@@ -29,6 +30,28 @@ test("a hold that was taken by the express lane, in another process, ends like a
     assert.equal(await mutex.tryAcquire(), false)
     await thief.release()
     await child.success()
+})
+
+test("a hold that is just leaving the express lane hears of its theft", async (t) => {
+    const server = await redis(t)
+    // The first renewal would tell it after 30 s. Not the same process, as far as either knows: the parameters differ.
+    const [ victim, thief ] = [ 900, 901 ].map((ttl) => new LockManager(server.url("", { ttl, connect_timeout: 60 })))
+    try {
+        for (let round = 0; round < 20; round++) {
+            const names = Array.from({ length: 200 }, (_, at) => `${round}:${at}`)
+            const held = await Promise.all(names.map((name) => victim.lock(name)))
+            // A second call for a name takes its hold out of the lane.
+            const tries = new Promise((resolve) => {
+                held[0].signal.addEventListener("abort", () => resolve(Promise.all([ ...names ].reverse().map((name) => victim.tryLock(name)))))
+            })
+            await Promise.all(names.map((name) => thief.lock(name, { steal: true })))
+            await waitFor(() => held.every(({ signal }) => signal.aborted), { what: "the news of all thefts", timeout: 25_000 })
+            await tries
+        }
+    }
+    finally {
+        await Promise.all([ victim.close(), thief.close() ])
+    }
 })
 
 test("who may not subscribe hears with the next renewal", async (t) => {

@@ -1,7 +1,7 @@
 //! What JavaScript asks of the runtime, and what it is told.
 
 use super::express::{Adoption, Presence};
-use crate::backend::{Attempt, Snapshot, Snapshots};
+use crate::backend::{Attempt, Owner, Snapshot, Snapshots};
 use crate::core::lease::Lease;
 use crate::core::mode::Mode;
 use crate::error::Error;
@@ -61,8 +61,8 @@ pub enum Command {
     },
     /// Takes a request over from the express lane, as it is; what is said of `Request` goes on for it. No answer of its own.
     Adopt(Box<Adoption>),
-    /// What `request` holds was stolen; it was adopted just before. No answer but `Lost`.
-    Stolen { request: Call },
+    /// What the owner holds was stolen; it has been adopted by now, if it was in the lane. No answer but `Lost`.
+    Stolen(Owner),
     /// Withdraws `request`, giving back what it may have been granted. `request` hears no more; `call` hears `Done` when the
     /// server has no trace of it, at the latest after a second; `Failed` instead, with the reason, if it had to wait because the
     /// server was away.

@@ -96,11 +96,7 @@ impl Registry {
                 presence,
             } => self.request(lock, call, mode, attempt, fenced, presence),
             Command::Adopt(adoption) => self.adopt(*adoption),
-            Command::Stolen { request } => {
-                if let Some((request, entry)) = self.find(request) {
-                    entry.stolen_from(&request.ask.owner);
-                }
-            }
+            Command::Stolen(owner) => self.stolen(&owner),
             Command::Cancel { request, call } => self.cancel(request, call),
             Command::Release { request } => self.release(request),
             Command::Query { lock, call } => self.query(lock, call),
@@ -189,6 +185,19 @@ impl Registry {
         entry.adopt(&request, stage, sent);
         if open.closing.get() {
             leaving::withdraw(entry, &request);
+        }
+    }
+
+    fn stolen(&self, owner: &Owner) {
+        let entry = self
+            .mutexes
+            .borrow()
+            .values()
+            .map(|open| &open.entry)
+            .find(|entry| entry.active.borrow().contains_key(owner))
+            .cloned();
+        if let Some(entry) = entry {
+            entry.stolen_from(owner);
         }
     }
 
