@@ -12,6 +12,7 @@ use crate::core::lease::Leases;
 use crate::core::time::Moment;
 use crate::runtime::{Call, EnvId, Notice, Runtime, Sink};
 use parking_lot::{Mutex, RwLock};
+use std::cell::Cell;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, LazyLock, Once, OnceLock};
@@ -24,6 +25,8 @@ pub struct Environment {
     pub inbox: Arc<Inbox>,
     /// How long each remote hold of this thread may be believed in.
     pub leases: Mutex<Leases>,
+    /// See [`os_thread`].
+    os_thread: usize,
 }
 
 static ENVIRONMENTS: LazyLock<RwLock<HashMap<EnvId, Arc<Environment>>>> = LazyLock::new(RwLock::default);
@@ -41,9 +44,25 @@ pub fn begin(thread: u32, host: String, inbox: Arc<Inbox>) -> EnvId {
         thread,
         inbox,
         leases: Mutex::default(),
+        os_thread: os_thread(),
     };
     ENVIRONMENTS.write().insert(id, Arc::new(environment));
     id
+}
+
+/// A number of the calling thread. `std::thread::current` may panic in a handler of atexit(3), when the thread's data has been dropped.
+fn os_thread() -> usize {
+    thread_local!(static MARK: Cell<u8> = const { Cell::new(0) });
+    MARK.with(|mark| mark.as_ptr().addr())
+}
+
+/// The environments that run no more code if the calling thread ends the process: its own. Bun and Deno let the other threads go on to the last moment.
+pub fn exiting() -> Vec<EnvId> {
+    let environments = ENVIRONMENTS.read();
+    let own = environments
+        .iter()
+        .filter(|(_, environment)| environment.os_thread == os_thread());
+    own.map(|(id, _)| *id).collect()
 }
 
 /// The environment with this number, while it lives.
@@ -101,17 +120,17 @@ pub fn running() -> Option<&'static Runtime> {
 /// Whether a command works under a lock of this process. If the process ends now, the guard ends the command, and the lock lasts until then.
 pub static HAS_COMMAND: AtomicBool = AtomicBool::new(false);
 
-/// Gives back, once, what the process holds at servers, which would otherwise last until the end of a lease.
+/// Gives back, once, what the [`exiting`] environments hold at servers, which would otherwise last until the end of a lease.
 pub extern "C" fn shut_down() {
     static ONCE: Once = Once::new();
     if let Some(runtime) = running().filter(|_| !HAS_COMMAND.load(Relaxed)) {
         ONCE.call_once(|| {
-            runtime.shut_down(LONGEST_GOODBYE);
+            runtime.shut_down(&exiting(), LONGEST_GOODBYE);
         });
     }
 }
 
-/// Calls this when the process ends, unless it is killed. No thread runs JavaScript any more then.
+/// Calls this when the process ends, unless it is killed. The calling thread runs no JavaScript any more then; others may.
 #[cfg(unix)]
 pub fn at_exit(call: extern "C" fn()) {
     // SAFETY: a function that takes nothing and stays where it is, as the library is never unloaded. If it cannot be kept, it is not called.

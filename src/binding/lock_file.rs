@@ -1,6 +1,6 @@
 //! The lock folders of `ipc-mutex/proper-lockfile` that the addon keeps fresh.
 
-use super::environment::{at_exit, find};
+use super::environment::{at_exit, exiting, find};
 use super::event::Event;
 use super::raw::{Function, entry};
 use crate::error::{Error, Kind};
@@ -38,7 +38,7 @@ pub fn environment_ended(id: u32) {
 
 /// The same at the end of the process, whose main thread may not hear of it.
 extern "C" fn process_ended() {
-    KEPT.lock().drain().for_each(|(_, file)| file.remove());
+    exiting().into_iter().for_each(environment_ended);
 }
 
 entry! {

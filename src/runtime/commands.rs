@@ -83,7 +83,7 @@ pub enum Command {
     Close { mutex: MutexId, call: Call },
     /// An environment ended: everything of it is withdrawn and freed. No answer.
     EnvGone { env: EnvId },
-    /// The process ends: everything is freed. `done` hears when.
+    /// The process ends. `done` hears when all that is being closed has been.
     Shutdown { done: mpsc::Sender<()> },
 }
 

@@ -97,11 +97,11 @@ impl Runtime {
         let _ = self.commands.send(command);
     }
 
-    /// Gives back everything that the process holds and ends all connections, waiting at most `limit`. For the moment
+    /// Gives back what these environments hold, and waits at most `limit` for that and for all that was being closed. For the moment
     /// before the process exits. Returns whether all was given back in time.
-    pub fn shut_down(&self, limit: Duration) -> bool {
+    pub fn shut_down(&self, environments: &[EnvId], limit: Duration) -> bool {
         let (done, finished) = std::sync::mpsc::channel();
-        self.express.shut_down();
+        environments.iter().for_each(|env| self.express.environment_ended(*env));
         self.send(Command::Shutdown { done });
         finished.recv_timeout(limit).is_ok()
     }

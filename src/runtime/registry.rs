@@ -116,11 +116,6 @@ impl Registry {
                 }
             }
             Command::Shutdown { done } => {
-                self.arriving.borrow_mut().clear();
-                for mutex in self.mutexes_where(|_| true) {
-                    let this = self.clone();
-                    self.closing.run(async move { this.close(mutex).await });
-                }
                 let this = self.clone();
                 tokio::task::spawn_local(async move {
                     this.closing.done().await;

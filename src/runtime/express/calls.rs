@@ -175,16 +175,6 @@ impl Express {
         self.send(Command::EnvGone { env });
     }
 
-    /// The process ends: nothing goes by the lane any more.
-    pub fn shut_down(&self) {
-        let mut state = self.state.lock();
-        let lines: Vec<u32> = state.lines.keys().copied().collect();
-        for line in lines {
-            state.end_line(line, &self.commands);
-        }
-        state.adopt_where(|_, _| true, &self.commands);
-    }
-
     /// The lane of an open mutex, if its server has one.
     pub fn lane(&self, mutex: MutexId) -> Option<u32> {
         Some(self.state.lock().seats.get(&mutex)?.key.lane)

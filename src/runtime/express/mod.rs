@@ -14,7 +14,7 @@
 //! | an answer other than held, queued, free or freed; a lock that is taken where the server may not bring news; a waiter that is put off | whoever reads that |
 //! | anything older than a moment: unanswered, a place or a hold that needs renewal | the keeper, when it looks |
 //! | the connection breaks | whoever hears of that |
-//! | a JavaScript thread ends; the process ends | that thread's clean-up; `shut_down` |
+//! | a JavaScript thread ends; the process ends | `environment_ended` |
 //!
 //! So renewal, loss, the lease rule, cancel and retries exist once, in the runtime.
 //!
