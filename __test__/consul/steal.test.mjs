@@ -5,6 +5,7 @@ import { testCutReleases, testSteal } from "../servers/steal.mjs"
 import { ended, holder, opened } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { consul, noLeftovers } from "../support/servers.mjs"
+import { waitFor } from "../support/waiting.mjs"
 import { startFront } from "./front.mjs"
 
 watchLeaks()
@@ -49,4 +50,16 @@ test("a thief whose answer is lost has the lock, and one that gives up before it
     await mutex.close()
     await near.close()
     await noLeftovers(server)
+})
+
+test("a holder that joins the readers of another lock just after a theft still hears of it before its next renewal", async (t) => {
+    const server = await consul(t)
+    // Not the same process, as far as either knows: the parameters differ.
+    const open = (id, ttl) => opened(t, server.url(id, { ttl, connect_timeout: 30 }))
+    const [ victim, reader, thief, other ] = await Promise.all([ open("foo", 600), open("bar", 600), open("foo", 601), open("bar", 601) ])
+    await other.lock({ shared: true })
+    const { signal } = await victim.lock({ shared: true })
+    await thief.lock({ steal: true })
+    await reader.lock({ shared: true })
+    await waitFor(() => signal.aborted, { timeout: 25_000, what: "the loss to be told" })
 })

@@ -60,6 +60,8 @@ pub struct Consul {
     /// What blocking queries are on, see [`super::liveness`], and whether there will be more soon.
     pub watched: RefCell<HashSet<Watched>>,
     pub watches_soon: Cell<bool>,
+    /// A ping that asked to look at the holds was answered, and not all of them have been looked at since.
+    pub owes_look: Cell<bool>,
     pub closed: Cell<bool>,
 }
 
@@ -143,6 +145,7 @@ impl Consul {
             upset: Notify::new(),
             watched: RefCell::default(),
             watches_soon: Cell::new(false),
+            owes_look: Cell::new(false),
             closed: Cell::new(false),
         }))
     }

@@ -9,6 +9,7 @@ use super::http::txn::{self, Op, Outcome, Pair};
 use super::http::{Fault, Lane, Link};
 use super::keys;
 use super::legacy;
+use super::liveness::NOW;
 use super::process::{Consul, Hold, trace_key};
 use super::session::{self, Sessions};
 use super::view::View;
@@ -99,6 +100,10 @@ impl Consul {
         if mine && txn::find(&pairs, &ping).is_none() {
             return Ok(true);
         }
+        // The watch may never see this ping, and the caller may care for one hold only.
+        if txn::find(&pairs, &ping).is_some_and(|ping| ping.value() == NOW) {
+            self.owes_look.set(true);
+        }
         // A token that may not read keys is shown none; this is refused then.
         let ops = [
             Op::CheckSession(sessions.key.clone(), sessions.own.clone()),
@@ -141,7 +146,13 @@ impl Consul {
         let Some(sessions) = self.present_sessions() else {
             return Ok(());
         };
-        let holds = || self.holds().into_iter().filter(&chosen).collect();
+        let holds = || {
+            let (holds, others): (Vec<_>, Vec<_>) = self.holds().into_iter().partition(&chosen);
+            if others.is_empty() {
+                self.owes_look.set(false);
+            }
+            holds
+        };
         self.renew_holds(&sessions, Lane::Renewal, holds).await?;
         let rested = self.unlocked.borrow_mut().rested();
         let link = self.link.clone();
