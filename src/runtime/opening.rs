@@ -21,6 +21,13 @@ pub struct Connection {
     done: Notify,
 }
 
+impl Connection {
+    /// The server, once it is connected.
+    pub fn entry(&self) -> Option<Rc<Entry>> {
+        self.outcome.borrow().as_ref()?.as_ref().ok().cloned()
+    }
+}
+
 impl Registry {
     pub async fn open(self: Rc<Self>, mutex: MutexId, call: Call, remote: Remote, label: Option<String>, thread: u32) {
         self.arriving.borrow_mut().insert(mutex, call.env);

@@ -184,13 +184,13 @@ impl Registry {
     }
 
     fn stolen(&self, owner: &Owner) {
+        let has_it = |entry: &Rc<Entry>| entry.active.borrow().contains_key(owner);
         let entry = self
-            .mutexes
+            .servers
             .borrow()
             .values()
-            .map(|open| &open.entry)
-            .find(|entry| entry.active.borrow().contains_key(owner))
-            .cloned();
+            .filter_map(|server| server.entry())
+            .find(has_it);
         if let Some(entry) = entry {
             entry.stolen_from(owner);
         }
