@@ -72,6 +72,9 @@ pub fn session_of(process: &str) -> &str {
     process.strip_prefix(ALL).unwrap_or(process)
 }
 
+/// The value of a ping that is to be answered at once.
+pub const NOW: &[u8] = b"now";
+
 /// Where others ask the process with this key for a sign of life.
 pub fn ping(process: &str) -> String {
     format!("{process}/alive")

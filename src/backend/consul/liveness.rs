@@ -50,8 +50,6 @@ const CALLED: Duration = Duration::from_secs(1);
 const DOUBT: Duration = Duration::from_secs(5);
 /// How many things a process watches at a time.
 const WATCHED: usize = 6;
-/// The value of a ping that is to be answered at once.
-pub const NOW: &[u8] = b"now";
 
 impl Consul {
     /// Looks after the processes of these, for whoever is at `place` in the queue, as long as what this returns is kept. Where one is found dead,
@@ -203,7 +201,7 @@ impl Consul {
         let is_there = String::from_utf8_lossy(&reply.body).contains(session);
         let pairs = self.link.pairs(reply).unwrap_or_default();
         let is_own = self.present_sessions().is_some_and(|sessions| sessions.own == session);
-        let is_called = pairs.iter().any(|pair| pair.value() == NOW) || is_own && self.owes_look.get();
+        let is_called = pairs.iter().any(|pair| pair.value() == keys::NOW) || is_own && self.owes_look.get();
         // Readers who come and go call each other all the time. If all holds here are as short, the call waits until one lasts.
         if !is_there || is_called && self.holds().iter().any(|hold| hold.age() >= LASTING) {
             self.look_at_holds(|_| true).await?;
@@ -248,7 +246,7 @@ pub fn alarm<'a>(holders: impl IntoIterator<Item = &'a Record>, refused: &[Objec
     let processes: BTreeSet<&String> = those_there(holders, refused).map(|holder| &holder.process).collect();
     let ping = |process: &String| {
         let own = keys::session_of(process).to_owned();
-        Op::Lock(keys::ping(process), own, NOW.to_owned())
+        Op::Lock(keys::ping(process), own, keys::NOW.to_owned())
     };
     processes.into_iter().take(txn::MOST / 2).map(ping).collect()
 }

@@ -9,7 +9,6 @@ use super::http::txn::{self, Op, Outcome, Pair};
 use super::http::{Fault, Lane, Link};
 use super::keys;
 use super::legacy;
-use super::liveness::NOW;
 use super::process::{Consul, Hold, trace_key};
 use super::session::{self, Sessions};
 use super::view::View;
@@ -101,7 +100,7 @@ impl Consul {
             return Ok(true);
         }
         // The watch may never see this ping, and the caller may care for one hold only.
-        if txn::find(&pairs, &ping).is_some_and(|ping| ping.value() == NOW) {
+        if txn::find(&pairs, &ping).is_some_and(|ping| ping.value() == keys::NOW) {
             self.owes_look.set(true);
         }
         // A token that may not read keys is shown none; this is refused then.
