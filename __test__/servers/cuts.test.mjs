@@ -23,3 +23,22 @@ for (const name of [ "consul", "redis", "pgsql", "etcd" ])
             await lock.release()
         }
     })
+
+for (const name of [ "consul", "redis", "pgsql", "etcd" ])
+    test(`${name}: a call outlasts connections that are cut during the handshake of TLS`, async (t) => {
+        const server = await servers[name](t, { tls: true })
+        const proxy = await startProxy(server, t)
+        const mutex = await opened(t, server.url("foo", { connect_timeout: 30 }, proxy.port))
+        let cuts = 3
+        proxy.lie((bytes) => {
+            // The type of a record of the handshake, and the major version (RFC 8446, 5.1).
+            if (cuts > 0 && bytes[0] === 22 && bytes[1] === 3) {
+                cuts--
+                proxy.reset()
+            }
+            return bytes
+        })
+        proxy.reset()
+        await (await mutex.lock()).release()
+        assert.equal(cuts, 0)
+    })

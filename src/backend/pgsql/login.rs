@@ -8,7 +8,9 @@ use crate::options::{Credentials, RemoteOptions, Tls};
 use crate::url::{Address, Server};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::HashMap;
+use std::error::Error as _;
 use std::fmt::Display;
+use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio_postgres::config::SslMode;
@@ -252,7 +254,9 @@ pub fn describe(login: &Login, peer: &str, failure: &Failure) -> Error {
     let cause = login.masked(&chain(failure));
     // The kind of these failures is private to the driver; their texts are what can be told apart.
     let (kind, message) = match failure.to_string().as_str() {
-        "error performing TLS handshake" => (Kind::Tls, format!("TLS to PostgreSQL at {peer} failed")),
+        "error performing TLS handshake" if !is_cut(failure) => {
+            (Kind::Tls, format!("TLS to PostgreSQL at {peer} failed"))
+        }
         "authentication error" | "invalid configuration" => {
             (Kind::Auth, format!("PostgreSQL at {peer} refuses access"))
         }
@@ -288,6 +292,12 @@ pub fn shares_sessions(peer: &str) -> Error {
 
 fn is_shared(failure: &Failure) -> bool {
     (failure.as_db_error()).is_some_and(|error| error.message().contains(super::sql::SHARED_SESSION))
+}
+
+/// Whether a handshake failed because its connection did. The driver reports a host name that TLS cannot verify as invalid input.
+fn is_cut(failure: &Failure) -> bool {
+    let cause = failure.source().and_then(|cause| cause.downcast_ref::<io::Error>());
+    cause.is_some_and(|cause| cause.kind() != io::ErrorKind::InvalidInput)
 }
 
 fn is_misunderstanding(failure: &Failure) -> bool {
