@@ -63,3 +63,21 @@ test("a holder that joins the readers of another lock just after a theft still h
     await reader.lock({ shared: true })
     await waitFor(() => signal.aborted, { timeout: 25_000, what: "the loss to be told" })
 })
+
+test("a holder whose look at its holds fails after a theft looks again before its next renewal", async (t) => {
+    const server = await consul(t)
+    let refusing = false, refused = 0
+    const port = await startFront(t, server, () => {}, (body, url) => {
+        // The watch begins anew.
+        refusing &&= !(refused > 0 && /[?&]index=1(&|$)/.test(url))
+        if (refusing && body.includes("foo") && ++refused)
+            return { status: 500, body: "not now" }
+    })
+    const victim = await opened(t, server.url("foo", { ttl: 600, connect_timeout: 30 }, port))
+    const thief = await opened(t, server.url("foo", { ttl: 601, connect_timeout: 30 }))
+    const { signal } = await victim.lock({ shared: true })
+    refusing = true
+    await thief.lock({ steal: true })
+    await waitFor(() => signal.aborted, { timeout: 25_000, what: "the loss to be told" })
+    assert.ok(refused > 0)
+})

@@ -17,6 +17,7 @@ use crate::clock;
 use crate::core::time::Moment;
 use crate::error::{Kind, Result};
 use futures_util::stream::{self, FuturesUnordered, StreamExt};
+use std::cell::Cell;
 use std::collections::HashSet;
 use std::rc::Rc;
 
@@ -145,14 +146,19 @@ impl Consul {
         let Some(sessions) = self.present_sessions() else {
             return Ok(());
         };
+        let owed = Cell::new(false);
         let holds = || {
             let (holds, others): (Vec<_>, Vec<_>) = self.holds().into_iter().partition(&chosen);
-            if others.is_empty() {
-                self.owes_look.set(false);
+            if others.is_empty() && self.owes_look.take() {
+                owed.set(true);
             }
             holds
         };
-        self.renew_holds(&sessions, Lane::Renewal, holds).await?;
+        let looked = self.renew_holds(&sessions, Lane::Renewal, holds).await;
+        if looked.is_err() && owed.get() {
+            self.owes_look.set(true);
+        }
+        looked?;
         let rested = self.unlocked.borrow_mut().rested();
         let link = self.link.clone();
         self.background.run(async move { legacy::delete(&link, rested).await });
