@@ -47,6 +47,7 @@ test("the constructor takes URLs without an id, and says of others what is wrong
     for (const rest of [ "x:a/b@h/", "x:1#b@h", "x:1?b@h", "x:1/a/#b@h:1" ])
         assert.throws(() => new LockManager(`rpm+redis://${rest}`), /invalid user or password/, rest)
     assert.throws(() => new LockManager("rpm+redis://h/foo/"), /must not contain an id/)
+    assert.throws(() => new LockManager("spm:?ttl=1"), /"spm:" takes no parameters/)
     assert.throws(() => new LockManager("spm:", { lable: "x" }), { code: "ERR_INVALID_ARG_VALUE" })
     assert.throws(() => new LockManager("spm:", { credentials: () => {} }), { code: "ERR_INVALID_ARG_TYPE" })
 })

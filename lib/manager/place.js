@@ -36,6 +36,8 @@ class Place {
             // Says what is wrong, unless it is a mutex's.
             throw parse(text) && withId()
         const query = (isRemote ? found[3] : found[2]) ?? ""
+        if (query !== "" && (before === "spm:" || before === "mpm:"))
+            throw new MutexError("ERR_INVALID_URL", `"${before}" takes no parameters`)
         if (PAIR.test(query))
             throw new MutexError("ERR_INVALID_URL", "the URL of a LockManager must not contain \"pair\": each of its locks has its own key")
         this.#before = isRemote ? before + path : before
