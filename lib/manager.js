@@ -16,6 +16,9 @@ let Place
 let inOrder, notify, request, several, trace, webLocks, withLock, Patience, Session, Sessions
 
 function load () {
+    // The last: reading one of them may have failed.
+    if (Sessions !== undefined)
+        return
     inOrder  = require("./manager/order.js").inOrder
     notify   = require("./notify.js")
     request  = require("./request.js")
@@ -88,8 +91,7 @@ class LockManager extends EventEmitter {
             return undefined
         if (this.#opening !== undefined)
             return this.#opening
-        if (Session === undefined)
-            load()
+        load()
         const { isPgsql, model } = this.#place
         this.#sessions ??= new Sessions((name, idle) => this.#session(name, idle), isPgsql ? SPARE_PGSQL : SPARE[model], model === "rpm" ? SLACK : 0)
         const anchor = new Session(this, this.#place.urlOf(ANCHOR), { model, id: ANCHOR }, undefined, false)
@@ -159,8 +161,7 @@ class LockManager extends EventEmitter {
                 return this.#send(name, kind, given)
             if (!Array.isArray(name))
                 throw settings.wrongType("name", "a string or an array of strings", name)
-            if (inOrder === undefined)
-                load()
+            load()
             const group = this.#detector?.group()
             const send = (its) => (each, rest) => this.#send(each, its, rest)
             const asking = group === undefined ? send : (its) => (...args) => group.ask(() => send(its)(...args))
@@ -214,18 +215,21 @@ class LockManager extends EventEmitter {
         }
         try {
             [ options, fn ] = settings.withFunction(options, fn)
+            load()
         }
         catch (error) {
             return Promise.reject(error)
         }
-        if (withLock === undefined)
-            load()
         return withLock(() => this.lock(name, options), fn, Array.isArray(name) ? several.check : undefined)
     }
 
     request (...args) {
-        if (webLocks === undefined)
+        try {
             load()
+        }
+        catch (error) {
+            return Promise.reject(error)
+        }
         return webLocks.request(this, args)
     }
 

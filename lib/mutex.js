@@ -175,12 +175,12 @@ class Mutex extends EventEmitter {
     withLock (options, fn) {
         try {
             [ options, fn ] = settings.withFunction(options, fn)
+            if (Session === undefined)
+                load()
         }
         catch (error) {
             return Promise.reject(error)
         }
-        if (withLock === undefined)
-            load()
         return withLock(() => this.lock(options), fn)
     }
 

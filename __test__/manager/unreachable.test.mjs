@@ -3,6 +3,8 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import { createServer } from "node:net"
 import { once } from "node:events"
+import { main } from "../conformance/world.mjs"
+import { startChild } from "../support/children.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { LockManager, rejection } from "./world.mjs"
 
@@ -61,4 +63,26 @@ test("close() rejects the calls under an opening at once, whether or not the ser
     for (const error of await Promise.all(calls))
         assert.equal(error.code, "ERR_CLOSED")
     await closed
+})
+
+test("a first call whose modules cannot be read rejects, and the next one loads the rest", async (t) => {
+    const program = `
+        import assert from "node:assert/strict"
+        import Module, { createRequire } from "node:module"
+        const [ main, file, call ] = process.argv.slice(2), { LockManager, Mutex } = createRequire(main)(main)
+        const locks = new LockManager("spm:"), mutex = new Mutex("spm:foo"), { require } = Module.prototype
+        const ask = () => call === "mutex" ? mutex.withLock(() => 1) : locks[call]("foo", () => 1)
+        Module.prototype.require = function (id) {
+            if (id.endsWith(file))
+                throw Object.assign(new Error("too many open files"), { code: "EMFILE" })
+            return require.call(this, id)
+        }
+        await assert.rejects(ask(), { code: "EMFILE" })
+        Module.prototype.require = require
+        await mutex.open()
+        assert.equal(await ask(), 1)
+        await Promise.all([ locks.close(), mutex.close() ])
+    `
+    for (const args of [ [ "/with-lock.js", "mutex" ], [ "/with-lock.js", "withLock" ], [ "/sessions.js", "request" ] ])
+        await (await startChild(t, new URL(`data:text/javascript,${encodeURIComponent(program)}`), [ main, ...args ])).success()
 })
