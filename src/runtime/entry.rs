@@ -9,7 +9,6 @@ use crate::backend::{Attempt, Backend, Identity, Owner, Stage, Taken, contained}
 use crate::clock;
 use crate::core::ids::{OwnerId, Ticket};
 use crate::core::lease::Terms;
-use crate::core::mode::Mode;
 use crate::core::table::{Grant, Outcome, Table};
 use crate::core::time::Moment;
 use crate::error::{Error, Kind, Result};
@@ -153,15 +152,13 @@ impl Entry {
         outcome
     }
 
-    /// Whether another request of the same lock has its turn in the gate, and is in one of these phases. A try that still asks
-    /// does not count for a reader: it may fail because others read.
+    /// Whether another request of the same lock has its turn in the gate, and is in one of these phases.
     pub fn is_ahead(&self, request: &Request, phases: &[Phase]) -> bool {
         let gate = self.gate.borrow();
-        let counts = |other: &Request| match (other.phase.get(), other.ask.attempt, request.ask.mode) {
-            (Phase::Asking, Attempt::Try, Mode::Shared) => false,
-            (phase, ..) => !std::ptr::eq(other, request) && phases.contains(&phase),
-        };
-        gate.holders(&request.ask.id).iter().any(|other| counts(other.tag))
+        let turns = gate.holders(&request.ask.id);
+        turns
+            .iter()
+            .any(|other| !std::ptr::eq(&**other.tag, request) && phases.contains(&other.tag.phase.get()))
     }
 
     /// Takes over what the express lane has of a request. Nobody of this process has anything of its lock: the lane sees to that.

@@ -1,7 +1,7 @@
 //! A try that finds others of its own process: "taken" and "unknown" are different answers.
 
 use super::world::{error, granted, rest, run, until};
-use crate::backend::{Attempt, Refusal, Released};
+use crate::backend::Released;
 use crate::clock;
 use crate::core::mode::Mode;
 use crate::error::Kind;
@@ -25,26 +25,6 @@ fn one_that_asks_a_server_that_answers_is_before_the_try() {
         world.server.check.says(Ok(()));
         assert_eq!(world.answer(call).await, "busy");
     });
-}
-
-#[test]
-fn a_writer_that_only_tries_says_nothing_about_readers() {
-    for (is_free, answer) in [(false, "granted"), (true, "busy")] {
-        run("connect_timeout=60", |world| async move {
-            world.try_lock();
-            let call = world.request(Mode::Shared, Attempt::Try);
-            world.server.check.says(Ok(()));
-            rest().await;
-            assert!(world.told(call).is_empty());
-            world.server.acquire.says(if is_free {
-                granted(clock::now())
-            } else {
-                Err(Refusal::Busy)
-            });
-            world.server.acquire.says(granted(clock::now()));
-            assert_eq!(world.answer(call).await, answer);
-        });
-    }
 }
 
 #[test]
