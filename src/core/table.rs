@@ -193,7 +193,7 @@ impl<T> Table<T> {
     }
 
     /// Its holders alone, however many wait.
-    pub fn holders(&self, id: &str) -> Vec<Seen<'_, T>> {
+    pub fn holders(&self, id: &str) -> impl Iterator<Item = Seen<'_, T>> {
         let lock = self.locks.find(id).and_then(|lock| self.locks.get(lock));
         self.seen(lock.map(|lock| lock.holders).unwrap_or_default())
     }
@@ -202,8 +202,8 @@ impl<T> Table<T> {
     pub fn snapshot_at(&self, key: LockKey) -> Snapshot<'_, T> {
         let lock = self.locks.get(key.0);
         Snapshot {
-            held: self.seen(lock.map(|lock| lock.holders).unwrap_or_default()),
-            pending: self.seen(lock.map(|lock| lock.waiters).unwrap_or_default()),
+            held: self.seen(lock.map(|lock| lock.holders).unwrap_or_default()).collect(),
+            pending: self.seen(lock.map(|lock| lock.waiters).unwrap_or_default()).collect(),
         }
     }
 
@@ -343,23 +343,18 @@ impl<T> Table<T> {
         Token(self.last_token.fetch_add(1, Ordering::SeqCst) + 1)
     }
 
-    fn seen(&self, queue: Queue) -> Vec<Seen<'_, T>> {
-        let mut seen = Vec::new();
-        let mut at = queue.first();
-        while let Some(index) = at {
-            let (Some(request), Some(ticket)) = (self.requests.get(index), self.ticket(index)) else {
-                break;
-            };
-            seen.push(Seen {
-                ticket,
+    fn seen(&self, queue: Queue) -> impl Iterator<Item = Seen<'_, T>> {
+        let indexes = std::iter::successors(queue.first(), |index| self.requests.get(*index)?.in_lock.next());
+        indexes.map_while(|index| {
+            let request = self.requests.get(index)?;
+            Some(Seen {
+                ticket: self.ticket(index)?,
                 owner: request.owner,
                 mode: request.mode,
                 token: request.state.token(),
                 tag: &request.tag,
-            });
-            at = request.in_lock.next();
-        }
-        seen
+            })
+        })
     }
 }
 

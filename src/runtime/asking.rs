@@ -117,13 +117,10 @@ async fn acquire(entry: &Entry, request: &Request, deadline: Option<Instant>) ->
         if leftover().is_some() {
             entry.check().await?;
         }
-        loop {
-            let moved = entry.moved.notified();
-            match leftover() {
-                Some(_) => moved.await,
-                None => return Ok(()),
-            }
+        while leftover().is_some() {
+            entry.turns.next(&request.ask.id).await;
         }
+        Ok(())
     };
     let late = || leftover().unwrap_or_else(|| no_answer(&entry.server));
     timeout_at(deadline, cleared).await.unwrap_or_else(|_| Err(late()))?;

@@ -4,6 +4,7 @@ use super::commands::{Call, EnvId, MutexId, Notice, Sink};
 use super::express::{Express, Stage as Laned};
 use super::leftovers::Leftovers;
 use super::request::{Phase, Renewal, Request};
+use super::turns::Turns;
 use super::{asking, keeper, leaving, outage, renewing, trying};
 use crate::backend::{Attempt, Backend, Identity, Owner, Stage, Taken, contained};
 use crate::clock;
@@ -46,8 +47,9 @@ pub struct Entry {
     pub thieves: RefCell<HashMap<Arc<str>, Vec<Rc<Request>>>>,
     requests: Requests,
     pub leftovers: Leftovers,
-    /// Wakes those who wait for somebody else of this process.
+    /// Wakes those who wait for a thief of this process, or for all leftovers to go.
     pub moved: Notify,
+    pub turns: Turns,
     /// Why the server could not be reached the last time, while it has not answered since.
     pub outage: RefCell<Option<Error>>,
     /// When the server last granted, refused or released a lock.
@@ -86,6 +88,7 @@ impl Entry {
             requests,
             leftovers: Leftovers::new(),
             moved: Notify::new(),
+            turns: Turns::default(),
             outage: RefCell::default(),
             served: Cell::new(Instant::now()),
             keeper: Notify::new(),
@@ -155,9 +158,7 @@ impl Entry {
     /// Whether another request of the same lock has its turn in the gate, and is in one of these phases.
     pub fn is_ahead(&self, request: &Request, phases: &[Phase]) -> bool {
         let gate = self.gate.borrow();
-        let turns = gate.holders(&request.ask.id);
-        turns
-            .iter()
+        gate.holders(&request.ask.id)
             .any(|other| !std::ptr::eq(&**other.tag, request) && phases.contains(&other.tag.phase.get()))
     }
 
@@ -188,11 +189,11 @@ impl Entry {
         self.active
             .borrow_mut()
             .insert(request.ask.owner.clone(), request.clone());
+        self.tell_turn(&request);
         if request.phase.get() != Phase::Queued {
             return; // It comes from the express lane, and holds.
         }
         request.phase.set(Phase::Asking);
-        self.moved.notify_waiters();
         tokio::task::spawn_local(asking::ask(self.clone(), request));
     }
 
@@ -227,11 +228,19 @@ impl Entry {
                 lease: request.ask.lease.clone(),
             },
         );
-        self.moved.notify_waiters();
+        self.tell_turn(request);
         if let Some(error) = lost {
             self.lose(request, error);
         }
         true
+    }
+
+    /// Wakes those who may wait for this request to ask or to hold.
+    fn tell_turn(&self, request: &Request) {
+        match request.ask.attempt {
+            Attempt::Steal => self.moved.notify_waiters(),
+            Attempt::Wait | Attempt::Try => self.turns.tell(&request.ask.id),
+        }
     }
 
     /// The keeper looks often enough for a fresh lease; one that is older must not wait for that.
@@ -315,7 +324,6 @@ impl Entry {
         if gate.release(ticket, owner, &mut next).is_err() {
             gate.cancel(ticket, owner, &mut next);
         }
-        self.moved.notify_waiters();
         let turns = next
             .into_iter()
             .filter_map(|grant: Grant| self.tag(&gate, grant.ticket))
@@ -333,8 +341,7 @@ impl Entry {
     /// The requests that have their turn for lock `id` in the gate.
     pub fn at_turn(&self, id: &str) -> Vec<Rc<Request>> {
         let gate = self.gate.borrow();
-        let turns = gate.holders(id);
-        turns.into_iter().map(|entry| entry.tag.clone()).collect()
+        gate.holders(id).map(|entry| entry.tag.clone()).collect()
     }
 
     /// The requests that wait for lock `id` inside this process, in their order.

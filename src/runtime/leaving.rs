@@ -105,7 +105,10 @@ pub async fn undo(entry: Rc<Entry>, request: Rc<Request>) {
             }
         }
         entry.leftovers.remove(&request.ask.id);
-        entry.moved.notify_waiters();
+        if entry.leftovers.of(&request.ask.id).is_none() {
+            entry.turns.tell(&request.ask.id);
+            entry.moved.notify_waiters();
+        }
     } else {
         finish(&entry, &request);
     }

@@ -26,6 +26,7 @@ mod stealing;
 #[cfg(test)]
 mod tests;
 mod trying;
+mod turns;
 
 use crate::backend::Identity;
 use crate::backend::tls;

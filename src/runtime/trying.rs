@@ -43,7 +43,6 @@ async fn known(entry: &Entry, request: &Request) -> Result<()> {
     entry.check().await?;
     entry.outage.take();
     loop {
-        let moved = entry.moved.notified();
         // One that asks may only be waiting for what a withdrawn request has left.
         let phases: &[Phase] = match entry.leftovers.of(&request.ask.id) {
             Some(_) => &[Phase::Held],
@@ -52,6 +51,6 @@ async fn known(entry: &Entry, request: &Request) -> Result<()> {
         if request.phase.get() != Phase::Queued || entry.is_ahead(request, phases) {
             return Ok(());
         }
-        moved.await;
+        entry.turns.next(&request.ask.id).await;
     }
 }
