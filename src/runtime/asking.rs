@@ -107,7 +107,10 @@ fn outlives(entry: &Entry, request: &Request, error: &Error, asked: Moment) -> b
 /// Only a try has a `deadline`.
 async fn acquire(entry: &Entry, request: &Request, deadline: Option<Instant>) -> Result<Taken, Refusal> {
     request.lost.take();
-    let acquire = || contained(entry.backend.acquire(request.ask.clone()));
+    let acquire = || {
+        request.has_asked.set(true);
+        contained(entry.backend.acquire(request.ask.clone()))
+    };
     let Some(deadline) = deadline else {
         return acquire().await;
     };
@@ -117,9 +120,7 @@ async fn acquire(entry: &Entry, request: &Request, deadline: Option<Instant>) ->
         if leftover().is_some() {
             entry.check().await?;
         }
-        while leftover().is_some() {
-            entry.turns.next(&request.ask.id).await;
-        }
+        entry.leftovers.gone(&request.ask.id).await;
         Ok(())
     };
     let late = || leftover().unwrap_or_else(|| no_answer(&entry.server));

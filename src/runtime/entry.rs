@@ -49,6 +49,7 @@ pub struct Entry {
     pub leftovers: Leftovers,
     /// Wakes those who wait for a thief of this process, or for all leftovers to go.
     pub moved: Notify,
+    /// Told when a request in the gate begins to ask or to hold, and when the leftovers of a lock are gone.
     pub turns: Turns,
     /// Why the server could not be reached the last time, while it has not answered since.
     pub outage: RefCell<Option<Error>>,

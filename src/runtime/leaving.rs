@@ -77,6 +77,9 @@ pub async fn release(entry: Rc<Entry>, request: Rc<Request>) {
 pub async fn undo(entry: Rc<Entry>, request: Rc<Request>) {
     request.phase.set(Phase::Leaving);
     request.ask.lease.end();
+    if !request.has_asked.get() {
+        return finish(&entry, &request);
+    }
     let limit = entry.server.options.connect_timeout;
     let first = attempt(&entry, &request, Instant::now() + limit, None).await;
     if let Err(error) = first {
@@ -104,8 +107,7 @@ pub async fn undo(entry: Rc<Entry>, request: Rc<Request>) {
                 Err(error) => kind = error.kind,
             }
         }
-        entry.leftovers.remove(&request.ask.id);
-        if entry.leftovers.of(&request.ask.id).is_none() {
+        if entry.leftovers.remove(&request.ask.id) {
             entry.turns.tell(&request.ask.id);
             entry.moved.notify_waiters();
         }

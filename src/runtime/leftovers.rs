@@ -1,5 +1,6 @@
 //! What withdrawn requests may still have at the server, because clearing away has failed so far.
 
+use super::turns::Turns;
 use crate::error::{Error, Kind};
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -13,6 +14,7 @@ pub struct Leftovers {
     by_lock: RefCell<HashMap<Arc<str>, Leftover>>,
     /// For those that got no answer, those that the server refused, and those that lack rights: these may fail for ever, and must not block the rest.
     turns: [Semaphore; 3],
+    cleared: Turns,
 }
 
 struct Leftover {
@@ -27,6 +29,7 @@ impl Leftovers {
         Self {
             by_lock: RefCell::default(),
             turns: [AT_A_TIME; 3].map(Semaphore::new),
+            cleared: Turns::default(),
         }
     }
 
@@ -46,6 +49,13 @@ impl Leftovers {
         self.by_lock.borrow().get(id).map(|leftover| leftover.error.clone())
     }
 
+    /// Resolves when the server has nothing of this lock. Nothing else wakes it.
+    pub async fn gone(&self, id: &Arc<str>) {
+        while self.by_lock.borrow().contains_key(id) {
+            self.cleared.next(id).await;
+        }
+    }
+
     pub fn is_empty(&self) -> bool {
         self.by_lock.borrow().is_empty()
     }
@@ -57,14 +67,16 @@ impl Leftovers {
         by_lock.insert(id.clone(), Leftover { count, error });
     }
 
-    /// It has succeeded for one.
-    pub fn remove(&self, id: &str) {
+    /// It has succeeded for one. Returns whether that was the last of its lock.
+    pub fn remove(&self, id: &str) -> bool {
         let mut by_lock = self.by_lock.borrow_mut();
         if let Some(leftover) = by_lock.get_mut(id) {
             leftover.count -= 1;
             if leftover.count == 0 {
                 by_lock.remove(id);
+                self.cleared.tell(id);
             }
         }
+        !by_lock.contains_key(id)
     }
 }

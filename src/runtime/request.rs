@@ -60,6 +60,8 @@ pub struct Request {
     pub presence: RefCell<Option<Presence>>,
     /// What the express lane has asked for it and was not answered.
     pub late: RefCell<Option<Late>>,
+    /// The server may have heard of it: otherwise there is nothing to clear away.
+    pub has_asked: Cell<bool>,
     /// An earlier release may have freed the lock without a word of that.
     pub unanswered: Cell<bool>,
     /// When what is to be answered within `connect_timeout` must be, if that was asked before it came to where it is now.
@@ -85,6 +87,7 @@ impl Request {
             hold_limit: Cell::new(None),
             presence: RefCell::new(presence),
             late: RefCell::default(),
+            has_asked: Cell::new(false),
             unanswered: Cell::new(false),
             deadline: Cell::new(None),
         }
@@ -102,6 +105,7 @@ impl Request {
         let deadline = Instant::now() + limit.saturating_sub(waited);
         Self {
             late: RefCell::new(adoption.late),
+            has_asked: Cell::new(true),
             unanswered: Cell::new(adoption.unanswered),
             deadline: Cell::new(is_urgent.then_some(deadline)),
             ..Self::new(adoption.call, adoption.mutex, adoption.ask, Some(adoption.presence))

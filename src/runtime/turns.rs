@@ -33,7 +33,7 @@ impl Turns {
         listener.notify.notified().await;
     }
 
-    /// A request of this lock has begun to ask or to hold, or the server has nothing of withdrawn ones any more.
+    /// Wakes all who listen for this lock now.
     pub fn tell(&self, id: &str) {
         if let Some(notify) = self.by_lock.borrow().get(id) {
             notify.notify_waiters();

@@ -134,3 +134,22 @@ fn a_try_that_is_withdrawn_while_it_waits_leaves_nothing() {
         assert_eq!(world.server.acquire.count(), 1);
     });
 }
+
+#[test]
+fn a_try_that_never_got_to_ask_has_nothing_to_clear_away() {
+    run("connect_timeout=60", |world| async move {
+        let waits = world.lock();
+        until("the question", || world.server.acquire.count() == 1).await;
+        world.cancel(waits);
+        world.server.release.says(Err(error(Kind::Connect)));
+        until("the second try to clear away", || world.server.release.count() == 2).await;
+        let call = world.try_lock();
+        // A connection that was cut is tried once more.
+        for _ in 0..2 {
+            world.server.check.says(Err(error(Kind::Connect)));
+        }
+        assert_eq!(world.answer(call).await, "failed ERR_CONNECT");
+        rest().await;
+        assert_eq!((world.requests(), world.server.release.count()), (0, 2));
+    });
+}
