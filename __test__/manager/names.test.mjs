@@ -44,7 +44,7 @@ test("the constructor takes URLs without an id, and says of others what is wrong
         "foo:", "redis://h/", "", undefined, null, 5, "rpm+redis://", "rpm+redis:///", "rpm+redis://h/?ttl=never", "spm:?" + "a".repeat(5000) ]
     for (const url of bad)
         assert.throws(() => new LockManager(url), { code: "ERR_INVALID_URL" }, String(url))
-    for (const rest of [ "x:a/b@h/", "x:1#b@h", "x:1?b@h", "x:1/a/#b@h:1" ])
+    for (const rest of [ "x:a/b@h/", "x:1#b@h", "x:1?b@h", "x:1/a/#b@h:1", "x:?a=b@h/", "x:1/a/b@h" ])
         assert.throws(() => new LockManager(`rpm+redis://${rest}`), /invalid user or password/, rest)
     assert.throws(() => new LockManager("rpm+redis://h/foo/"), /must not contain an id/)
     assert.throws(() => new LockManager("spm:?ttl=1"), /"spm:" takes no parameters/)

@@ -30,9 +30,11 @@ class Place {
         const found = typeof text === "string" ? LOCAL.exec(text) ?? REMOTE.exec(text) : null
         const isRemote = found?.length === 4
         const [ , before, path = "/" ] = found ?? []
-        if (isRemote && CUT_PASSWORD.test(found[3]))
+        const hasId = isRemote && path !== "/" && !(before.startsWith("rpm+pgsql:") && DATABASE.test(path))
+        // Unless the path is a manager's, any "@" behind the host may be the end of a password.
+        if (isRemote && (hasId || found[2] === undefined ? text.includes("@", before.length) : CUT_PASSWORD.test(found[3])))
             throw new MutexError("ERR_INVALID_URL", "invalid user or password in URL: write \"@\", \":\", \"/\", \"?\" and \"#\" percent-encoded")
-        if (found === null || isRemote && path !== "/" && !(before.startsWith("rpm+pgsql:") && DATABASE.test(path)))
+        if (found === null || hasId)
             // Says what is wrong, unless it is a mutex's.
             throw parse(text) && withId()
         const query = (isRemote ? found[3] : found[2]) ?? ""
