@@ -196,6 +196,7 @@ class Request extends Member {
         session.began(this.hold, this)
         if (!this.#kind.handle && !this.#isSpokenFor)
             session.unreleased.push(this.hold)
+        this.#watch?.delete(this)
         this.#resolve(this)
         return true
     }
@@ -257,7 +258,9 @@ class Request extends Member {
         if (!this.wait && this.among === this.session.requests)
             this.session.tries--
         this.session.requests.delete(this)
-        this.#watch?.delete(this)
+        // This may make a promise, and so run the program's async hooks: not between a grant and its hold.
+        if (state !== GRANTED)
+            this.#watch?.delete(this)
         if (this.#timer !== undefined)
             clearTimeout(this.#timer)
         if (this.#isPending)

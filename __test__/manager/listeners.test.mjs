@@ -1,5 +1,6 @@
 // Listeners of lock.signal that come back to the package, when thousands of holds end together.
 import assert from "node:assert/strict"
+import { createHook } from "node:async_hooks"
 import { test } from "node:test"
 import { startChild } from "../support/children.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
@@ -63,4 +64,19 @@ test("listeners within which microtasks run are all called", async (t) => {
     `)}`))
     assert.equal((await child.message("told")).count, MANY)
     await child.success()
+})
+
+test("an async hook that closes the manager during a call with a signal leaves no hold behind", async (t) => {
+    const other = manager(t, spm)
+    for (let at = 0; at < 8; at++) {
+        const [ locks, name, { signal } ] = [ manager({ after () {} }, spm), fresh(), new AbortController() ]
+        await locks.open()
+        let left = at
+        const hook = createHook({ init: () => left-- === 0 && locks.close() }).enable()
+        const call = locks.lock(name, { signal })
+        hook.disable()
+        await call.catch(() => {})
+        await locks.close()
+        assert.equal(await other.request(name, { ifAvailable: true }, (lock) => lock !== null), true, `at hook ${at}`)
+    }
 })
