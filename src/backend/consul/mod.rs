@@ -84,6 +84,11 @@ impl Consul {
     /// Sees that a Consul server with a leader answers, and that this process has sessions there.
     async fn greet(&self) -> Result<()> {
         let greeting = async {
+            // One answer serves all. Thousands of tries may ask, and they use the connections of the renewals.
+            let _turn = self.greeting.lock().await;
+            if self.has_just_answered() {
+                return Ok(());
+            }
             session::insist(&self.link, || self.link.leader(Lane::Renewal)).await?;
             self.sessions().await?;
             self.watch();
@@ -91,6 +96,11 @@ impl Consul {
         };
         let greeted = tokio::time::timeout(self.link.patience, greeting).await;
         greeted.unwrap_or_else(|_| Err(self.no_answer()))
+    }
+
+    fn has_just_answered(&self) -> bool {
+        let is_fresh = |at| clock::now().since(at) < FRESH;
+        self.link.answered.get().is_some_and(is_fresh) && self.lively_sessions().is_some()
     }
 
     fn no_answer(&self) -> Error {
@@ -107,8 +117,7 @@ impl Backend for Consul {
     }
 
     async fn check(&self) -> Result<()> {
-        let is_fresh = |at| clock::now().since(at) < FRESH;
-        match self.link.answered.get().is_some_and(is_fresh) && self.lively_sessions().is_some() {
+        match self.has_just_answered() {
             true => Ok(()),
             false => self.greet().await,
         }

@@ -44,6 +44,8 @@ pub struct Consul {
     pub options: RemoteOptions,
     pub sessions: RefCell<Option<Rc<Sessions>>>,
     pub establishing: SingleFlight<Result<Rc<Sessions>>>,
+    /// Held by whoever asks whether the server is there.
+    pub greeting: Mutex<()>,
     /// Sessions that are being ended, and keys that are being deleted.
     pub background: Background,
     /// Everything that this process has asked for and not given back, lock by lock.
@@ -135,6 +137,7 @@ impl Consul {
             options,
             sessions: RefCell::new(None),
             establishing: SingleFlight::default(),
+            greeting: Mutex::default(),
             background: Background::default(),
             traces: RefCell::default(),
             slots: Slots::default(),
