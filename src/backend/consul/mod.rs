@@ -57,6 +57,7 @@ use crate::core::lease::Terms;
 use crate::error::{Error, Result};
 use crate::url::Server;
 use async_trait::async_trait;
+use futures_util::TryFutureExt;
 use http::Lane;
 use http::txn::Pair;
 use process::Consul;
@@ -84,11 +85,6 @@ impl Consul {
     /// Sees that a Consul server with a leader answers, and that this process has sessions there.
     async fn greet(&self) -> Result<()> {
         let greeting = async {
-            // One answer serves all. Thousands of tries may ask, and they use the connections of the renewals.
-            let _turn = self.greeting.lock().await;
-            if self.has_just_answered() {
-                return Ok(());
-            }
             session::insist(&self.link, || self.link.leader(Lane::Renewal)).await?;
             self.sessions().await?;
             self.watch();
@@ -98,9 +94,12 @@ impl Consul {
         greeted.unwrap_or_else(|_| Err(self.no_answer()))
     }
 
-    fn has_just_answered(&self) -> bool {
-        let is_fresh = |at| clock::now().since(at) < FRESH;
-        self.link.answered.get().is_some_and(is_fresh) && self.lively_sessions().is_some()
+    /// One greeting serves all, and outlasts each of them: thousands of tries may ask, and it uses the connections of the renewals.
+    async fn greet_with_others(&self) -> Result<()> {
+        let Some(me) = self.me.upgrade() else {
+            return Err(self.link.closed().into());
+        };
+        self.greeting.join(async move { me.greet().await }).await
     }
 
     fn no_answer(&self) -> Error {
@@ -117,10 +116,14 @@ impl Backend for Consul {
     }
 
     async fn check(&self) -> Result<()> {
-        match self.has_just_answered() {
-            true => Ok(()),
-            false => self.greet().await,
+        let is_fresh = |at| clock::now().since(at) < FRESH;
+        if self.link.answered.get().is_some_and(is_fresh) && self.lively_sessions().is_some() {
+            return Ok(());
         }
+        // The first may have been near the end of its time.
+        let greetings = self.greet_with_others().or_else(|_| self.greet_with_others());
+        let greeted = tokio::time::timeout(self.link.patience, greetings).await;
+        greeted.unwrap_or_else(|_| Err(self.no_answer()))
     }
 
     async fn acquire(&self, ask: Rc<Ask>) -> Result<Taken, Refusal> {

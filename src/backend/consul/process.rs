@@ -44,8 +44,7 @@ pub struct Consul {
     pub options: RemoteOptions,
     pub sessions: RefCell<Option<Rc<Sessions>>>,
     pub establishing: SingleFlight<Result<Rc<Sessions>>>,
-    /// Held by whoever asks whether the server is there.
-    pub greeting: Mutex<()>,
+    pub greeting: SingleFlight<Result<()>>,
     /// Sessions that are being ended, and keys that are being deleted.
     pub background: Background,
     /// Everything that this process has asked for and not given back, lock by lock.
@@ -137,7 +136,7 @@ impl Consul {
             options,
             sessions: RefCell::new(None),
             establishing: SingleFlight::default(),
-            greeting: Mutex::default(),
+            greeting: SingleFlight::default(),
             background: Background::default(),
             traces: RefCell::default(),
             slots: Slots::default(),
