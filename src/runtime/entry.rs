@@ -156,11 +156,11 @@ impl Entry {
         outcome
     }
 
-    /// Whether another request of the same lock has its turn in the gate, and is in one of these phases.
+    /// Whether a request of the same lock that has its turn in the gate is in one of these phases.
     pub fn is_ahead(&self, request: &Request, phases: &[Phase]) -> bool {
         let gate = self.gate.borrow();
-        gate.holders(&request.ask.id)
-            .any(|other| !std::ptr::eq(&**other.tag, request) && phases.contains(&other.tag.phase.get()))
+        let first = gate.holders(&request.ask.id).next();
+        first.is_some_and(|first| phases.iter().any(|phase| first.tag.phase.has_any(*phase)))
     }
 
     /// Takes over what the express lane has of a request. Nobody of this process has anything of its lock: the lane sees to that.
@@ -190,6 +190,9 @@ impl Entry {
         self.active
             .borrow_mut()
             .insert(request.ask.owner.clone(), request.clone());
+        if let (Some(_), Some(first)) = (request.ticket.get(), self.gate.borrow().holders(&request.ask.id).next()) {
+            request.phase.join(&first.tag.phase);
+        }
         self.tell_turn(&request);
         if request.phase.get() != Phase::Queued {
             return; // It comes from the express lane, and holds.
@@ -234,14 +237,6 @@ impl Entry {
             self.lose(request, error);
         }
         true
-    }
-
-    /// Wakes those who may wait for this request to ask or to hold.
-    fn tell_turn(&self, request: &Request) {
-        match request.ask.attempt {
-            Attempt::Steal => self.moved.notify_waiters(),
-            Attempt::Wait | Attempt::Try => self.turns.tell(&request.ask.id),
-        }
     }
 
     /// The keeper looks often enough for a fresh lease; one that is older must not wait for that.

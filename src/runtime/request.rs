@@ -7,7 +7,7 @@ use crate::clock;
 use crate::core::ids::Ticket;
 use crate::core::time::Moment;
 use crate::error::Error;
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -26,6 +26,45 @@ pub enum Phase {
     Leaving,
 }
 
+/// The phase of a request. Those that have their turn for one lock count their phases together: a try asks for that, and readers may be thousands.
+pub struct Progress {
+    phase: Cell<Phase>,
+    tally: OnceCell<Rc<[Cell<usize>; 4]>>,
+}
+
+impl Progress {
+    fn new() -> Self {
+        Self {
+            phase: Cell::new(Phase::Queued),
+            tally: OnceCell::new(),
+        }
+    }
+
+    pub fn get(&self) -> Phase {
+        self.phase.get()
+    }
+
+    pub fn set(&self, phase: Phase) {
+        let before = self.phase.replace(phase);
+        if let Some(tally) = self.tally.get() {
+            tally[before as usize].update(|count| count - 1);
+            tally[phase as usize].update(|count| count + 1);
+        }
+    }
+
+    /// Counts from now on with the `first` that has its turn, which may be itself. What is over stays counted as [`Phase::Leaving`].
+    pub fn join(&self, first: &Self) {
+        let tally = first.tally.get().cloned().unwrap_or_default();
+        tally[self.get() as usize].update(|count| count + 1);
+        self.tally.get_or_init(|| tally);
+    }
+
+    /// Whether one of those that count together is in this phase.
+    pub fn has_any(&self, phase: Phase) -> bool {
+        self.tally.get().is_some_and(|tally| tally[phase as usize].get() > 0)
+    }
+}
+
 /// How the last renewal that concerned a request went.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Renewal {
@@ -38,7 +77,7 @@ pub struct Request {
     pub call: Call,
     pub mutex: MutexId,
     pub ask: Rc<Ask>,
-    pub phase: Cell<Phase>,
+    pub phase: Progress,
     /// The place in the gate.
     pub ticket: Cell<Option<Ticket>>,
     /// Set by whoever wants an asking request to give up.
@@ -74,7 +113,7 @@ impl Request {
             call,
             mutex,
             ask: Rc::new(ask),
-            phase: Cell::new(Phase::Queued),
+            phase: Progress::new(),
             ticket: Cell::new(None),
             stop: Cell::new(false),
             stopped: Notify::new(),

@@ -46,6 +46,14 @@ impl Entry {
         }
     }
 
+    /// Wakes those who may wait for this request to ask or to hold.
+    pub fn tell_turn(&self, request: &Request) {
+        match request.ask.attempt {
+            Attempt::Steal => self.moved.notify_waiters(),
+            Attempt::Wait | Attempt::Try => self.turns.tell(&request.ask.id),
+        }
+    }
+
     pub fn forget_thief(&self, request: &Request) {
         let mut thieves = self.thieves.borrow_mut();
         if let Some(of_lock) = thieves.get_mut(&request.ask.id) {

@@ -1,6 +1,6 @@
 //! Wakes the tries that wait inside this process, one lock at a time.
 //!
-//! During an outage they may be thousands, and each looks at all who have their turn. Woken by whatever moves at the server, they would leave
+//! During an outage they may be thousands. Woken by whatever moves at the server, they would leave
 //! the runtime no time to finish what they wait for.
 
 use std::cell::RefCell;

@@ -153,3 +153,19 @@ fn a_try_that_never_got_to_ask_has_nothing_to_clear_away() {
         assert_eq!((world.requests(), world.server.release.count()), (0, 2));
     });
 }
+
+#[test]
+fn a_reader_that_holds_is_found_behind_those_that_leave_and_after_they_have_gone() {
+    run("connect_timeout=60", |world| async move {
+        let (first, second) = (world.held(Mode::Shared).await, world.held(Mode::Shared).await);
+        world.release(first);
+        assert_eq!(world.told(world.try_lock()), ["busy"]);
+        world.server.release.says(Ok(Released::Freed));
+        until("the first to go", || world.requests() == 1).await;
+        let third = world.held(Mode::Shared).await;
+        world.release(second);
+        assert_eq!(world.told(world.try_lock()), ["busy"]);
+        world.release(third);
+        assert!(world.told(world.try_lock()).is_empty());
+    });
+}
