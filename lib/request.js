@@ -196,7 +196,7 @@ class Request extends Member {
         session.began(this.hold, this)
         if (!this.#kind.handle && !this.#isSpokenFor)
             session.unreleased.push(this.hold)
-        this.#watch?.delete(this)
+        this.#letGo()
         this.#resolve(this)
         return true
     }
@@ -258,14 +258,18 @@ class Request extends Member {
         if (!this.wait && this.among === this.session.requests)
             this.session.tries--
         this.session.requests.delete(this)
-        // This may make a promise, and so run the program's async hooks: not between a grant and its hold.
-        if (state !== GRANTED)
-            this.#watch?.delete(this)
         if (this.#timer !== undefined)
             clearTimeout(this.#timer)
+        if (state !== GRANTED)
+            this.#letGo()
+        return true
+    }
+
+    /** This may make a promise, and so run the program's async hooks: not between a grant and its hold. */
+    #letGo () {
+        this.#watch?.delete(this)
         if (this.#isPending)
             port.letGo()
-        return true
     }
 
     /** The call's result, for a request that was answered. @throws {Error} why the hold ended, if it did in the meantime */

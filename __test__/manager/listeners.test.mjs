@@ -80,3 +80,20 @@ test("an async hook that closes the manager during a call with a signal leaves n
         assert.equal(await other.request(name, { ifAvailable: true }, (lock) => lock !== null), true, `at hook ${at}`)
     }
 })
+
+test("nor does one that does so while a call that has waited is granted", async (t) => {
+    const other = manager(t, spm)
+    for (let at = 0; at < 8; at++) {
+        const [ locks, name ] = [ manager({ after () {} }, spm), fresh() ]
+        const lock = await other.lock(name)
+        const call = locks.lock(name).catch(() => {})
+        await new Promise(setImmediate)
+        let left = at
+        const hook = createHook({ init: () => left-- === 0 && locks.close() }).enable()
+        await lock.release()
+        await call
+        hook.disable()
+        await locks.close()
+        assert.equal(await other.request(name, { ifAvailable: true }, (free) => free !== null), true, `at hook ${at}`)
+    }
+})
