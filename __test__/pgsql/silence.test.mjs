@@ -60,8 +60,7 @@ test("a commit that waits for a synchronous standby keeps nothing for a process 
     await other.begin("lock")
     await waitFor(async () => await locks(server, false) === 1, { what: "the other to wait" })
     await mutex.release()
-    const commits = async () => (await server.admin.sessions()).filter(({ query }) => query.includes("pg_logical_emit_message")).length
-    await waitFor(async () => await commits() === 1, { what: "the other to ask for its token" })
+    await waitFor(() => commitWaits(server), { what: "the commit of the other's token to wait" })
     await other.child.kill("SIGKILL")
     await mutex.acquire({ timeout: 60_000 })
     await mutex.release()
