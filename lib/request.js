@@ -164,11 +164,16 @@ class Request extends Member {
             this.#isImmediate = true
             return
         }
-        this.#isPending = true
         this.#step = currentStep()
         port.keepAlive()
         if (this.#timeout !== undefined)
             this.#timer = setTimeout(expired, this.#timeout, this, this.#total)
+        // Each of these may have run the program's async hooks, and they may have ended the request.
+        this.#isPending = this.#state === ASKED
+        if (!this.#isPending) {
+            clearTimeout(this.#timer)
+            port.letGo()
+        }
     }
 
     /** Asks the session's model; once more if that has only opened now. */

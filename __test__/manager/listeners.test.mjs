@@ -97,3 +97,24 @@ test("nor does one that does so while a call that has waited is granted", async 
         assert.equal(await other.request(name, { ifAvailable: true }, (free) => free !== null), true, `at hook ${at}`)
     }
 })
+
+test("an async hook that aborts a call that has to wait leaves nothing that keeps the process alive", async (t) => {
+    const child = await startChild(t, new URL(`data:text/javascript,${encodeURIComponent(`
+        import { createHook } from "node:async_hooks"
+        import { LockManager } from ${JSON.stringify(new URL("../../index.mjs", import.meta.url).href)}
+        const locks = new LockManager("spm:"), lock = await locks.lock("foo")
+        for (let at = 0; at < 16; at++) {
+            await new Promise(setImmediate)
+            const controller = new AbortController()
+            let left = at
+            const hook = createHook({ init: () => left-- === 0 && controller.abort() }).enable()
+            const call = locks.lock("foo", { signal: controller.signal, timeout: 1e9 })
+            hook.disable()
+            controller.abort()
+            await call.catch(() => {})
+        }
+        await lock.release()
+        process.disconnect()
+    `)}`))
+    await child.success()
+})
