@@ -50,6 +50,8 @@ impl Entry {
     pub fn tell_turn(&self, request: &Request) {
         match request.ask.attempt {
             Attempt::Steal => self.moved.notify_waiters(),
+            // Behind leftovers only a hold answers the tries that wait, and they may be thousands.
+            _ if request.phase.get() != Phase::Held && self.leftovers.of(&request.ask.id).is_some() => {}
             Attempt::Wait | Attempt::Try => self.turns.tell(&request.ask.id),
         }
     }
