@@ -3,11 +3,9 @@ import assert from "node:assert/strict"
 import { test } from "node:test"
 import { setTimeout as sleep } from "node:timers/promises"
 import { LockManager } from "../../index.mjs"
-import { opened } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { consul } from "../support/servers.mjs"
-import { waitFor } from "../support/waiting.mjs"
 import { startFront } from "./front.mjs"
 
 watchLeaks()
@@ -65,25 +63,4 @@ test("a hold lasts although one step of each renewal is slow, and no new connect
     isSlow = false
     await proxy.pass()
     await manager.close()
-})
-
-test("tries that find the agent silent ask it once together, and so do not crowd out renewals", async (t) => {
-    const server = await consul(t)
-    let silence = null, answer, greetings = 0
-    const port = await startFront(t, server, () => {}, (body, url) => {
-        if (silence !== null && url.startsWith("/v1/status/leader"))
-            greetings++
-        return silence
-    })
-    const mutex = await opened(t, server.url("foo", { ttl: 600, connect_timeout: 60 }, port))
-    silence = new Promise((resolve) => { answer = resolve })
-    t.after(answer)
-    const waiting = mutex.lock(), tries = []
-    await waitFor(() => tries.push(mutex.tryLock()) && greetings > 0, { what: "a try to look for the agent" })
-    for (let count = 0; count < 200; count++)
-        tries.push(mutex.tryLock())
-    answer()
-    assert.deepEqual(new Set(await Promise.all(tries)), new Set([ null ]))
-    await (await waiting).release()
-    assert.ok(greetings < 20, `${greetings} greetings`)
 })

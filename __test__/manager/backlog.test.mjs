@@ -7,7 +7,7 @@ import { startFront } from "../consul/front.mjs"
 import { opened, pending } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
-import { consul, etcd, postgres } from "../support/servers.mjs"
+import { consul, etcd, postgres, redis } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
 
 watchLeaks()
@@ -31,6 +31,32 @@ for (const [ name, start ] of Object.entries({ consul, postgres }))
         }))
         await Promise.all(mutexes.map((mutex) => mutex.close()))
         assert.ok(most < COUNT / 2, `${most} were held at once`)
+    })
+
+for (const [ name, start ] of Object.entries({ consul, etcd, postgres, redis }))
+    test(`${name}: tries that find the server stalled ask it together, and so do not crowd out renewals`, async (t) => {
+        const MANY = 10_000
+        const server = await start(t, { params: { ttl: 600, connect_timeout: 120 } })
+        const proxy = await startProxy(server, t)
+        const [ holder, mutex ] = [ await opened(t, server.url("foo")), await opened(t, server.url("foo", {}, proxy.port)) ]
+        const lock = await holder.lock(), waiting = mutex.lock(), tries = []
+        await pending(holder, 1)
+        proxy.delay(200)
+        // One that is not answered from what the server said a moment ago.
+        await waitFor(async () => {
+            tries.push(mutex.tryLock())
+            return Promise.race([ tries.at(-1), setTimeout(100, true) ])
+        }, { timeout: 60_000, what: "a try to look for the server" })
+        const before = proxy.bytes.requests
+        for (let count = 0; count < MANY; count++)
+            tries.push(mutex.tryLock())
+        assert.deepEqual(new Set(await Promise.all(tries)), new Set([ null ]))
+        proxy.delay(0)
+        await lock.release()
+        await (await waiting).release()
+        await Promise.all([ holder.close(), mutex.close() ])
+        const sent = proxy.bytes.requests - before
+        assert.ok(sent < 2 * MANY, `${sent} bytes`)
     })
 
 test("consul: calls that were given up leave no reads in line", async (t) => {

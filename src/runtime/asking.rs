@@ -118,7 +118,7 @@ async fn acquire(entry: &Entry, request: &Request, deadline: Option<Instant>) ->
     let cleared = async {
         // What a withdrawn request has left is not somebody else's hold. It has to go first, because a backend forgets an ask that it has refused.
         if leftover().is_some() {
-            entry.check().await?;
+            entry.probes.answered().await?;
         }
         entry.leftovers.gone(&request.ask.id).await;
         Ok(())

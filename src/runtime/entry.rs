@@ -3,6 +3,7 @@
 use super::commands::{Call, EnvId, MutexId, Notice, Sink};
 use super::express::{Express, Stage as Laned};
 use super::leftovers::Leftovers;
+use super::probes::Probes;
 use super::request::{Phase, Renewal, Request};
 use super::turns::Turns;
 use super::{asking, keeper, leaving, outage, renewing, trying};
@@ -47,6 +48,7 @@ pub struct Entry {
     pub thieves: RefCell<HashMap<Arc<str>, Vec<Rc<Request>>>>,
     requests: Requests,
     pub leftovers: Leftovers,
+    pub probes: Probes,
     /// Wakes those who wait for a thief of this process, or for all leftovers to go.
     pub moved: Notify,
     /// Told when a request in the gate begins to ask or to hold, and when the leftovers of a lock are gone.
@@ -79,6 +81,7 @@ impl Entry {
         Self {
             server,
             terms: backend.terms(),
+            probes: Probes::new(backend.clone()),
             backend,
             sink,
             identity,
@@ -102,7 +105,7 @@ impl Entry {
         }
     }
 
-    /// Resolves when the server answers.
+    /// Resolves when the server answers. Each call may send a message: requests ask [`Probes`] instead.
     pub async fn check(&self) -> Result<()> {
         contained(self.backend.check()).await
     }

@@ -18,6 +18,7 @@ mod leftovers;
 mod opening;
 mod outage;
 mod pause;
+mod probes;
 mod registry;
 mod renewing;
 mod request;

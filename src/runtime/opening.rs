@@ -158,6 +158,7 @@ impl Registry {
         if entry.mutexes.borrow().is_empty() && !entry.closed.replace(true) {
             self.servers.borrow_mut().remove(&entry.server);
             entry.keeper.notify_one();
+            entry.probes.stop();
             let _ = timeout(entry.server.options.connect_timeout, entry.backend.close()).await;
         }
     }

@@ -40,7 +40,7 @@ pub async fn wait_for_turn(entry: Rc<Entry>, request: Rc<Request>) {
 
 /// Resolves when it is known that somebody of this process is before the try, or when it has its turn.
 async fn known(entry: &Entry, request: &Request) -> Result<()> {
-    entry.check().await?;
+    entry.probes.answered().await?;
     entry.outage.take();
     loop {
         // One that asks may only be waiting for what a withdrawn request has left.

@@ -57,7 +57,6 @@ use crate::core::lease::Terms;
 use crate::error::{Error, Result};
 use crate::url::Server;
 use async_trait::async_trait;
-use futures_util::TryFutureExt;
 use http::Lane;
 use http::txn::Pair;
 use process::Consul;
@@ -94,14 +93,6 @@ impl Consul {
         greeted.unwrap_or_else(|_| Err(self.no_answer()))
     }
 
-    /// One greeting serves all, and outlasts each of them: thousands of tries may ask, and it uses the connections of the renewals.
-    async fn greet_with_others(&self) -> Result<()> {
-        let Some(me) = self.me.upgrade() else {
-            return Err(self.link.closed().into());
-        };
-        self.greeting.join(async move { me.greet().await }).await
-    }
-
     fn no_answer(&self) -> Error {
         self.link.peer.silence(self.link.patience).error
     }
@@ -120,10 +111,7 @@ impl Backend for Consul {
         if self.link.answered.get().is_some_and(is_fresh) && self.lively_sessions().is_some() {
             return Ok(());
         }
-        // The first may have been near the end of its time.
-        let greetings = self.greet_with_others().or_else(|_| self.greet_with_others());
-        let greeted = tokio::time::timeout(self.link.patience, greetings).await;
-        greeted.unwrap_or_else(|_| Err(self.no_answer()))
+        self.greet().await
     }
 
     async fn acquire(&self, ask: Rc<Ask>) -> Result<Taken, Refusal> {

@@ -44,7 +44,6 @@ pub struct Consul {
     pub options: RemoteOptions,
     pub sessions: RefCell<Option<Rc<Sessions>>>,
     pub establishing: SingleFlight<Result<Rc<Sessions>>>,
-    pub greeting: SingleFlight<Result<()>>,
     /// Sessions that are being ended, and keys that are being deleted.
     pub background: Background,
     /// Everything that this process has asked for and not given back, lock by lock.
@@ -136,7 +135,6 @@ impl Consul {
             options,
             sessions: RefCell::new(None),
             establishing: SingleFlight::default(),
-            greeting: SingleFlight::default(),
             background: Background::default(),
             traces: RefCell::default(),
             slots: Slots::default(),

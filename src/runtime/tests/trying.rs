@@ -5,6 +5,7 @@ use crate::backend::Released;
 use crate::clock;
 use crate::core::mode::Mode;
 use crate::error::Kind;
+use crate::runtime::probes::SHARED_FOR;
 
 #[test]
 fn a_lock_that_this_process_holds_is_taken() {
@@ -167,5 +168,42 @@ fn a_reader_that_holds_is_found_behind_those_that_leave_and_after_they_have_gone
         assert_eq!(world.told(world.try_lock()), ["busy"]);
         world.release(third);
         assert!(world.told(world.try_lock()).is_empty());
+    });
+}
+
+#[test]
+fn tries_share_a_probe_but_not_the_failure_of_one_that_began_before_they_came() {
+    run("connect_timeout=60", |world| async move {
+        world.lock();
+        let first = world.try_lock();
+        until("a look", || world.server.check.count() == 1).await;
+        let later: Vec<_> = (0..100).map(|_| world.try_lock()).collect();
+        rest().await;
+        world.server.check.says(Err(error(Kind::Connect)));
+        assert_eq!(world.answer(first).await, "failed ERR_CONNECT");
+        world.server.check.says(Ok(()));
+        for call in later {
+            assert_eq!(world.answer(call).await, "busy");
+        }
+    });
+}
+
+#[test]
+fn a_probe_that_hangs_is_overtaken_and_the_first_answer_serves_all() {
+    run("connect_timeout=60", |world| async move {
+        world.lock();
+        let mut calls = Vec::new();
+        for count in 1..=5 {
+            calls.extend([world.try_lock(), world.try_lock()]);
+            rest().await;
+            assert_eq!(world.server.check.count(), count);
+            world.pass(SHARED_FOR);
+        }
+        // More answers than probes are under way.
+        (0..5).for_each(|_| world.server.check.says(Ok(())));
+        for call in calls {
+            assert_eq!(world.answer(call).await, "busy");
+        }
+        assert_eq!(world.server.check.unsaid(), 3);
     });
 }

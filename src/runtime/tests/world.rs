@@ -53,6 +53,11 @@ impl<Q, A> Script<Q, A> {
         self.asked.borrow().len()
     }
 
+    /// How many answers nobody has asked for.
+    pub fn unsaid(&self) -> usize {
+        self.answers.borrow().len()
+    }
+
     async fn ask(&self, question: Q) -> A {
         self.asked.borrow_mut().push(question);
         loop {
