@@ -3,9 +3,11 @@ import assert from "node:assert/strict"
 import { test } from "node:test"
 import { setTimeout as sleep } from "node:timers/promises"
 import { LockManager } from "../../index.mjs"
+import { opened, pending } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { consul } from "../support/servers.mjs"
+import { waitFor } from "../support/waiting.mjs"
 import { startFront } from "./front.mjs"
 
 watchLeaks()
@@ -63,4 +65,23 @@ test("a hold lasts although one step of each renewal is slow, and no new connect
     isSlow = false
     await proxy.pass()
     await manager.close()
+})
+
+test("an agent that says it has no leader has not shown that a lock is taken", async (t) => {
+    const server = await consul(t, { params: { ttl: 600, connect_timeout: 60 } })
+    let hasLeader = true
+    const port = await startFront(t, server, ({ url }, reply) => {
+        if (!hasLeader && url.startsWith("/v1/status/leader"))
+            reply.body = "\"\""
+    }, (_, url) => hasLeader || url.startsWith("/v1/status/leader") ? undefined : { status: 500, body: "No cluster leader" })
+    const [ holder, mutex ] = [ await opened(t, server.url("foo")), await opened(t, server.url("foo", {}, port)) ]
+    const lock = await holder.lock(), waiting = mutex.lock()
+    await pending(holder, 1)
+    hasLeader = false
+    const isRefused = () => mutex.tryLock().then(() => false, ({ code }) => code === "ERR_CONNECT")
+    // The second comes just after the agent has answered the probe of the first.
+    await waitFor(async () => await isRefused() && await isRefused(), { timeout: 60_000, what: "two tries that reject" })
+    hasLeader = true
+    await lock.release()
+    await (await waiting).release()
 })

@@ -96,7 +96,7 @@ pub struct Link {
     /// After how long without an answer a renewal is sent again.
     soon: Cell<Duration>,
     addresses: Arc<Addresses>,
-    /// When the server last answered anything.
+    /// When the server last answered anything, unless that was that it has no leader.
     pub answered: Cell<Option<Moment>>,
     #[cfg(test)]
     simulated: std::cell::OnceCell<crate::backend::interleavings::Calls<Reply>>,
@@ -162,6 +162,7 @@ impl Link {
         let reply = self.request(lane, Method::GET, "/v1/status/leader", Vec::new()).await?;
         let leader: String = serde_json::from_slice(&reply.body).map_err(|error| self.peer.nonsense(error))?;
         if leader.is_empty() {
+            self.answered.set(None);
             self.leave_agent(None, sent);
             let message = format!("the Consul cluster of {} has no leader", self.peer.name);
             return Err(Fault::without_effect(Kind::Connect, message));
