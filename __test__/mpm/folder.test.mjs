@@ -61,10 +61,10 @@ describe("a shared table", { skip: process.platform !== "linux" && "no table is 
         const left = folderOf(lonely.pid)
         signal(lonely.pid, "SIGKILL")
         await waitFor(() => !alive(lonely.pid), { what: "the primary to end" })
-        assert.equal(existsSync(left), true)
+        // The clusters of other tests tidy up as well: one of them may have done so by now, or be at it.
         const next = await startPrimary(t)
         await next.do("open", "m", "mpm:lock")
-        assert.equal(existsSync(left), false)
+        await waitFor(() => !existsSync(left), { what: "the folder of the killed one to go" })
         assert.equal(existsSync(folderOf(next.pid)), true)
     })
 
