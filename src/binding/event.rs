@@ -13,7 +13,7 @@ pub enum Event {
     Busy(u32),
     Done(u32),
     Snapshot(u32, Snapshot),
-    Snapshots(u32, Snapshots),
+    Snapshots(u32, Arc<Snapshots>),
     Failed(u32, Error),
     Lost(u32, Error),
     Reconnected(u32),

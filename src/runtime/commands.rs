@@ -98,7 +98,7 @@ pub enum Notice {
     Busy,
     Done,
     Snapshot(Snapshot),
-    Snapshots(Snapshots),
+    Snapshots(Arc<Snapshots>),
     Failed(Error),
     Lost(Error),
     /// The connection to the server is gone; `call.cookie` is the mutex.

@@ -5,6 +5,7 @@ use super::express::{Express, Stage as Laned};
 use super::leftovers::Leftovers;
 use super::probes::Probes;
 use super::request::{Phase, Renewal, Request};
+use super::showing::Lists;
 use super::turns::Turns;
 use super::{asking, keeper, leaving, outage, renewing, trying};
 use crate::backend::{Attempt, Backend, Identity, Owner, Stage, Taken, contained};
@@ -49,6 +50,7 @@ pub struct Entry {
     requests: Requests,
     pub leftovers: Leftovers,
     pub probes: Probes,
+    pub lists: Lists,
     /// Wakes those who wait for a thief of this process, or for all leftovers to go.
     pub moved: Notify,
     /// Told when a request in the gate begins to ask or to hold, and when the leftovers of a lock are gone.
@@ -91,6 +93,7 @@ impl Entry {
             thieves: RefCell::default(),
             requests,
             leftovers: Leftovers::new(),
+            lists: Lists::default(),
             moved: Notify::new(),
             turns: Turns::default(),
             outage: RefCell::default(),

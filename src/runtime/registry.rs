@@ -13,7 +13,7 @@ use crate::core::mode::Mode;
 use crate::error::{Error, Kind};
 use crate::url::Server;
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -248,30 +248,24 @@ impl Registry {
     }
 
     /// Takes as long as there are locks; each exchange with the server has its limit.
-    fn list(&self, mutex: MutexId, call: Call, ids: Vec<Arc<str>>) {
+    fn list(self: &Rc<Self>, mutex: MutexId, call: Call, ids: Vec<Arc<str>>) {
         let Some(open) = self.asked_of(mutex, call) else { return };
-        let mutexes = self.mutexes.borrow();
-        let is_there = |other: &Rc<Open>| Rc::ptr_eq(&other.entry, &open.entry);
-        let mut known: BTreeSet<_> = ids.into_iter().collect();
-        known.extend(
-            mutexes
-                .values()
-                .filter(|other| is_there(other))
-                .map(|other| other.id.clone()),
-        );
-        for request in self.requests.borrow().values() {
-            if mutexes.get(&request.mutex).is_some_and(is_there) {
-                known.insert(request.ask.id.clone());
-            }
-        }
-        let sink = self.sink.clone();
-        tokio::task::spawn_local(async move {
-            let notice = match showing::all(&open.entry, known).await {
-                Ok(snapshots) => Notice::Snapshots(snapshots),
-                Err(error) => Notice::Failed(error),
-            };
-            sink.notify(call, notice);
-        });
+        let this = self.clone();
+        showing::list(open.entry.clone(), call, ids, move |entry| this.ids_at(entry));
+    }
+
+    /// The ids of the mutexes and requests at a server.
+    fn ids_at(&self, entry: &Rc<Entry>) -> Vec<Arc<str>> {
+        let (mutexes, requests) = (self.mutexes.borrow(), self.requests.borrow());
+        let is_there = |open: &Rc<Open>| Rc::ptr_eq(&open.entry, entry);
+        let asked = requests
+            .values()
+            .filter(|request| mutexes.get(&request.mutex).is_some_and(is_there));
+        let opened = mutexes
+            .values()
+            .filter(|open| is_there(open))
+            .map(|open| open.id.clone());
+        opened.chain(asked.map(|request| request.ask.id.clone())).collect()
     }
 
     fn asked_of(&self, mutex: MutexId, call: Call) -> Option<Rc<Open>> {

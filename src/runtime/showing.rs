@@ -1,10 +1,65 @@
 //! Who holds and who waits, for whoever asks: as the server knows them, then those who still wait inside this process.
 
+use super::commands::{Call, Notice};
 use super::entry::Entry;
 use crate::backend::{Attempt, Info, Snapshot, Snapshots, contained};
-use crate::error::Result;
+use crate::error::{Error, Kind, Result};
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use std::sync::Arc;
+use tokio::sync::Semaphore;
+
+/// How many lists of all locks are read at a time. Each may be a walk through the whole database, which renewals have to get past.
+const AT_A_TIME: usize = 2;
+
+/// The calls for a list of all locks. Those that wait for their turn share the next one, which is begun after they were made.
+pub struct Lists {
+    turns: Semaphore,
+    calls: RefCell<Vec<Call>>,
+    /// The ids that they have named.
+    ids: RefCell<BTreeSet<Arc<str>>>,
+}
+
+impl Default for Lists {
+    fn default() -> Self {
+        Self {
+            turns: Semaphore::new(AT_A_TIME),
+            calls: RefCell::default(),
+            ids: RefCell::default(),
+        }
+    }
+}
+
+/// Answers `call` with a list. `in_use` tells the ids of this process beyond `ids`, when the list is begun.
+pub fn list(
+    entry: Rc<Entry>,
+    call: Call,
+    ids: Vec<Arc<str>>,
+    in_use: impl FnOnce(&Rc<Entry>) -> Vec<Arc<str>> + 'static,
+) {
+    entry.lists.ids.borrow_mut().extend(ids);
+    entry.lists.calls.borrow_mut().push(call);
+    if entry.lists.calls.borrow().len() > 1 {
+        return;
+    }
+    tokio::task::spawn_local(async move {
+        // Never closed.
+        let _turn = entry.lists.turns.acquire().await;
+        let (calls, mut known) = (entry.lists.calls.take(), entry.lists.ids.take());
+        known.extend(in_use(&entry));
+        let list = match entry.closed.get() {
+            // It would connect again.
+            true => Err(Error::new(Kind::Closed, "the lock manager was closed")),
+            false => all(&entry, known).await.map(Arc::new),
+        };
+        for call in calls {
+            entry
+                .sink
+                .notify(call, list.clone().map_or_else(Notice::Failed, Notice::Snapshots));
+        }
+    });
+}
 
 /// Everybody at lock `id`.
 pub async fn one(entry: &Entry, id: Arc<str>) -> Result<Snapshot> {
@@ -14,7 +69,7 @@ pub async fn one(entry: &Entry, id: Arc<str>) -> Result<Snapshot> {
 }
 
 /// Everybody at every lock of the server, in the order of the ids; `known` are those of this process.
-pub async fn all(entry: &Entry, known: BTreeSet<Arc<str>>) -> Result<Snapshots> {
+async fn all(entry: &Entry, known: BTreeSet<Arc<str>>) -> Result<Snapshots> {
     let mut all: BTreeMap<_, _> = contained(entry.backend.list(known.clone()))
         .await?
         .into_iter()
