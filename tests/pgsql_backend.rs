@@ -704,6 +704,24 @@ fn a_cut_connection_is_a_lost_hold_and_the_next_call_reconnects() {
 }
 
 #[test]
+fn only_what_was_sent_needs_the_server_to_be_released() {
+    run(async {
+        let mut server = Private::start();
+        server.plain().await;
+        let mut a = process(&server).await;
+        let (held, unsent) = (exclusive("h"), exclusive("u"));
+        take(&a, &held).await;
+        server.daemon.end("-QUIT");
+        let event = tokio::time::timeout(LIMIT, a.events.recv()).await.unwrap().unwrap();
+        assert!(matches!(event, Event::Lost { .. }), "{event:?}");
+        assert!(matches!(a.backend.acquire(unsent.clone()).await, Err(Refusal::Away(_))));
+        assert_eq!(a.backend.release(unsent).await, Ok(Released::NotHeld));
+        assert_eq!(a.backend.release(held).await.unwrap_err().kind, Kind::Connect);
+        a.backend.close().await;
+    });
+}
+
+#[test]
 fn what_cannot_keep_locks_is_refused_with_a_reason() {
     run(async {
         let server = Private::start();

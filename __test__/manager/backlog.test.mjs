@@ -59,6 +59,48 @@ for (const [ name, start ] of Object.entries({ consul, etcd, postgres, redis }))
         assert.ok(sent < 2 * MANY, `${sent} bytes`)
     })
 
+// On etcd, that goes only once the process has given its lease up. PostgreSQL shows in `tests/pgsql_backend.rs`.
+for (const [ name, start ] of Object.entries({ consul, redis }))
+    test(`${name}: calls that fail while the server is away leave nothing to clear away`, async (t) => {
+        const server = await start(t, { params: { ttl: 600, connect_timeout: 120 } })
+        const proxy = await startProxy(server, t)
+        const manager = new LockManager(server.url("", {}, proxy.port))
+        const kept = await manager.lock("kept")
+        await proxy.refuse()
+        proxy.reset()
+        const attempt = (at) => assert.rejects(manager.tryLock(`backlog${at}`), { code: "ERR_CONNECT" })
+        await attempt("first")
+        await Promise.all(Array.from({ length: COUNT }, (_, at) => attempt(at)))
+        const before = proxy.bytes.requests
+        await proxy.pass()
+        await manager.withLock("next", () => {})
+        await kept.release().catch(() => {})
+        await manager.close()
+        const sent = proxy.bytes.requests - before
+        assert.ok(sent < 50 * COUNT, `${sent} bytes`)
+    })
+
+for (const [ name, start ] of Object.entries({ consul, etcd, postgres, redis }))
+    test(`${name}: many calls of query() share a few reads, each begun after the call`, async (t) => {
+        const server = await start(t, { params: { ttl: 600, connect_timeout: 120 } })
+        const proxy = await startProxy(server, t)
+        const manager = new LockManager(server.url("", {}, proxy.port))
+        await manager.lock("first")
+        await manager.query()
+        proxy.delay(20)
+        const before = proxy.bytes.requests
+        const early = Array.from({ length: COUNT }, () => manager.query())
+        await Promise.race(early)
+        await manager.lock("second")
+        const late = Array.from({ length: COUNT }, () => manager.query())
+        for (const { held } of await Promise.all(late))
+            assert.deepEqual(held.map((each) => each.name), [ "first", "second" ])
+        await Promise.all(early)
+        const sent = proxy.bytes.requests - before
+        await manager.close()
+        assert.ok(sent < 50 * COUNT, `${sent} bytes`)
+    })
+
 test("consul: calls that were given up leave no reads in line", async (t) => {
     const server = await consul(t, { params: { ttl: 600, connect_timeout: 120 } })
     let reads = 0, letThrough

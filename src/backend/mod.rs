@@ -81,6 +81,9 @@ pub struct Ask {
     /// The server refuses to let it wait, for a reason that concerns this ask only. The backend says so, and takes it back when the ask
     /// stands in the queue; until then, a renewal that succeeds does not mean that all is well with it.
     pub refused: Cell<bool>,
+    /// A message that may take the lock, or a place in line, has left for the server. Said by the express lane, and by a backend that keeps no other
+    /// record of it.
+    pub was_sent: Cell<bool>,
     /// How long the hold may be believed in, once there is one. The backend proves it ([`Ask::prove`]), the runtime begins and ends it.
     pub lease: Lease,
 }
@@ -101,6 +104,7 @@ impl Ask {
             waited: Cell::new(false),
             refused_since: Cell::new(None),
             refused: Cell::new(false),
+            was_sent: Cell::new(false),
             lease: Lease::new(terms),
         }
     }
@@ -302,8 +306,13 @@ pub trait Backend {
     /// has been woken. Idempotent, also after a lost reply.
     ///
     /// Whatever the error, the runtime asks again until the answer is `Ok` or the last mutex of the server is closed: no error says
-    /// that the server has nothing of the ask.
+    /// that the server has nothing of the ask. So one that was never sent is released without the server: an outage must not pile them up.
     async fn release(&self, ask: Rc<Ask>) -> Result<Released>;
+
+    /// Forgets an ask that never held and whose release has failed, if what it may have left ends by itself, as after a crash. `false`: it does not.
+    fn abandon(&self, _ask: &Ask) -> bool {
+        false
+    }
 
     /// Keeps `asks` (held and waiting ones, see [`Ask::stage`]) alive, in as few exchanges as possible, on a connection
     /// that slow foreground traffic does not hold up. Called every `renew_every` while there are asks, and while a session is to be

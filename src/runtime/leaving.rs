@@ -73,7 +73,7 @@ pub async fn release(entry: Rc<Entry>, request: Rc<Request>) {
 
 /// Clears away whatever the request may have left at the server. The next request of this process gets its turn after the
 /// first try; further tries go on in the background until the server has confirmed or the last mutex was closed: no failure says that
-/// nothing is left there.
+/// nothing is left there. Only what finds too many before it is [abandoned](crate::backend::Backend::abandon).
 pub async fn undo(entry: Rc<Entry>, request: Rc<Request>) {
     request.phase.set(Phase::Leaving);
     request.ask.lease.end();
@@ -82,7 +82,10 @@ pub async fn undo(entry: Rc<Entry>, request: Rc<Request>) {
     }
     let limit = entry.server.options.connect_timeout;
     let first = attempt(&entry, &request, Instant::now() + limit, None).await;
-    if let Err(error) = first {
+    let abandons = || request.ask.stage.get() != Stage::Held && entry.backend.abandon(&request.ask);
+    if let Err(error) = first
+        && !(entry.leftovers.is_full() && abandons())
+    {
         let mut kind = error.kind;
         entry.leftovers.add(&request.ask.id, error);
         finish(&entry, &request);

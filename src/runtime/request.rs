@@ -99,7 +99,7 @@ pub struct Request {
     pub presence: RefCell<Option<Presence>>,
     /// What the express lane has asked for it and was not answered.
     pub late: RefCell<Option<Late>>,
-    /// The server may have heard of it: otherwise there is nothing to clear away.
+    /// The backend or the express lane was asked: otherwise there is nothing to clear away.
     pub has_asked: Cell<bool>,
     /// An earlier release may have freed the lock without a word of that.
     pub unanswered: Cell<bool>,
@@ -140,6 +140,7 @@ impl Request {
             Stage::Held => false,
         };
         adoption.ask.waited.set(adoption.stage == Stage::Waiting);
+        adoption.ask.was_sent.set(true);
         let waited = clock::now().since(adoption.sent);
         let deadline = Instant::now() + limit.saturating_sub(waited);
         Self {

@@ -84,6 +84,15 @@ impl Pgsql {
         }
     }
 
+    /// Releases an ask that has nothing on the sessions that are open.
+    async fn clear(&self, ask: &Ask) -> Result<Released> {
+        if ask.was_sent.get() {
+            self.0.control.end_left_behind().await?;
+        }
+        self.0.forget(&ask.owner);
+        Ok(Released::NotHeld)
+    }
+
     async fn snapshots(&self, wanted: Vec<(Arc<str>, Key)>) -> Result<Snapshots> {
         let locks = &self.0;
         locks.tidy_soon();
@@ -145,8 +154,7 @@ impl Backend for Pgsql {
 
     async fn release(&self, ask: Rc<Ask>) -> Result<Released> {
         let Some(request) = self.0.find(&ask.owner) else {
-            self.0.control.end_left_behind().await?;
-            return Ok(Released::NotHeld);
+            return self.clear(&ask).await;
         };
         let mut freeing = false;
         loop {
@@ -174,13 +182,19 @@ impl Backend for Pgsql {
                     let message = format!("the connection was lost while lock \"{}\" was released", ask.name());
                     return Err(Error::new(Kind::Connect, message));
                 }
-                Phase::Lost | Phase::Refused(_) => {
-                    self.0.control.end_left_behind().await?;
-                    self.0.forget(&ask.owner);
-                    return Ok(Released::NotHeld);
-                }
+                Phase::Lost | Phase::Refused(_) => return self.clear(&ask).await,
             }
         }
+    }
+
+    /// Sessions that were left behind are on a list of their own, which every renewal and every ask that finds a lock taken sees to.
+    fn abandon(&self, ask: &Ask) -> bool {
+        let phase = self.0.find(&ask.owner).map(|request| request.phase());
+        let is_over = matches!(phase, None | Some(Phase::Lost | Phase::Refused(_)));
+        if is_over {
+            self.0.forget(&ask.owner);
+        }
+        is_over
     }
 
     async fn renew(&self, asks: Vec<Rc<Ask>>) -> Result<Vec<Owner>> {

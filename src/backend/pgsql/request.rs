@@ -188,12 +188,21 @@ impl Claim {
     /// It is at another session from now on, or at none.
     pub fn moves_to(&self, session: Option<&Rc<Session>>) {
         self.session.replace(session.cloned());
+        if session.is_some() {
+            self.members
+                .borrow()
+                .iter()
+                .for_each(|member| member.ask.was_sent.set(true));
+        }
         self.news.notify_waiters();
     }
 
     pub fn join(self: &Rc<Self>, request: &Rc<Request>) {
         request.claim.replace(Some(self.clone()));
         self.members.borrow_mut().push(request.clone());
+        if self.session.borrow().is_some() {
+            request.ask.was_sent.set(true);
+        }
         if self.state() == State::Held {
             request.since.set(clock::wall_ms());
         }

@@ -111,6 +111,7 @@ impl Redis {
             Attempt::Steal => self.calls.steal(ask),
             Attempt::Wait | Attempt::Try => self.calls.acquire(ask, channel),
         };
+        ask.was_sent.set(true);
         let (sent, value) = self.foreground.call(live, &call).await?;
         let (asked, standing) = answer::stands(&value).ok_or_else(|| self.peer.unexpected())?;
         Ok((sent, asked, standing))

@@ -141,6 +141,9 @@ impl Backend for Redis {
     }
 
     async fn release(&self, ask: Rc<Ask>) -> Result<Released> {
+        if !ask.was_sent.get() {
+            return Ok(Released::NotHeld);
+        }
         let call = self.calls.release(&ask);
         let live = self.foreground.live().await?;
         let (_, value) = self.foreground.call(&live, &call).await?;
@@ -152,6 +155,11 @@ impl Backend for Redis {
             Some(false) => Ok(Released::NotHeld),
             None => Err(self.peer.unexpected()),
         }
+    }
+
+    /// Holds and places expire unless they are renewed.
+    fn abandon(&self, _ask: &Ask) -> bool {
+        true
     }
 
     async fn renew(&self, asks: Vec<Rc<Ask>>) -> Result<Vec<Owner>> {

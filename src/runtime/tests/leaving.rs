@@ -5,7 +5,7 @@ use crate::backend::{Attempt, Refusal, Released};
 use crate::clock;
 use crate::core::mode::Mode;
 use crate::error::Kind;
-use crate::runtime::leftovers::AT_A_TIME;
+use crate::runtime::leftovers::{AT_A_TIME, MOST};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -250,4 +250,30 @@ fn a_server_that_never_confirms_holds_up_no_close_for_long() {
         assert_eq!(world.answer(closing).await, "done");
         assert!(world.entry.closed.get());
     });
+}
+
+#[test]
+fn beyond_a_limit_what_never_held_is_left_to_a_server_that_lets_it_expire() {
+    for (others, lets_expire, holds, is_kept) in [
+        (MOST - 1, true, false, true),
+        (MOST, true, false, false),
+        (MOST, false, false, true),
+        (MOST, true, true, true),
+    ] {
+        run("connect_timeout=60", |world| async move {
+            world.server.lets_expire.set(lets_expire);
+            let (leftovers, other) = (&world.entry.leftovers, "other".into());
+            (0..=others).for_each(|_| leftovers.add(&other, error(Kind::Auth)));
+            leftovers.remove(&other);
+            let call = match holds {
+                true => world.held(Mode::Exclusive).await,
+                false => world.lock(),
+            };
+            until("the question", || world.server.acquire.count() == 1).await;
+            world.cancel(call);
+            world.server.release.says(Err(error(Kind::Auth)));
+            until("the end", || world.requests() == 0).await;
+            assert_eq!(leftovers.of("lock").is_some(), is_kept);
+        });
+    }
 }

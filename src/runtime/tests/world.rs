@@ -78,6 +78,7 @@ pub struct Server {
     pub release: Script<Rc<Ask>, Result<Released>>,
     pub renew: Script<Vec<Rc<Ask>>, Renewing>,
     pub check: Script<(), Result<()>>,
+    pub lets_expire: Cell<bool>,
 }
 
 impl Server {
@@ -110,6 +111,10 @@ impl Backend for Server {
 
     async fn release(&self, ask: Rc<Ask>) -> Result<Released> {
         self.release.ask(ask).await
+    }
+
+    fn abandon(&self, _ask: &Ask) -> bool {
+        self.lets_expire.get()
     }
 
     async fn renew(&self, asks: Vec<Rc<Ask>>) -> Result<Vec<Owner>> {
@@ -174,6 +179,7 @@ impl World {
             release: Script::new(),
             renew: Script::new(),
             check: Script::new(),
+            lets_expire: Cell::new(true),
         });
         let heard = Arc::new(Heard::default());
         let identity = Arc::new(Identity::of_this_process("here".into()));
