@@ -309,7 +309,7 @@ pub trait Backend {
     /// that the server has nothing of the ask. So one that was never sent is released without the server: an outage must not pile them up.
     async fn release(&self, ask: Rc<Ask>) -> Result<Released>;
 
-    /// Forgets an ask that never held and whose release has failed, if what it may have left ends by itself, as after a crash. `false`: it does not.
+    /// Forgets an ask that never held and whose release has failed, if what it may have left ends by itself, as after a crash. `false`: it does not, or not yet.
     fn abandon(&self, _ask: &Ask) -> bool {
         false
     }

@@ -81,41 +81,55 @@ pub async fn undo(entry: Rc<Entry>, request: Rc<Request>) {
         return finish(&entry, &request);
     }
     let limit = entry.server.options.connect_timeout;
-    let first = attempt(&entry, &request, Instant::now() + limit, None).await;
-    let abandons = || request.ask.stage.get() != Stage::Held && entry.backend.abandon(&request.ask);
-    if let Err(error) = first
-        && !(entry.leftovers.is_full() && abandons())
-    {
-        let mut kind = error.kind;
-        entry.leftovers.add(&request.ask.id, error);
-        finish(&entry, &request);
-        let (mut pause, mut patience, mut turn) = (Pause::new(), limit, None);
-        while !entry.closed.get() {
-            tokio::select! {
-                () = entry.reconnected.notified() => {}
-                () = tokio::time::sleep(pause.next()) => {}
-            }
-            // Holds skip the limit, because they block others. The rest may be thousands that never reached the server.
-            if request.ask.stage.get() != Stage::Held {
-                drop(turn.take());
-                turn = entry.leftovers.turn(kind).await;
-            }
-            // One try may need several answers, each of which may take nearly `limit`: cut off too soon every time, it would never get to the last.
-            patience = (patience * 2).min(limit * LONGEST_TRY);
-            if entry.closed.get() {
-                break;
-            }
-            match attempt(&entry, &request, Instant::now() + patience, None).await {
-                Ok(_) => break,
-                Err(error) => kind = error.kind,
-            }
+    let Err(error) = attempt(&entry, &request, Instant::now() + limit, None).await else {
+        return finish(&entry, &request);
+    };
+    let (kind, is_surplus) = (
+        error.kind,
+        entry.leftovers.is_full() && request.ask.stage.get() != Stage::Held,
+    );
+    entry.leftovers.add(&request.ask.id, error);
+    finish(&entry, &request);
+    // The backend may still be at work for it.
+    let abandoned = async {
+        while !entry.backend.abandon(&request.ask) {
+            tokio::time::sleep(limit).await;
         }
-        if entry.leftovers.remove(&request.ask.id) {
-            entry.turns.tell(&request.ask.id);
-            entry.moved.notify_waiters();
+    };
+    tokio::select! {
+        biased;
+        () = abandoned, if is_surplus => {}
+        () = persist(&entry, &request, kind) => {}
+    }
+    if entry.leftovers.remove(&request.ask.id) {
+        entry.turns.tell(&request.ask.id);
+        entry.moved.notify_waiters();
+    }
+}
+
+/// Tries again after a failure of this `kind`, until the server has confirmed or the last mutex was closed.
+async fn persist(entry: &Entry, request: &Request, mut kind: Kind) {
+    let limit = entry.server.options.connect_timeout;
+    let (mut pause, mut patience, mut turn) = (Pause::new(), limit, None);
+    while !entry.closed.get() {
+        tokio::select! {
+            () = entry.reconnected.notified() => {}
+            () = tokio::time::sleep(pause.next()) => {}
         }
-    } else {
-        finish(&entry, &request);
+        // Holds skip the limit, because they block others. The rest may be thousands that never reached the server.
+        if request.ask.stage.get() != Stage::Held {
+            drop(turn.take());
+            turn = entry.leftovers.turn(kind).await;
+        }
+        // One try may need several answers, each of which may take nearly `limit`: cut off too soon every time, it would never get to the last.
+        patience = (patience * 2).min(limit * LONGEST_TRY);
+        if entry.closed.get() {
+            break;
+        }
+        match attempt(entry, request, Instant::now() + patience, None).await {
+            Ok(_) => break,
+            Err(error) => kind = error.kind,
+        }
     }
 }
 

@@ -277,3 +277,18 @@ fn beyond_a_limit_what_never_held_is_left_to_a_server_that_lets_it_expire() {
         });
     }
 }
+
+#[test]
+fn a_backend_that_cannot_abandon_an_ask_yet_is_asked_again() {
+    run("connect_timeout=1", |world| async move {
+        world.server.lets_expire.set(false);
+        let leftovers = &world.entry.leftovers;
+        (0..MOST).for_each(|_| leftovers.add(&"other".into(), error(Kind::Connect)));
+        let call = world.lock();
+        until("the question", || world.server.acquire.count() == 1).await;
+        world.cancel(call);
+        until("the leftover", || leftovers.of("lock").is_some()).await;
+        world.server.lets_expire.set(true);
+        until("its end", || leftovers.of("lock").is_none()).await;
+    });
+}
