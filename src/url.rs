@@ -250,9 +250,8 @@ fn remote(scheme: Scheme, length: usize, rest: &str) -> Result<Parsed> {
         Some(after) => after.split_at(after.find('/').unwrap_or(after.len())),
         None => ("", hierarchy),
     };
-    let parameter = query.split(['=', '&']).next().unwrap_or_default();
-    if [path, parameter, fragment]
-        .iter()
+    if query::unknown_parts(scheme, query)
+        .chain([path, fragment])
         .any(|behind| authority::is_cut_password(scheme, authority, behind))
     {
         return Err(invalid(

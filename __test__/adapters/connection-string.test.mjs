@@ -88,7 +88,7 @@ describe("a connection string", () => {
             "postgres://u:12/hunter2@h/d", "pg://:12/hunter2@h:5432/d", "postgres://u:12/hunter2@h", "postgres://u:/hunter2@h/d", "postgres://u:12?hunter2@h/d",
             "postgres://u:hunter2@h/d?sslmode=hunter2", "postgres://u:hunter2@h/d?ssl=hunter2", "postgres://u:hunter2@h/d?hunter2", "postgres://u:hunter2@h/d?connect_timeout=hunter2",
             "postgres://u:hunter2@h/d?sslcert=/c.pem&sslmode=require", "postgres://u:hunter2@h1,h2:5/d?port=1,2,3", "host=h\0 password=hunter2",
-            "postgres://u:hunter2@h/.", "postgres://u:hunter2@h/d?sslmode=verify-ca&uselibpqcompat=true" ]
+            "postgres://u:12?hunter2=@h/d", "postgres://u:/a?hunter2=b@h/d", "postgres://u:hunter2@h/.", "postgres://u:hunter2@h/d?sslmode=verify-ca&uselibpqcompat=true" ]
         for (const text of wrong)
             assert.throws(() => advisoryLock(text), (error) => {
                 assert.equal(error.code, "ERR_INVALID_URL", text)

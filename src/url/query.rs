@@ -74,6 +74,11 @@ pub(super) fn read(scheme: Scheme, query: &str) -> Result<Query> {
     Ok(Query { options, pair, unknown })
 }
 
+/// The parameters that mean nothing to this server, as they are written. They may be the rest of a password.
+pub(super) fn unknown_parts(scheme: Scheme, query: &str) -> impl Iterator<Item = &str> {
+    query.split('&').filter(move |part| !is_known(scheme, &named(part).0))
+}
+
 /// The name of a parameter, in whatever way it is written, and its raw value. A URL in several lines has spaces before its names.
 fn named(part: &str) -> (String, &str) {
     let (name, raw) = part.split_once('=').unwrap_or((part, ""));
@@ -158,7 +163,6 @@ fn ttl_span(scheme: Scheme) -> Span {
     }
 }
 
-/// As in every query, `+` stands for a space; a plus sign is written `%2B`.
 /// What the query of an `lpm:` URL says.
 pub(super) struct Folder {
     pub dir: Option<PathBuf>,
@@ -187,6 +191,7 @@ pub(super) fn folder(query: &str) -> Result<Folder> {
     Ok(Folder { dir, unknown })
 }
 
+/// As in every query, `+` stands for a space; a plus sign is written `%2B`.
 fn value(name: &str, raw: &str) -> Result<String> {
     let spaced = raw.replace('+', " ");
     match percent_decode_str(&spaced).decode_utf8() {

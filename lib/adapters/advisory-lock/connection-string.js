@@ -11,6 +11,8 @@ const { MutexError } = require("../../../index.js")
 const URI = /^(?:postgres(?:ql)?|pg):\/\//i
 /** How to write what would end user or password. */
 const ENCODED = '(in user and password, write "@", ":", "/", "?" and "%" percent-encoded)'
+/** The parameters in whose values an "@" is at home. */
+const FREE_TEXT = /^(?:user|password|dbname|host|options|\w*application_name|ssl\w+)=/
 
 /**
  * What a connection string says, by the names that libpq gives the parameters. Several hosts and ports are joined by commas.
@@ -45,7 +47,7 @@ function fromUri (rest) {
         set(found, "password", decode(password, "the password"))
     }
     // `u:12/hunter2@h` has the form of host, port and database, and `u:12?hunter2@h` that of host, port and parameter.
-    else if (!authority.endsWith(":5432") && `${database}${query.split(/[=&]/, 1)[0]}`.includes("@"))
+    else if (!authority.endsWith(":5432") && [ database, ...query.split("&").filter((part) => !FREE_TEXT.test(part)) ].join().includes("@"))
         throw invalid(`a "/" or "?" stands before "@" ${ENCODED}`)
     const hosts = authority.slice(at + 1)
     if (hosts !== "") {

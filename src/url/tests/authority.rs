@@ -150,3 +150,20 @@ fn a_password_that_begins_with_a_slash_is_not_taken_for_the_name_of_the_lock() {
     assert_eq!(remote_of("rpm+redis://h:/id").id, "id");
     assert_eq!(remote_of("rpm+redis://h/a@b").id, "a@b");
 }
+
+#[test]
+fn a_password_with_a_question_mark_is_not_taken_for_parameters() {
+    for password in [
+        "/hunter2?=",
+        "/a?hunter2=",
+        "/a?b&hunter2&",
+        "12/a?hunter2=b",
+        "p@ss/a?hunter2=",
+    ] {
+        let error = refusal(&format!("rpm+etcd://u:{password}@h/id"));
+        assert!(error.message.contains("percent-encoded"), "{password}: {error}");
+    }
+    for query in ["user=a@b/c", "ttl=5&ca=/a@b/c", "other=a@b"] {
+        assert_eq!(remote_of(&format!("rpm+redis://x:p@h/id?{query}")).id, "id");
+    }
+}
