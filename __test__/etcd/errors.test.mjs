@@ -3,7 +3,7 @@ import assert from "node:assert/strict"
 import { createServer } from "node:net"
 import { inspect } from "node:util"
 import { test } from "node:test"
-import { Mutex } from "../../index.mjs"
+import { LockManager, Mutex } from "../../index.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { base64, etcd, redis, tlsFiles } from "../support/servers.mjs"
 
@@ -91,6 +91,21 @@ test("a full database refuses new locks", async (t) => {
     }
     assert.match(refused.message, /space exceeded/)
     assert.match((await fails(server.url("foo"), "ERR_SERVER", server.port)).message, /full/)
+})
+
+test("a call that a full database has refused is over: nothing of it waits until there is room", async (t) => {
+    const server = await etcd(t, { params: PATIENT })
+    const alarm = (action) => server.admin.call("/v3/maintenance/alarm", { action, alarm: "NOSPACE" })
+    const locks = new LockManager(server.url(""))
+    await locks.lock("other")
+    await alarm("ACTIVATE")
+    await assert.rejects(locks.lock("foo"), { code: "ERR_SERVER", message: /full/ })
+    await alarm("DEACTIVATE")
+    // A try waits for what is left of earlier calls. That would have to leave a tombstone.
+    await (await locks.tryLock("foo")).release()
+    const keys = await server.admin.keys()
+    await locks.close()
+    assert.deepEqual(keys.filter(({ key }) => key.includes("foo")), [])
 })
 
 test("TLS: verified against ca; an unknown CA, an expired certificate, a wrong name and a missing file are told apart", async (t) => {

@@ -236,7 +236,9 @@ impl Etcd {
             let (result, again) = etcd.send(&id, txn_or_nothing).await;
             drop(turn);
             let is_forbidden = matches!(result, Err(Fault::Forbidden(_)));
-            if (result.is_ok() || is_forbidden) && !again && !was_unsure {
+            // What a full server refuses has arrived, though maybe with effect. A tombstone would have to wait until there is room.
+            let is_full = matches!(result, Err(Fault::Full(_)));
+            if (result.is_ok() || is_forbidden || is_full) && !again && !was_unsure {
                 *unsure = None;
                 // It has nothing at the server, which would forbid clearing away as well, for ever.
                 if is_forbidden && is_first {
