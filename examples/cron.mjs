@@ -22,17 +22,17 @@ if (lock === null)
     console.log("another machine does it")
 else {
     const begun = performance.now()
-    await report(lock.signal)
+    await report(lock)
     await sleep(Math.max(0, keep * 1000 - (performance.now() - begun)))
     await lock.release()
 }
 await mutex.close()
 
 /** The work itself. Between its steps it looks whether it still has the lock. */
-async function report (signal) {
+async function report (lock) {
     console.log(`${hostname()} writes the report`)
     for (let page = 1; page <= 3; page++) {
-        signal.throwIfAborted()
+        lock.signal.throwIfAborted()
         await sleep(10)
     }
 }

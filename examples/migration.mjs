@@ -18,11 +18,11 @@ const STEPS = [ "create table users", "add column email", "create index on email
 const mutex = new Mutex(url, { label: "migration" })
 await mutex.open()
 // A deployment that hangs helps nobody: after five minutes it fails instead.
-await mutex.withLock({ timeout: 5 * 60_000 }, async ({ signal }) => {
+await mutex.withLock({ timeout: 5 * 60_000 }, async (lock) => {
     // Only who holds the lock may look what there is to do.
     const done = await readJournal()
     for (const step of STEPS.filter((each) => !done.includes(each))) {
-        signal.throwIfAborted()
+        lock.signal.throwIfAborted()
         console.log(`migrating: ${step}`)
         await sleep(10)
         await appendFile(journal, `${step}\n`)
