@@ -1,19 +1,21 @@
 // Waiting on etcd.
 import assert from "node:assert/strict"
 import { test } from "node:test"
+import { LockManager } from "../../index.mjs"
 import { testCrowd, testWaiting } from "../servers/waiting.mjs"
 import { exchange } from "../support/clients/http.mjs"
 import { contender, ended, freed, opened, pending } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
+import { startProxy } from "../support/proxy.mjs"
 import { etcd, noLeftovers } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
 
 watchLeaks()
 
-/** All messages of clients, those on streams of watches and of keep-alives included. */
-async function messages (server) {
+/** The messages of clients, those on streams of watches and of keep-alives included: all, or those of one method. */
+async function messages (server, method = "") {
     const { body } = await exchange({ host: server.host, port: server.port }, "GET", "/metrics")
-    const counts = [ ...body.matchAll(/^grpc_server_msg_received_total\{.*\} (\S+)$/gm) ].map(([ , count ]) => Number(count))
+    const counts = [ ...body.matchAll(new RegExp(`^grpc_server_msg_received_total\\{.*${method}.*\\} (\\S+)$`, "gm")) ].map(([ , count ]) => Number(count))
     assert.ok(counts.length > 0)
     return counts.reduce((sum, count) => sum + count)
 }
@@ -70,3 +72,28 @@ test("a lock that was handed to a waiter killed a moment ago comes to the next o
     await mutex.close()
     await noLeftovers(server, { timeout: 30_000 }) // a lease whose end came too late for close() runs out by itself
 })
+
+for (const [ lease, options ] of [ [ "its own", {} ], [ "the readers' common", { shared: true } ] ])
+    test(`a process keeps ${lease} lease for the next request if the one that asked for it gives up`, async (t) => {
+        const server = await etcd(t, { params })
+        const proxy = await startProxy(server, t)
+        const [ locks, neighbour ] = [ new LockManager(server.url("", {}, proxy.port)), new LockManager(server.url("")) ]
+        await locks.query()
+        if (options.shared)
+            await Promise.all([ locks.lock("other"), neighbour.lock("foo", options) ])
+        const grants = () => messages(server, "LeaseGrant")
+        const before = await grants()
+        proxy.delay(250)
+        const stop = new AbortController()
+        const first = Promise.allSettled([ locks.withLock("foo", { ...options, signal: stop.signal }, () => {}) ])
+        await waitFor(async () => await grants() > before, { what: "the request for a lease" })
+        stop.abort()
+        await first
+        await locks.lock("foo", options)
+        proxy.delay(0)
+        const granted = await grants() - before
+        await neighbour.close()
+        await locks.close()
+        assert.equal(granted, 1)
+        await noLeftovers(server)
+    })

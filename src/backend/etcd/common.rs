@@ -36,11 +36,18 @@ impl Etcd {
     /// The lease under which the main key is to live when this process joins its readers, renewed just now. `theirs` is the one under which it
     /// lives: it stays there if all readers keep that alive, and it lasts for this process.
     pub async fn common_with(&self, id: &Arc<str>, theirs: i64) -> Result<Renewal, Fault> {
-        let mut commons = self.commons.lock().await;
+        let id = id.clone();
+        self.for_all(&self.commons, async move |etcd, commons| {
+            etcd.choose(commons, id, theirs).await
+        })
+        .await
+    }
+
+    async fn choose(&self, commons: &mut Commons, id: Arc<str>, theirs: i64) -> Result<Renewal, Fault> {
         let theirs = match Purpose::of(theirs) {
-            Purpose::Session => self.ttl_of(&mut commons, theirs).await?,
+            Purpose::Session => self.ttl_of(commons, theirs).await?,
             Purpose::Common => {
-                let renewal = self.refresh(&mut commons, theirs).await?;
+                let renewal = self.refresh(commons, theirs).await?;
                 if renewal.ttl >= self.ttl {
                     return Ok(renewal);
                 }
@@ -48,9 +55,9 @@ impl Etcd {
             }
         };
         let ttl = theirs.max(self.ttl) + HANDED_ROUND;
-        let scope = self.has_user.then(|| id.clone());
+        let scope = self.has_user.then_some(id);
         if let Some(&own) = commons.own.get(&scope) {
-            match self.refresh(&mut commons, own).await {
+            match self.refresh(commons, own).await {
                 Ok(renewal) if renewal.ttl >= ttl => return Ok(renewal),
                 Ok(_) | Err(Fault::LeaseGone) => {}
                 Err(fault) => return Err(fault),
@@ -64,7 +71,10 @@ impl Etcd {
 
     /// Renews a common lease, unless that was done just now.
     pub async fn renew_common(&self, lease: i64) -> Result<Renewal, Fault> {
-        self.refresh(&mut *self.commons.lock().await, lease).await
+        self.for_all(&self.commons, async move |etcd, commons| {
+            etcd.refresh(commons, lease).await
+        })
+        .await
     }
 
     async fn refresh(&self, commons: &mut Commons, lease: i64) -> Result<Renewal, Fault> {

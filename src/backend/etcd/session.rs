@@ -37,18 +37,26 @@ type Renewals = HashMap<i64, Result<Renewal, Fault>>;
 impl Etcd {
     /// The session, with at least half its time left or just renewed, for an ask of the lock that `keys` names.
     pub async fn session(&self, keys: &Keys) -> Result<Rc<Session>, Fault> {
-        // So little of the lease is used up that nothing need be asked before using it.
-        let is_fresh = |session: &Rc<Session>| clock::now().since(session.renewed.get()) < self.ttl / 2;
-        let fresh = || self.current().filter(is_fresh);
-        if let Some(session) = fresh() {
+        if let Some(session) = self.fresh() {
             return Ok(session);
         }
-        let _turn = self.opening.lock().await;
-        if let Some(session) = fresh() {
+        let key = keys.main.clone();
+        self.for_all(&self.opening, async |etcd, ()| etcd.renew_or_open(key).await)
+            .await
+    }
+
+    /// The session, if so little of its lease is used up that nothing need be asked before using it.
+    fn fresh(&self) -> Option<Rc<Session>> {
+        self.current()
+            .filter(|session| clock::now().since(session.renewed.get()) < self.ttl / 2)
+    }
+
+    async fn renew_or_open(&self, key: String) -> Result<Rc<Session>, Fault> {
+        if let Some(session) = self.fresh() {
             return Ok(session);
         }
         if let Some(session) = self.current()
-            && self.renew_session(&session, &keys.main).await?
+            && self.renew_session(&session, &key).await?
         {
             return Ok(session);
         }
@@ -56,7 +64,7 @@ impl Etcd {
         let session = Rc::new(Session {
             renewed: Cell::new(lease.sent),
             lease: lease.lease,
-            key: keys.main.clone(),
+            key,
             over: watch::Sender::new(false),
         });
         *self.session.borrow_mut() = Some(session.clone());
@@ -271,6 +279,8 @@ impl Etcd {
     /// Ends the session with everything that it has.
     pub async fn end(&self) {
         self.holds.borrow_mut().clear();
+        // One may be about to begin.
+        drop(self.opening.lock().await);
         let session = self.session.borrow_mut().take();
         if let Some(session) = session {
             lease::revoke(&self.link, session.lease).await;

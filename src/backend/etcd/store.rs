@@ -48,7 +48,7 @@ pub struct Etcd {
     bundles: Rc<Bundles>,
     pub session: RefCell<Option<Rc<Session>>>,
     /// One at a time opens or checks the session.
-    pub opening: Mutex<()>,
+    pub opening: Arc<Mutex<()>>,
     pub holds: RefCell<HashMap<Owner, Hold>>,
     /// So many holds begin to be watched at a time: renewals must not queue behind thousands.
     pub beginning: Rc<Semaphore>,
@@ -62,7 +62,7 @@ pub struct Etcd {
     pub messages: RefCell<HashMap<Owner, LastMessage>>,
     pub slots: Slots,
     /// Leases that it keeps alive together with others.
-    pub commons: Mutex<Commons>,
+    pub commons: Arc<Mutex<Commons>>,
     /// How many holds the server is believed to show in one read.
     pub holds_per_read: Cell<usize>,
     /// Exchanges that the end of the session waits for.
@@ -153,7 +153,7 @@ impl Etcd {
             hub: Hub::default(),
             bundles: Bundles::new(server),
             session: RefCell::new(None),
-            opening: Mutex::new(()),
+            opening: Arc::default(),
             holds: RefCell::default(),
             beginning: Rc::new(Semaphore::new(BEGINNING)),
             looking: Semaphore::new(LOOKING),
@@ -163,7 +163,7 @@ impl Etcd {
             gaps: Arc::new(Semaphore::new(GAPS)),
             messages: RefCell::default(),
             slots: Slots::default(),
-            commons: Mutex::default(),
+            commons: Arc::default(),
             holds_per_read: Cell::new(HOLDS_PER_READ),
             background: Background::default(),
             contention: Contention::default(),
@@ -271,6 +271,17 @@ impl Etcd {
             self.slots.leave(owner);
         }
         is_settled
+    }
+
+    /// What `work` gives with something that all asks share, one at a time. Once begun it goes on without its ask: the first of a long line is about to
+    /// time out, and if each took its work with it, none would ever be done.
+    pub async fn for_all<S: 'static, T: 'static>(
+        &self,
+        shared: &Arc<Mutex<S>>,
+        work: impl AsyncFnOnce(&Etcd, &mut S) -> Result<T, Fault> + 'static,
+    ) -> Result<T, Fault> {
+        let mut turn = shared.clone().lock_owned().await;
+        self.to_the_end(async move |etcd| work(&etcd, &mut turn).await).await
     }
 
     /// What `work` gives, which goes on if nobody waits for that any more.
