@@ -1,7 +1,5 @@
 // Users, roles and tokens of etcd that change while locks are held, waited for and given back.
 import assert from "node:assert/strict"
-import { once } from "node:events"
-import { connect, createServer } from "node:http2"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 import { test } from "node:test"
@@ -10,6 +8,7 @@ import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { base64, etcd, noLeftovers } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
+import { startFront } from "./front.mjs"
 
 watchLeaks()
 
@@ -182,28 +181,9 @@ test("a call that is denied leaves nothing to clear away", { timeout: 200_000 },
 
 test("every message after the login shows the token, as etcd demands of renewals since 3.4.42, 3.5.28 and 3.6.9", async (t) => {
     const server = await etcd(t, { password: true, params })
-    const upstream = connect(`http://127.0.0.1:${server.port}`).on("error", () => {})
     const seen = new Map()
-    const front = createServer().on("sessionError", () => {}).on("stream", (asked, headers) => {
-        const method = headers[":path"].split("/").at(-1)
-        seen.set(method, seen.get(method) !== false && headers.token !== undefined)
-        const answer = upstream.request(headers)
-        let trailers = {}
-        answer.on("trailers", (said) => { trailers = said }).on("response", (said) => {
-            if (!asked.destroyed)
-                asked.respond(said, { waitForTrailers: true })
-            answer.pipe(asked)
-        })
-        asked.on("wantTrailers", () => asked.sendTrailers(trailers)).on("close", () => answer.close()).pipe(answer)
-        for (const stream of [ asked, answer ])
-            stream.on("error", () => {})
-    })
-    t.after(() => {
-        upstream.destroy()
-        front.close()
-    })
-    await once(front.listen(0, "127.0.0.1"), "listening")
-    const mutex = await opened(t, server.url("foo", {}, front.address().port))
+    const port = await startFront(server, t, ({ method, headers }) => { seen.set(method, seen.get(method) !== false && headers.token !== undefined) })
+    const mutex = await opened(t, server.url("foo", {}, port))
     await mutex.withLock(() => waitFor(() => seen.has("LeaseKeepAlive") && seen.has("Watch"), { timeout: 60_000 }))
     await mutex.close()
     assert.deepEqual([ ...seen ].filter(([ , hasToken ]) => !hasToken).map(([ method ]) => method), [ "Status", "Authenticate" ])
