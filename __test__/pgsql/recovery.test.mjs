@@ -7,7 +7,7 @@ import assert from "node:assert/strict"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { opened, watch } from "../conformance/world.mjs"
-import { pgbouncer, postgres, waitFor } from "./patient.mjs"
+import { noLeftovers, pgbouncer, postgres, waitFor } from "./patient.mjs"
 
 watchLeaks()
 const alive = setInterval(() => {}, 1000)
@@ -207,3 +207,23 @@ test("after a cut, the session that has ended the former ones does not keep the 
     await mutex.acquire({ timeout: 120_000 })
     await mutex.close()
 })
+
+for (const [ who, options ] of [ [ "waiter", {} ], [ "thief", { steal: true } ] ])
+    test(`the connection that is opened for a ${who} who gives up is there for the next`, async (t) => {
+        const server = await postgres(t)
+        const proxy = await startProxy(server, t)
+        const holder = await opened(t, server.url("foo"))
+        const mutex = await opened(t, server.url("foo", { connect_timeout: 30 }, proxy.port))
+        await holder.acquire()
+        proxy.delay(250)
+        const [ before, stop ] = [ proxy.accepted, new AbortController() ]
+        const first = assert.rejects(mutex.lock({ ...options, signal: stop.signal }))
+        await waitFor(() => proxy.accepted === before + 2, { what: "one connection to wait and one to look after it" })
+        stop.abort()
+        await first
+        proxy.delay(0)
+        await waitFor(async () => (await server.admin.sessions()).length === 4, { what: "both to be open" })
+        await holder.close()
+        await mutex.close()
+        await noLeftovers(server)
+    })

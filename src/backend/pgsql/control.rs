@@ -57,9 +57,7 @@ impl Standing {
                 former.cut(former.lost());
             }
             // Whoever wanted it may have left long ago.
-            if let Some(tell) = this.login.on_open.get() {
-                tell();
-            }
+            this.login.has_opened();
             Ok(session)
         });
         opening.await

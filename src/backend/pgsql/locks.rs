@@ -161,11 +161,11 @@ impl Locks {
             && is_tidy()
             && let Some(slot) = self.waiting.slot_without_a_try(claim.key)
         {
-            return self.waiting.wait(claim, Some(slot), false).await;
+            return self.waiting.wait(claim, Rc::new(slot), false).await;
         }
         let slots = &self.waiting.slots;
         let (mut slot, mut turn, mut stealing, mut has_tidied) = (None, None, None, false);
-        loop {
+        let slot = loop {
             let holds = || !self.claims.all(|other| other.state() == State::Held).is_empty();
             match self.try_on_main(claim).await {
                 Ok(true) => return Ok(()),
@@ -194,8 +194,8 @@ impl Locks {
             slot = slot
                 .or_else(|| slots.clone().try_acquire_owned().ok())
                 .filter(|_| has_room);
-            if slot.is_some() {
-                break;
+            if let Some(slot) = slot {
+                break slot;
             }
             let new_turn = || Box::pin(slots.clone().acquire_owned());
             turn = has_room.then(|| turn.take().unwrap_or_else(new_turn));
@@ -206,9 +206,9 @@ impl Locks {
                 Some(given) = OptionFuture::from(turn.as_mut()) => (slot, turn) = (given.ok(), None),
                 () = until_next_look() => {}
             }
-        }
+        };
         drop(turn);
-        self.waiting.wait(claim, slot, true).await
+        self.waiting.wait(claim, Rc::new(slot), true).await
     }
 
     /// Takes the lock on the main session if it is free. To PostgreSQL a session is one owner, which would be granted its own locks again: so it is

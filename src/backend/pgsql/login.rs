@@ -154,6 +154,13 @@ impl Login {
         Ok(Some(MakeRustlsConnect::new(config)))
     }
 
+    /// Tells of a session that stays open until somebody closes it.
+    pub fn has_opened(&self) {
+        if let Some(tell) = self.on_open.get() {
+            tell();
+        }
+    }
+
     /// The error of a server that has not answered within `connect_timeout`.
     pub fn silence(&self) -> Error {
         silent(&self.addresses[self.last_host.get()], self.options.connect_timeout)

@@ -136,7 +136,7 @@ pub struct Claim {
     /// Counts it among those that keep a session of their own.
     pub counted: Cell<Option<Rc<()>>>,
     /// A thief's right to such a session.
-    pub theft: Cell<Option<OwnedSemaphorePermit>>,
+    pub theft: Cell<Option<Rc<OwnedSemaphorePermit>>>,
     /// When it was last asked whether a writer waits behind it, and the answer. Locked while that is asked.
     pub last_look: Mutex<Option<(Moment, bool)>>,
     state: Cell<State>,

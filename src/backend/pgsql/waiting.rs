@@ -7,9 +7,10 @@ use super::control::Control;
 use super::key::Key;
 use super::login::{self, Login, Purpose, uncancelled};
 use super::query;
-use super::request::{Claim, Claims, State};
+use super::request::{Claim, Claims, State, withdrawn};
 use super::session::Session;
 use super::sql;
+use crate::backend::background::Lasting;
 use crate::backend::{Event, Refusal};
 use crate::clock;
 use crate::error::{Error, Kind, Result};
@@ -18,7 +19,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_postgres::Row;
 
@@ -104,7 +105,7 @@ impl Waiting {
         let pause = async || timeout(REFUSED, claim.ending()).await.map_or(Ok(()), Err);
         let theft = tokio::select! {
             biased;
-            theft = self.thefts.clone().acquire_owned() => theft.ok(),
+            theft = self.thefts.clone().acquire_owned() => theft.ok().map(Rc::new),
             paused = pause() => paused.map(|()| None)?,
         };
         let refusal = match theft {
@@ -112,7 +113,7 @@ impl Waiting {
                 claim,
                 "this process has too many stolen locks (see option `max_waiting`)",
             ),
-            Some(theft) => match self.wait(claim, None, true).await {
+            Some(theft) => match self.wait(claim, theft.clone(), true).await {
                 Ok(()) => {
                     claim.theft.set(Some(theft));
                     return Ok(true);
@@ -137,22 +138,12 @@ impl Waiting {
 
     /// Resolves when the server has granted the lock to a session of its own. On `Err` that session is at its end on this side, and to be ended
     /// at the server.
-    pub async fn wait(
-        self: &Rc<Self>,
-        claim: &Rc<Claim>,
-        mut slot: Option<Slot>,
-        was_tried: bool,
-    ) -> Result<(), Refusal> {
+    pub async fn wait(self: &Rc<Self>, claim: &Rc<Claim>, slot: Rc<Slot>, was_tried: bool) -> Result<(), Refusal> {
         claim.enters(State::Waiting);
-        // What looks after the wait is there before the wait.
-        let ready = async { tokio::try_join!(self.take(claim.key), self.control.session()) };
-        let (session, _) = tokio::select! {
+        let session = tokio::select! {
             biased;
             error = claim.ending() => return Err(error.into()),
-            ready = ready => ready.inspect_err(|_| {
-                let slot = slot.take();
-                tokio::task::spawn_local(sleep(REFUSED).map(|()| drop(slot)));
-            })?,
+            session = self.ready(claim.key, slot.clone()) => session?,
         };
         if was_tried {
             session.contended.set(Some((claim.key, TAKEN_FOR_GRANTED)));
@@ -182,6 +173,25 @@ impl Waiting {
                 Err(refusal)
             }
         }
+    }
+
+    /// A session to wait for `key`. One that is being opened when nobody wants it any more is there for the next: else waits that are shorter than a
+    /// login would open one after the other, and none would ever reach the server's queue.
+    async fn ready(self: &Rc<Self>, key: Key, slot: Rc<Slot>) -> Result<Rc<Session>> {
+        let (this, (tell, told)) = (self.clone(), oneshot::channel());
+        Lasting::new(async move {
+            // What looks after the wait is there before the wait.
+            let ready = tokio::try_join!(this.take(key), this.control.session());
+            if ready.is_err() {
+                tokio::task::spawn_local(sleep(REFUSED).map(|()| drop(slot)));
+            }
+            if let Err(Ok(spare)) = tell.send(ready.map(|(session, _)| session)) {
+                this.give_back(spare);
+                this.login.has_opened();
+            }
+        })
+        .await;
+        told.await.unwrap_or_else(|_| Err(withdrawn()))
     }
 
     async fn answer(&self, session: &Session, claim: &Rc<Claim>) -> Result<(), Refusal> {
