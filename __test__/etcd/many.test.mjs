@@ -10,6 +10,7 @@ import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { base64, etcd, noLeftovers } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
+import { startFront } from "./front.mjs"
 
 watchLeaks()
 
@@ -92,6 +93,20 @@ test("a full database refuses new locks and lets go of those that are held", asy
     for (const { reason } of await Promise.allSettled([ ...rest.map((mutex) => mutex.lock()), releaseAll(locks) ]).then((all) => all.slice(0, -1)))
         assert.match(`${reason?.code} ${reason?.message}`, /ERR_SERVER.* full/)
     assert.deepEqual((await server.admin.keys()).filter(({ key }) => key.startsWith("IPC-Mutex")), [])
+    await closeAll(mutexes)
+})
+
+test("releases that travel together and are refused after their effect, as when the quota is reached, are no losses", async (t) => {
+    const server = await etcd(t, { params })
+    const refusals = []
+    const port = await startFront(server, t, ({ method }) => method === "Txn" ? { after: refusals.pop() } : {})
+    const mutexes = await openAll(server, {}, port)
+    for (let round = 0; round < 5; round++) {
+        const locks = await lockAll(mutexes.slice(0, 10))
+        refusals.push({ "grpc-status": "8", "grpc-message": "etcdserver: mvcc: database space exceeded" })
+        await releaseAll(locks)
+    }
+    assert.deepEqual(await server.admin.keys(), [])
     await closeAll(mutexes)
 })
 

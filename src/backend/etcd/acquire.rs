@@ -97,7 +97,7 @@ impl Asking<'_> {
                 },
                 Next::Delete(pair, conditions) => {
                     let txn = Txn::new().when(conditions).and_then([delete(&*pair.key)]);
-                    self.etcd.send(&self.who.ask.id, || txn.clone()).await.0?;
+                    self.etcd.send(Some(&self.who.ask.id), || txn.clone()).await.0?;
                     Step::Continue(self.look(None).await?)
                 }
                 Next::Await(obstacle) => {

@@ -7,7 +7,8 @@
 //!
 //! * etcd judges all conditions before it does anything, and all that a transaction does has one revision: no two parts of a bundle
 //!   concern the same lock. Fencing tokens of different locks may be equal.
-//! * A bundle that is refused has done nothing. Its parts are sent again, each by itself, so that each has an answer of its own.
+//! * A bundle that is refused has done nothing. Its parts are sent again, each by itself, so that each has an answer of its own. But the one with which
+//!   the server gets full is refused after it has had its effect, so all parts are told of that refusal.
 //! * With a user or a client certificate nothing is bundled: etcd 3.4 does not check a user's rights to what stands inside the parts.
 
 use super::fault::{self, Fault};
@@ -136,7 +137,9 @@ impl Bundles {
                 );
             }
             Err(error) => match fault::sort(&error, "", &Credentials::default()) {
-                Fault::Unusable(_) | Fault::OldToken(_) => answer(parts, repeat_with(|| Some(Err(copy(&error))))),
+                Fault::Unusable(_) | Fault::OldToken(_) | Fault::Full(_) => {
+                    answer(parts, repeat_with(|| Some(Err(copy(&error)))))
+                }
                 fault => {
                     if let Fault::TooMuch(_) = fault {
                         self.most.set(parts.len() / 2);

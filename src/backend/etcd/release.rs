@@ -86,7 +86,9 @@ impl Etcd {
                 &self.withdrawing
             };
             let turn = turns.turn(&ask.id, puts, Urgency::InLine).await;
-            let (answer, again) = self.send(&ask.id, || leaving.txn(&heir, harmful)).await;
+            // A full server takes no bundle.
+            let id = (!matches!(heir, Heir::Whoever(_))).then_some(&ask.id);
+            let (answer, again) = self.send(id, || leaving.txn(&heir, harmful)).await;
             drop(turn);
             // Also if the last message was refused: one before it may have freed the lock.
             repeated |= again;

@@ -16,7 +16,7 @@ use crate::clock;
 use crate::core::time::Moment;
 use crate::url::Server;
 use etcd_client::{GetOptions, GetResponse, Txn, TxnResponse};
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{LocalBoxFuture, OptionFuture};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::{Rc, Weak};
@@ -182,11 +182,11 @@ impl Etcd {
         Ok(read(&self.link, txn).await?.into())
     }
 
-    /// A transaction that concerns the lock `id` and no other, sent together with those of other locks; and whether it may have reached the
-    /// server more than once.
+    /// A transaction that concerns the lock `id` and no other, sent together with those of other locks, or alone without an `id`; and whether it may
+    /// have reached the server more than once.
     pub fn send<'a>(
         &'a self,
-        id: &'a Arc<str>,
+        id: Option<&'a Arc<str>>,
         txn: impl Fn() -> Txn + 'a,
     ) -> LocalBoxFuture<'a, (Result<Answer, Fault>, bool)> {
         Box::pin(async move {
@@ -195,9 +195,10 @@ impl Etcd {
                 .link
                 .call(async |to: Arc<Connection>| {
                     messages.set(messages.get() + 1);
-                    let result = match self.bundles.send(&to, id, txn()).await {
+                    let bundled = OptionFuture::from(id.map(|id| self.bundles.send(&to, id, txn())));
+                    let result = match bundled.await.flatten() {
                         Some(result) => result,
-                        // Refused in company, which has done nothing.
+                        // A refusal in company has done nothing.
                         None => bundle::send_alone(to, txn()).await.map(Answer::from),
                     };
                     // Nor has one with an old token, and it cannot arrive any more.
@@ -233,7 +234,7 @@ impl Etcd {
         self.to_the_end(async move |etcd| {
             // What was sent before under this lease stays on its way; under another, it can no longer succeed.
             let was_unsure = unsure.replace(lease) == Some(lease);
-            let (result, again) = etcd.send(&id, txn_or_nothing).await;
+            let (result, again) = etcd.send(Some(&id), txn_or_nothing).await;
             drop(turn);
             let is_forbidden = matches!(result, Err(Fault::Forbidden(_)));
             // What a full server refuses has arrived, though maybe with effect. A tombstone would have to wait until there is room.
