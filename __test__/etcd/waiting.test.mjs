@@ -9,6 +9,7 @@ import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { etcd, noLeftovers } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
+import { startFront } from "./front.mjs"
 
 watchLeaks()
 
@@ -97,3 +98,23 @@ for (const [ lease, options ] of [ [ "its own", {} ], [ "the readers' common", {
         assert.equal(granted, 1)
         await noLeftovers(server)
     })
+
+test("with a user, readers of different locks do not wait for each other's leases", async (t) => {
+    const server = await etcd(t, { password: true, params })
+    const asked = []
+    let isSlow = false
+    const port = await startFront(server, t, ({ method }) => isSlow && method === "LeaseGrant" ? new Promise((resolve) => asked.push(resolve)) : {})
+    const [ locks, neighbour ] = [ new LockManager(server.url("", {}, port)), new LockManager(server.url("")) ]
+    const readAll = (manager) => Promise.all(Array.from({ length: 40 }, (_, at) => manager.lock(`foo${at}`, { shared: true })))
+    await Promise.all([ locks.lock("other"), readAll(neighbour) ])
+    isSlow = true
+    const reading = readAll(locks)
+    await waitFor(() => asked.length >= 8, { what: "several requests for leases at once" })
+    assert.ok(asked.length <= 16, `${asked.length} at once`)
+    isSlow = false
+    asked.forEach((pass) => pass())
+    await reading
+    await neighbour.close()
+    await locks.close()
+    await noLeftovers(server, { timeout: 30_000, connections: false }) // the front keeps its own
+})

@@ -9,9 +9,12 @@ use super::lease::{self, Purpose, Renewal, granted_ttl, keep_alive, keys_under};
 use super::store::Etcd;
 use crate::clock;
 use futures_util::{StreamExt, stream};
+use std::cell::RefCell;
 use std::collections::HashMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Mutex;
 
 /// Readers hear of a common lease only after the main key was moved there, and believe until then in what they have proven of the lease before. So it
 /// lasts longer than theirs by this,
@@ -20,34 +23,31 @@ const HANDED_ROUND: Duration = Duration::from_secs(1);
 const FRESH: Duration = Duration::from_millis(500);
 /// Leases of more processes than this are not remembered.
 const MANY: usize = 1000;
-/// Leases that are ended at a time.
-const ENDING: usize = 16;
+/// Leases that are asked for, or ended, at a time.
+const AT_A_TIME: usize = 16;
+
+/// The lock that a lease of this process is for. `None`: all.
+type Scope = Option<Arc<str>>;
 
 /// What a process knows of common leases, and of those that they took the place of.
 #[derive(Default)]
 pub struct Commons {
-    /// Those that this process brings: by lock, or one for all.
-    own: HashMap<Option<Arc<str>>, i64>,
+    /// Those that this process brings.
+    own: RefCell<HashMap<Scope, i64>>,
     /// The last renewal of each, or how long it lasts.
-    known: HashMap<i64, Renewal>,
+    known: RefCell<HashMap<i64, Renewal>>,
+    /// Who want the same stand in the same line, and find it done by the first. The lines do not wait for each other.
+    lines: [Arc<Mutex<()>>; AT_A_TIME],
 }
 
 impl Etcd {
     /// The lease under which the main key is to live when this process joins its readers, renewed just now. `theirs` is the one under which it
     /// lives: it stays there if all readers keep that alive, and it lasts for this process.
     pub async fn common_with(&self, id: &Arc<str>, theirs: i64) -> Result<Renewal, Fault> {
-        let id = id.clone();
-        self.for_all(&self.commons, async move |etcd, commons| {
-            etcd.choose(commons, id, theirs).await
-        })
-        .await
-    }
-
-    async fn choose(&self, commons: &mut Commons, id: Arc<str>, theirs: i64) -> Result<Renewal, Fault> {
         let theirs = match Purpose::of(theirs) {
-            Purpose::Session => self.ttl_of(commons, theirs).await?,
+            Purpose::Session => self.ttl_of(theirs).await?,
             Purpose::Common => {
-                let renewal = self.refresh(commons, theirs).await?;
+                let renewal = self.renew_common(theirs).await?;
                 if renewal.ttl >= self.ttl {
                     return Ok(renewal);
                 }
@@ -55,66 +55,99 @@ impl Etcd {
             }
         };
         let ttl = theirs.max(self.ttl) + HANDED_ROUND;
-        let scope = self.has_user.then_some(id);
-        if let Some(&own) = commons.own.get(&scope) {
-            match self.refresh(commons, own).await {
+        let scope = self.has_user.then(|| id.clone());
+        let line = self.commons.line(&scope);
+        self.for_all(line, async move |etcd| etcd.bring(scope, ttl).await).await
+    }
+
+    /// This process's lease for `scope`, renewed just now for at least `ttl`.
+    async fn bring(&self, scope: Scope, ttl: Duration) -> Result<Renewal, Fault> {
+        let own = self.commons.own.borrow().get(&scope).copied();
+        // One for a single lock has lost its key, so nobody else renews it. To hear that it has ended would take three exchanges.
+        let may_last = |own: &i64| scope.is_none() || self.commons.renewed_within(*own, ttl).is_some();
+        if let Some(own) = own.filter(may_last) {
+            match self.refresh(own).await {
                 Ok(renewal) if renewal.ttl >= ttl => return Ok(renewal),
                 Ok(_) | Err(Fault::LeaseGone) => {}
                 Err(fault) => return Err(fault),
             }
         }
         let new = self.new_lease(Purpose::Common, ttl).await?.keep();
-        commons.own.insert(scope, new.lease);
-        commons.remember(new);
+        self.commons.remember(new);
+        self.commons.own.borrow_mut().insert(scope, new.lease);
         Ok(new)
     }
 
     /// Renews a common lease, unless that was done just now.
     pub async fn renew_common(&self, lease: i64) -> Result<Renewal, Fault> {
-        self.for_all(&self.commons, async move |etcd, commons| {
-            etcd.refresh(commons, lease).await
-        })
-        .await
+        if let Some(fresh) = self.commons.renewed_within(lease, FRESH) {
+            return Ok(fresh);
+        }
+        let line = self.commons.line(lease);
+        self.for_all(line, async move |etcd| etcd.refresh(lease).await).await
     }
 
-    async fn refresh(&self, commons: &mut Commons, lease: i64) -> Result<Renewal, Fault> {
-        let known = commons.known.get(&lease);
-        if let Some(known) = known.filter(|known| clock::now().since(known.sent) < FRESH) {
-            return Ok(*known);
+    async fn refresh(&self, lease: i64) -> Result<Renewal, Fault> {
+        if let Some(fresh) = self.commons.renewed_within(lease, FRESH) {
+            return Ok(fresh);
         }
         let renewal = keep_alive(&self.link, lease).await?;
-        commons.remember(renewal);
+        self.commons.remember(renewal);
         Ok(renewal)
     }
 
-    async fn ttl_of(&self, commons: &mut Commons, lease: i64) -> Result<Duration, Fault> {
-        if let Some(known) = commons.known.get(&lease) {
-            return Ok(known.ttl);
+    async fn ttl_of(&self, lease: i64) -> Result<Duration, Fault> {
+        let known = move |etcd: &Etcd| etcd.commons.known.borrow().get(&lease).map(|known| known.ttl);
+        let ask = async move |etcd: &Etcd| {
+            if let Some(ttl) = known(etcd) {
+                return Ok(ttl);
+            }
+            let ttl = granted_ttl(&etcd.link, lease).await?;
+            etcd.commons.remember(Renewal::granted(lease, clock::now(), ttl));
+            Ok(ttl)
+        };
+        match known(self) {
+            Some(ttl) => Ok(ttl),
+            None => self.for_all(self.commons.line(lease), ask).await,
         }
-        let ttl = granted_ttl(&self.link, lease).await?;
-        commons.remember(Renewal::granted(lease, clock::now(), ttl));
-        Ok(ttl)
     }
 
     /// Ends the leases that this process has brought, if nobody reads under them any more. Nobody else puts keys there.
     pub async fn end_common(&self) {
-        let own = std::mem::take(&mut self.commons.lock().await.own);
+        // Some may be about to begin.
+        for line in &self.commons.lines {
+            drop(line.lock().await);
+        }
+        let own = self.commons.own.take();
         let end = async |own| {
             if let Ok(0) = keys_under(&self.link, own).await {
                 lease::revoke(&self.link, own).await;
             }
         };
         // The end of each costs newer servers a write to their disk, and they serve nobody meanwhile.
-        stream::iter(own.into_values()).for_each_concurrent(ENDING, end).await;
+        stream::iter(own.into_values())
+            .for_each_concurrent(AT_A_TIME, end)
+            .await;
     }
 }
 
 impl Commons {
-    fn remember(&mut self, renewal: Renewal) {
-        if self.known.len() > MANY {
-            self.known.clear();
-            self.own.clear();
+    fn line(&self, about: impl Hash) -> &Arc<Mutex<()>> {
+        let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(about);
+        &self.lines[usize::from(hash.to_le_bytes()[0]) % AT_A_TIME]
+    }
+
+    fn renewed_within(&self, lease: i64, span: Duration) -> Option<Renewal> {
+        let known = self.known.borrow().get(&lease).copied();
+        known.filter(|known| clock::now().since(known.sent) < span)
+    }
+
+    fn remember(&self, renewal: Renewal) {
+        let mut known = self.known.borrow_mut();
+        if known.len() > MANY {
+            known.clear();
+            self.own.take();
         }
-        self.known.insert(renewal.lease, renewal);
+        known.insert(renewal.lease, renewal);
     }
 }

@@ -41,7 +41,7 @@ impl Etcd {
             return Ok(session);
         }
         let key = keys.main.clone();
-        self.for_all(&self.opening, async |etcd, ()| etcd.renew_or_open(key).await)
+        self.for_all(&self.opening, async |etcd| etcd.renew_or_open(key).await)
             .await
     }
 

@@ -62,7 +62,7 @@ pub struct Etcd {
     pub messages: RefCell<HashMap<Owner, LastMessage>>,
     pub slots: Slots,
     /// Leases that it keeps alive together with others.
-    pub commons: Arc<Mutex<Commons>>,
+    pub commons: Commons,
     /// How many holds the server is believed to show in one read.
     pub holds_per_read: Cell<usize>,
     /// Exchanges that the end of the session waits for.
@@ -163,7 +163,7 @@ impl Etcd {
             gaps: Arc::new(Semaphore::new(GAPS)),
             messages: RefCell::default(),
             slots: Slots::default(),
-            commons: Arc::default(),
+            commons: Commons::default(),
             holds_per_read: Cell::new(HOLDS_PER_READ),
             background: Background::default(),
             contention: Contention::default(),
@@ -274,15 +274,19 @@ impl Etcd {
         is_settled
     }
 
-    /// What `work` gives with something that all asks share, one at a time. Once begun it goes on without its ask: the first of a long line is about to
+    /// What `work` gives with something that asks share, one of a `line` at a time. Once begun it goes on without its ask: the first of a long line is about to
     /// time out, and if each took its work with it, none would ever be done.
-    pub async fn for_all<S: 'static, T: 'static>(
+    pub async fn for_all<T: 'static>(
         &self,
-        shared: &Arc<Mutex<S>>,
-        work: impl AsyncFnOnce(&Etcd, &mut S) -> Result<T, Fault> + 'static,
+        line: &Arc<Mutex<()>>,
+        work: impl AsyncFnOnce(&Etcd) -> Result<T, Fault> + 'static,
     ) -> Result<T, Fault> {
-        let mut turn = shared.clone().lock_owned().await;
-        self.to_the_end(async move |etcd| work(&etcd, &mut turn).await).await
+        let turn = line.clone().lock_owned().await;
+        self.to_the_end(async move |etcd| {
+            let _turn = turn;
+            work(&etcd).await
+        })
+        .await
     }
 
     /// What `work` gives, which goes on if nobody waits for that any more.
