@@ -197,6 +197,8 @@ export function testCutReleases (start) {
             const lock = await far.lock({ shared })
             proxy.dropReplies()
             const released = lock.release()
+            // A waiter that came first could make the release need an answer.
+            await waitFor(async () => (await near.query()).held.length === 0, { what: "the release to arrive" })
             await (await near.lock()).release()
             await proxy.pass()
             await released
