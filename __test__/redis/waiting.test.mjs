@@ -1,6 +1,7 @@
 // Waiting on Redis.
 import assert from "node:assert/strict"
 import { test } from "node:test"
+import { over, split } from "../servers/network.mjs"
 import { testCrowd, testWaiting } from "../servers/waiting.mjs"
 import { contender, holder, opened, pending } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
@@ -48,4 +49,36 @@ test("waiters that have died are passed over once, not by every script", async (
         await (await mutex.tryLock({ shared: true })).release()
     const each = (await commands() - before) / TRIES
     assert.ok(each < DEAD / 2, `${each} commands for each hold`)
+})
+
+test("a subscription that a waiter asked for before it gave up is there for the next", async (t) => {
+    const all = await split(t, redis, { connect_timeout: 60 })
+    const { server, proxy, far, near } = all
+    const lock = await near.lock()
+    const subscriptions = async () => (await server.admin.commandCounts()).subscribe ?? 0
+    const [ before, stop ] = [ await subscriptions(), new AbortController() ]
+    proxy.delay(250)
+    const first = assert.rejects(far.lock({ shared: true, signal: stop.signal }))
+    await waitFor(async () => await subscriptions() > before, { what: "the subscription" })
+    stop.abort()
+    await first
+    const next = far.lock({ shared: true })
+    await pending(near, 1)
+    assert.equal(await subscriptions() - before, 1)
+    await lock.release()
+    await (await next).release()
+    await over(all)
+})
+
+test("a script that the server has forgotten is sent with the first repetition, each time", async (t) => {
+    const server = await redis(t)
+    const mutex = await opened(t, server.url("foo", { ttl: 3600 }))
+    for (let time = 0; time < 3; time++) {
+        await server.admin.command("SCRIPT", "FLUSH")
+        await server.admin.command("CONFIG", "RESETSTAT")
+        const lock = await mutex.lock({ shared: true })
+        const { evalsha, eval: whole } = await server.admin.commandCounts()
+        assert.deepEqual([ evalsha, whole ], [ 1, 1 ])
+        await lock.release()
+    }
 })

@@ -12,7 +12,7 @@ use crate::core::time::Moment;
 use redis::{Cmd, PushInfo, RedisError, Value};
 use std::cell::{Cell, RefCell};
 use std::cmp::Ordering as Order;
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -39,13 +39,14 @@ pub(super) struct Live {
     pub channel: String,
     /// Whether the channel is subscribed.
     pub listening: Cell<bool>,
+    subscribing: SingleFlight<Result<(), Fault>>,
     /// When the server last answered.
     answered: Cell<Moment>,
     came: Came,
     /// Whose turn it is to send. What is sent would else wait here for longer than the lease lasts that counts from then, where thousands ask at once.
     turns: Semaphore,
-    /// The digests of the scripts whose text went over this connection.
-    brought: RefCell<HashSet<&'static str>>,
+    /// When the text of a script last went over this connection, by its digest.
+    brought: RefCell<HashMap<&'static str, Moment>>,
 }
 
 /// Whoever waits for what the server says without being asked.
@@ -132,6 +133,7 @@ impl Link {
                 driver: RefCell::default(),
                 channel: format!("IPC-Mutex-rpm:{}:{number}", link.context.identity.instance),
                 listening: Cell::new(false),
+                subscribing: SingleFlight::default(),
                 answered: Cell::new(clock::now()),
                 came: opened.came,
                 turns: Semaphore::new(AT_ONCE),
@@ -239,7 +241,15 @@ impl Link {
         let mut answer = self.pipeline(live, calls, |_| false, limit).await?;
         if answer.1.iter().any(is_unknown_script) {
             // One call brings the script, and those behind it find it there: thousands that begin at once do not all send it.
-            let brings = |call: &Call| live.brought.borrow_mut().insert(call.digest());
+            let missed = answer.0;
+            let brings = |call: &Call| {
+                let mut brought = live.brought.borrow_mut();
+                let is_due = brought.get(call.digest()).is_none_or(|last| *last < missed);
+                if is_due {
+                    brought.insert(call.digest(), clock::now());
+                }
+                is_due
+            };
             answer = self.pipeline(live, calls, brings, limit).await?;
         }
         if answer.1.iter().any(is_unknown_script) {
@@ -256,27 +266,32 @@ impl Link {
         is_whole: impl Fn(&Call) -> bool,
         limit: Duration,
     ) -> Result<(Moment, Vec<Value>), Fault> {
+        // Never closed.
+        let _turn = live.turns.acquire().await;
         let mut pipeline = redis::pipe();
         for call in calls {
             pipeline.add_command(call.command(is_whole(call)));
         }
-        // Never closed.
-        let _turn = live.turns.acquire().await;
         let sent = clock::now();
         let mut connection = live.connection.clone();
         let answer = connection.send_packed_commands(&pipeline, 0, pipeline.len());
         Ok((sent, self.answer(live, answer, limit).await?))
     }
 
-    /// Subscribes the connection to its channel; returns when the server has confirmed.
-    pub async fn listen(self: &Rc<Self>, live: &Live) -> Result<(), Fault> {
-        if !live.listening.get() {
-            let mut connection = live.connection.clone();
-            let answer = connection.subscribe(&live.channel);
-            self.answer(live, answer, self.peer.patience()).await?;
-            live.listening.set(true);
+    /// Subscribes the connection to its channel, whoever waits for that; returns when the server has confirmed.
+    pub async fn listen(self: &Rc<Self>, live: &Rc<Live>) -> Result<(), Fault> {
+        if live.listening.get() {
+            return Ok(());
         }
-        Ok(())
+        let (link, own) = (self.clone(), live.clone());
+        let subscribing = live.subscribing.join(async move {
+            let mut connection = own.connection.clone();
+            let answer = connection.subscribe(&own.channel);
+            link.answer(&own, answer, link.peer.patience()).await?;
+            own.listening.set(true);
+            Ok(())
+        });
+        subscribing.await
     }
 
     /// Waits for an answer. A connection that breaks, or on which none comes for `limit`, is given up at once. As long as others come, this one is
