@@ -227,3 +227,28 @@ for (const [ who, options ] of [ [ "waiter", {} ], [ "thief", { steal: true } ] 
         await mutex.close()
         await noLeftovers(server)
     })
+
+test("a waiter takes over the connection that is being opened for one who gave up", async (t) => {
+    const server = await postgres(t)
+    const proxy = await startProxy(server, t)
+    const holder = await opened(t, server.url("foo"))
+    let logins = 0, letIn
+    const gate = new Promise((resolve) => { letIn = resolve })
+    const credentials = async () => ++logins > 1 ? gate : {}
+    const mutex = await opened(t, server.url("foo", { connect_timeout: 60, ttl: 60 }, proxy.port), { credentials })
+    await holder.acquire()
+    const stop = new AbortController()
+    const first = assert.rejects(mutex.lock({ signal: stop.signal }))
+    await waitFor(() => logins === 3, { what: "one login to wait and one to look after it" })
+    stop.abort()
+    await first
+    const { replies } = proxy.bytes
+    const next = mutex.lock()
+    await waitFor(() => proxy.bytes.replies > replies, { what: "the answer to its try" })
+    letIn({})
+    await waitFor(async () => (await pids(server, false)).length === 1, { what: "it to wait" })
+    assert.equal(logins, 3)
+    await holder.close()
+    await next
+    await mutex.close()
+})

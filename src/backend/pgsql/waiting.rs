@@ -16,7 +16,7 @@ use crate::clock;
 use crate::error::{Error, Kind, Result};
 use futures_util::FutureExt;
 use std::cell::{Cell, RefCell};
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
@@ -45,6 +45,8 @@ const REFUSED: Duration = Duration::from_secs(1);
 
 /// The right to wait at the server.
 pub type Slot = OwnedSemaphorePermit;
+/// Who gets a session when it is ready.
+type Taker = oneshot::Sender<Result<Rc<Session>>>;
 
 /// Resolves after [`LOOK`] and up to as much more, so that processes do not look in step.
 pub async fn until_next_look() {
@@ -61,6 +63,8 @@ pub struct Waiting {
     thefts: Arc<Semaphore>,
     /// Sessions that hold nothing and execute nothing, and since when.
     idle: RefCell<Vec<(Instant, Rc<Session>)>>,
+    /// One for each session that is being opened.
+    takers: RefCell<Vec<Weak<RefCell<Taker>>>>,
     is_watching: Cell<bool>,
     /// Each claim that was granted after a wait has a clone.
     granted: Rc<()>,
@@ -76,6 +80,7 @@ impl Waiting {
             slots: Arc::new(Semaphore::new(slots.min(Semaphore::MAX_PERMITS))),
             thefts: Arc::new(Semaphore::new(slots.saturating_mul(HELD).min(Semaphore::MAX_PERMITS))),
             idle: RefCell::default(),
+            takers: RefCell::default(),
             is_watching: Cell::new(false),
             granted: Rc::default(),
         })
@@ -178,20 +183,36 @@ impl Waiting {
     /// A session to wait for `key`. One that is being opened when nobody wants it any more is there for the next: else waits that are shorter than a
     /// login would open one after the other, and none would ever reach the server's queue.
     async fn ready(self: &Rc<Self>, key: Key, slot: Rc<Slot>) -> Result<Rc<Session>> {
-        let (this, (tell, told)) = (self.clone(), oneshot::channel());
-        Lasting::new(async move {
-            // What looks after the wait is there before the wait.
-            let ready = tokio::try_join!(this.take(key), this.control.session());
-            if ready.is_err() {
-                tokio::task::spawn_local(sleep(REFUSED).map(|()| drop(slot)));
-            }
-            if let Err(Ok(spare)) = tell.send(ready.map(|(session, _)| session)) {
-                this.give_back(spare);
-                this.login.has_opened();
-            }
-        })
-        .await;
+        let (tell, told) = oneshot::channel();
+        match self.unwanted() {
+            Some(taker) => drop(taker.replace(tell)),
+            None => Lasting::new(self.clone().prepare(key, slot, tell)).await,
+        }
         told.await.unwrap_or_else(|_| Err(withdrawn()))
+    }
+
+    /// One that is being opened for nobody, unless another is idle.
+    fn unwanted(&self) -> Option<Rc<RefCell<Taker>>> {
+        let mut takers = self.takers.borrow_mut();
+        takers.retain(|taker| taker.strong_count() > 0);
+        let mut all = takers.iter().filter_map(Weak::upgrade);
+        all.find(|taker| taker.borrow().is_closed() && self.idle.borrow().is_empty())
+    }
+
+    async fn prepare(self: Rc<Self>, key: Key, slot: Rc<Slot>, taker: Taker) {
+        let taker = Rc::new(RefCell::new(taker));
+        self.takers.borrow_mut().push(Rc::downgrade(&taker));
+        // What looks after the wait is there before the wait.
+        let ready = tokio::try_join!(self.take(key), self.control.session());
+        if ready.is_err() {
+            tokio::task::spawn_local(sleep(REFUSED).map(|()| drop(slot)));
+        }
+        if let Some(taker) = Rc::into_inner(taker)
+            && let Err(Ok(spare)) = taker.into_inner().send(ready.map(|(session, _)| session))
+        {
+            self.give_back(spare);
+            self.login.has_opened();
+        }
     }
 
     async fn answer(&self, session: &Session, claim: &Rc<Claim>) -> Result<(), Refusal> {
