@@ -85,3 +85,22 @@ test("an agent that says it has no leader has not shown that a lock is taken", a
     await lock.release()
     await (await waiting).release()
 })
+
+test("the session of other readers is renewed for the next, if the reader that joined them gives up first", async (t) => {
+    const server = await consul(t, { params: { ttl: 600, connect_timeout: 60 } })
+    const renewed = new Set(), stop = new AbortController()
+    const port = await startFront(t, server, () => {}, async (_, url) => {
+        if (!url.startsWith("/v1/session/renew/"))
+            return
+        renewed.add(url)
+        stop.abort()
+        await first
+    })
+    const [ reader, mutex ] = [ await opened(t, server.url("foo")), await opened(t, server.url("foo", {}, port)) ]
+    await reader.lock({ shared: true })
+    const first = assert.rejects(mutex.lock({ shared: true, signal: stop.signal }), { name: "AbortError" })
+    await first
+    await waitFor(() => renewed.size === 4, { what: "its own three sessions and that of the readers" })
+    await mutex.close()
+    await reader.close()
+})

@@ -44,6 +44,8 @@ pub struct Consul {
     pub options: RemoteOptions,
     pub sessions: RefCell<Option<Rc<Sessions>>>,
     pub establishing: SingleFlight<Result<Rc<Sessions>>>,
+    /// A renewal that nobody waits for.
+    pub catching_up: SingleFlight<()>,
     /// Sessions that are being ended, and keys that are being deleted.
     pub background: Background,
     /// Everything that this process has asked for and not given back, lock by lock.
@@ -135,6 +137,7 @@ impl Consul {
             options,
             sessions: RefCell::new(None),
             establishing: SingleFlight::default(),
+            catching_up: SingleFlight::default(),
             background: Background::default(),
             traces: RefCell::default(),
             slots: Slots::default(),

@@ -39,7 +39,7 @@ impl Consul {
 
     async fn establish(self: Rc<Self>) -> Result<Rc<Sessions>> {
         if let Some(sessions) = self.present_sessions()
-            && self.renew_sessions(&sessions, Lane::Call).await?
+            && self.renew_sessions(&sessions, Lane::Call, None).await?
         {
             return Ok(sessions);
         }
@@ -52,9 +52,9 @@ impl Consul {
         Ok(sessions)
     }
 
-    /// Renews the sessions of the process, and those of others that lock its shared locks, and notes what is proven. `false` if one of its
-    /// own has ended, and then every hold is lost.
-    pub async fn renew_sessions(&self, sessions: &Rc<Sessions>, lane: Lane) -> Result<bool, Fault> {
+    /// Renews the sessions of the process, and those of others that lock its shared locks or this `former` hold, and notes what is proven. `false` if one
+    /// of its own has ended, and then every hold is lost.
+    async fn renew_sessions(&self, sessions: &Rc<Sessions>, lane: Lane, former: Option<&Hold>) -> Result<bool, Fault> {
         for _ in 0..REPEATED {
             let leader = sessions.leader.borrow().clone();
             let begun = clock::now();
@@ -69,7 +69,7 @@ impl Consul {
                 let sent = clock::now();
                 (session::renew(&self.link, lane, &group).await, group, sent)
             };
-            let groups = stream::iter(self.foreign_groups(sessions)).map(renew);
+            let groups = stream::iter(self.foreign_groups(sessions, former)).map(renew);
             let groups: Vec<_> = groups.buffer_unordered(AT_ONCE).collect().await;
             // Only a renewal that others could see counts. This begins with a consistent read.
             if !self.answer_ping(sessions, lane).await? {
@@ -90,6 +90,22 @@ impl Consul {
         }
         let message = format!("the Consul cluster of {} changes its leader", self.link.peer.name);
         Err(Fault::without_effect(Kind::Connect, message))
+    }
+
+    /// Renews the sessions behind a hold whose ask was over before that was done. Else the next would need as long, and might give up as well.
+    pub fn renew_for_the_next(&self, sessions: &Rc<Sessions>, hold: &Hold) -> impl Future<Output = ()> + use<> {
+        let (me, sessions, hold) = (self.me.clone(), sessions.clone(), hold.clone());
+        async move {
+            let is_due =
+                |me: &Rc<Self>| !me.closed.get() && !sessions.ended.get() && me.fresh_since(&hold, &sessions).is_none();
+            if let Some(me) = me.upgrade().filter(is_due) {
+                let own = me.clone();
+                drop(me.catching_up.join(async move {
+                    // If that fails, the next does it itself.
+                    let _ = own.renew_sessions(&sessions, Lane::Call, Some(&hold)).await;
+                }));
+            }
+        }
     }
 
     /// Shows whoever has sent a ping that this process lives, see [`super::liveness`]. `false` if it was given up. Begins with a consistent read.
@@ -114,9 +130,9 @@ impl Consul {
 
     /// The sessions of other processes that lock the leader keys of holds of this one. Forgets those that have not for a while: whoever reads
     /// again and again need not renew them each time.
-    fn foreign_groups(&self, sessions: &Sessions) -> HashSet<String> {
+    fn foreign_groups(&self, sessions: &Sessions, former: Option<&Hold>) -> HashSet<String> {
         let holds = self.holds();
-        let groups = holds.iter().filter_map(|hold| hold.group.as_deref());
+        let groups = holds.iter().chain(former).filter_map(|hold| hold.group.as_deref());
         let foreign: HashSet<String> = groups
             .filter(|group| *group != sessions.readers)
             .map(str::to_owned)
@@ -168,7 +184,7 @@ impl Consul {
     /// Renews the sessions. Of what `holds` gives then, proves those that the server still has, and forgets the others.
     pub async fn renew_holds(&self, sessions: &Rc<Sessions>, lane: Lane, holds: impl Fn() -> Vec<Hold>) -> Result<()> {
         for _ in 0..REPEATED {
-            if !self.renew_sessions(sessions, lane).await? || self.check(sessions, &holds()).await? {
+            if !self.renew_sessions(sessions, lane, None).await? || self.check(sessions, &holds()).await? {
                 break;
             }
         }
@@ -182,6 +198,11 @@ impl Consul {
             Some(group) if *group != sessions.readers => Some(own.min(*self.groups.borrow().get(group)?)),
             _ => Some(own),
         }
+    }
+
+    /// The same, if a hold may begin with that.
+    pub fn fresh_since(&self, hold: &Hold, sessions: &Sessions) -> Option<Moment> {
+        self.leased_at(hold, sessions).filter(|at| self.is_fresh(*at))
     }
 
     /// Proves every hold whose keys are as they were when it was granted, and forgets the others. `false` if there are

@@ -8,6 +8,7 @@ use super::liveness;
 use super::process::{Consul, Hold, Trace, Write};
 use super::session::{self, Sessions};
 use super::view::View;
+use crate::backend::background::Lasting;
 use crate::backend::slots::Slot;
 use crate::backend::{Ask, Refusal, Taken};
 use crate::core::mode::Mode;
@@ -122,8 +123,10 @@ impl Consul {
         hold: &Hold,
         sessions: &Rc<Sessions>,
     ) -> Result<Option<Taken>, Refusal> {
-        let mut leased_at = self.leased_at(hold, sessions);
-        if !leased_at.is_some_and(|at| self.is_fresh(at)) {
+        let mut leased_at = self.fresh_since(hold, sessions);
+        if leased_at.is_none() {
+            // Begins when this is over, or given up.
+            let _afterwards = Lasting::new(self.renew_for_the_next(sessions, hold));
             self.renew_holds(sessions, Lane::Call, || vec![hold.clone()]).await?;
             let present = trace.hold().filter(|present| present.index == hold.index);
             leased_at = present.and_then(|present| self.leased_at(&present, sessions));
