@@ -252,3 +252,26 @@ test("a waiter takes over the connection that is being opened for one who gave u
     await next
     await mutex.close()
 })
+
+test("after a wait that a login has left too little time, the next opens a connection for the one behind it too", async (t) => {
+    const server = await postgres(t)
+    const proxy = await startProxy(server, t)
+    const holder = await opened(t, server.url("foo"))
+    const mutex = await opened(t, server.url("foo", { connect_timeout: 60, ttl: 60 }, proxy.port))
+    await holder.acquire()
+    proxy.delay(100)
+    const loginsOfOneWait = async () => {
+        const [ before, stop ] = [ proxy.accepted, new AbortController() ]
+        const given = assert.rejects(mutex.lock({ signal: stop.signal }))
+        await waitFor(async () => (await pids(server, false)).length === 1, { what: "it to wait" })
+        stop.abort()
+        await given
+        await waitFor(async () => (await pids(server, false)).length === 0, { what: "it to leave" })
+        return proxy.accepted - before
+    }
+    await loginsOfOneWait()
+    await waitFor(async () => await loginsOfOneWait() === 2, { what: "two logins for one wait" })
+    await holder.close()
+    await mutex.close()
+    await noLeftovers(server)
+})

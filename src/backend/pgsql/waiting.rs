@@ -65,6 +65,8 @@ pub struct Waiting {
     idle: RefCell<Vec<(Instant, Rc<Session>)>>,
     /// One for each session that is being opened.
     takers: RefCell<Vec<Weak<RefCell<Taker>>>>,
+    /// Whether the last wait that failed had spent most of its time on a login.
+    was_late: Cell<bool>,
     is_watching: Cell<bool>,
     /// Each claim that was granted after a wait has a clone.
     granted: Rc<()>,
@@ -81,6 +83,7 @@ impl Waiting {
             thefts: Arc::new(Semaphore::new(slots.saturating_mul(HELD).min(Semaphore::MAX_PERMITS))),
             idle: RefCell::default(),
             takers: RefCell::default(),
+            was_late: Cell::new(false),
             is_watching: Cell::new(false),
             granted: Rc::default(),
         })
@@ -145,11 +148,13 @@ impl Waiting {
     /// at the server.
     pub async fn wait(self: &Rc<Self>, claim: &Rc<Claim>, slot: Rc<Slot>, was_tried: bool) -> Result<(), Refusal> {
         claim.enters(State::Waiting);
+        let begun = Instant::now();
         let session = tokio::select! {
             biased;
             error = claim.ending() => return Err(error.into()),
             session = self.ready(claim.key, slot.clone()) => session?,
         };
+        let login = begun.elapsed();
         if was_tried {
             session.contended.set(Some((claim.key, TAKEN_FOR_GRANTED)));
         }
@@ -170,6 +175,8 @@ impl Waiting {
             }
             Ok(()) => Err(session.lost().into()),
             Err(refusal) => {
+                self.was_late
+                    .set(claim.state() == State::Ending && begun.elapsed() < 2 * login);
                 // The lock may have been granted before that.
                 session.cut(match &refusal {
                     Refusal::Away(error) | Refusal::Failed(error) => error.clone(),
@@ -184,6 +191,13 @@ impl Waiting {
     /// login would open one after the other, and none would ever reach the server's queue.
     async fn ready(self: &Rc<Self>, key: Key, slot: Rc<Slot>) -> Result<Rc<Session>> {
         let (tell, told) = oneshot::channel();
+        // A wait that is given up costs its session. In a backlog each would be late for that reason, unless one finds a session open.
+        if self.was_late.take()
+            && self.idle.borrow().is_empty()
+            && let Ok(slot) = self.slots.clone().try_acquire_owned()
+        {
+            tokio::task::spawn_local(self.clone().prepare(key, Rc::new(slot), oneshot::channel().0));
+        }
         match self.unwanted() {
             Some(taker) => drop(taker.replace(tell)),
             None => Lasting::new(self.clone().prepare(key, slot, tell)).await,
