@@ -107,3 +107,18 @@ test("all readers are told at once when the session behind them ends, whoever ma
     // It is free.
     await (await (await opened(t, server.url("behind"))).lock()).release()
 })
+
+test("a release that is repeated until its session is found to have ended says that the hold was lost", async (t) => {
+    const server = await consul(t, { params: { ttl: 60, connect_timeout: 120 } })
+    let isCut = false, cuts = 0
+    const port = await startFront(t, server, () => {}, (body, url) => isCut && (body + url).includes("/released/") ? (cuts++, false) : undefined)
+    const [ released, witness ] = await Promise.all([ "released", "witness" ].map(async (id) => (await opened(t, server.url(id, {}, port))).lock()))
+    isCut = true
+    const failed = assert.rejects(released.release(), { code: "ERR_LOCK_LOST" })
+    await waitFor(() => cuts > 4, { what: "the release to be repeated" })
+    for (const { ID } of await server.admin.sessions())
+        await server.admin.destroy(ID)
+    await waitFor(() => witness.signal.aborted, { timeout: 60_000, what: "the process to hear of it" })
+    isCut = false
+    await failed
+})

@@ -165,8 +165,8 @@ impl From<Error> for Refusal {
 pub enum Released {
     /// The server had this ask as a holder, and no longer does.
     Freed,
-    /// The server did not have it as a holder: it was waiting, or unknown, or its hold had ended on the server's side. If the hold was stolen, the
-    /// backend has ended its [lease](Ask::lease); else an earlier release may have ended it, whose answer was lost.
+    /// The server did not have it as a holder: it was waiting, or unknown, or its hold had ended on the server's side. If a thief or the end of
+    /// a session explains that, the backend has ended its [lease](Ask::lease); else an earlier release may have ended it, whose answer was lost.
     NotHeld,
 }
 

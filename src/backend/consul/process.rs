@@ -176,11 +176,16 @@ impl Consul {
         // Until they are destroyed, they lock these keys, and what was sent under them can make more.
         self.slots.spoil_all();
         let may_hold = !self.traces.borrow().is_empty();
-        for hold in self.traces.borrow().values().filter_map(|trace| trace.hold.take()) {
+        for trace in self.traces.borrow().values() {
             // Whoever has not been told of the grant asks again.
-            if hold.ask.stage.get() == Stage::Held {
-                self.lose(&hold.ask, why);
+            let Some(hold) = trace.hold.take().filter(|hold| hold.ask.stage.get() == Stage::Held) else {
+                continue;
+            };
+            if trace.leaving.get() {
+                // Its release finds nothing, and must not take that for its own work.
+                hold.ask.lease.end();
             }
+            self.lose(&hold.ask, why);
         }
         self.upset.notify_waiters();
         // Where only one of them ended, the others must not go on locking keys.

@@ -53,6 +53,10 @@ impl Etcd {
     }
 
     pub fn lose(&self, hold: &Hold, why: &str) {
+        if hold.is_leaving {
+            // Its release finds nothing, and must not take that for its own work.
+            hold.ask.lease.end();
+        }
         let why = format!("{why} (etcd at {})", self.link.peer());
         self.context.lose(&hold.ask, &why, None);
     }

@@ -147,3 +147,25 @@ fn a_release_that_is_repeated_succeeds_though_the_server_has_forgotten_the_grant
         closed_in_time([a]).await;
     });
 }
+
+#[test]
+fn a_session_that_ends_between_two_tries_of_a_release_ends_belief_in_the_hold() {
+    run(async {
+        let mut etcd = start();
+        let a = process(&etcd.server(TTL), "a").await;
+        let held = a.ask("x", Mode::Exclusive, Attempt::Wait);
+        a.take(&held).await;
+        etcd.child.kill().unwrap();
+        etcd.child.wait().unwrap();
+        assert!(a.backend.release(held.clone()).await.is_err());
+        std::fs::remove_dir_all(&etcd.folder).unwrap();
+        etcd.restart();
+        let deadline = Instant::now() + LIMIT;
+        while a.backend.renew(vec![held.clone()]).await.is_err() {
+            assert!(Instant::now() < deadline);
+            sleep(Duration::from_millis(20)).await;
+        }
+        assert_eq!(a.backend.release(held.clone()).await.unwrap(), Released::NotHeld);
+        assert!(!held.lease.is_believed(clock::now()));
+    });
+}
