@@ -29,7 +29,7 @@ pub(super) fn is_cut_password(scheme: Scheme, authority: &str, behind: &str) -> 
     };
     let host = authority.rsplit([']', '@']).next().unwrap_or_default();
     if let Some((userinfo, _)) = authority.rsplit_once('@') {
-        return userinfo.contains(':') && !host.contains(':') && after.contains('/');
+        return userinfo.contains(':') && !host.trim_end_matches(':').contains(':') && after.contains('/');
     }
     // What stands in the place of the user for Redis and Consul.
     let is_placeholder = authority.split(':').next() == Some("x");

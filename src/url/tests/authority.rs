@@ -159,6 +159,7 @@ fn a_password_with_a_question_mark_is_not_taken_for_parameters() {
         "/a?b&hunter2&",
         "12/a?hunter2=b",
         "p@ss/a?hunter2=",
+        "p@ss:/hunter2?=",
     ] {
         let error = refusal(&format!("rpm+etcd://u:{password}@h/id"));
         assert!(error.message.contains("percent-encoded"), "{password}: {error}");
