@@ -9,6 +9,7 @@ use super::lock_file;
 use super::machine;
 use crate::core::ids::OwnerId;
 use crate::core::lease::Leases;
+use crate::core::spread::BuildSpread;
 use crate::core::time::Moment;
 use crate::runtime::{Call, EnvId, Notice, Runtime, Sink};
 use parking_lot::{Mutex, RwLock};
@@ -29,7 +30,7 @@ pub struct Environment {
     os_thread: usize,
 }
 
-static ENVIRONMENTS: LazyLock<RwLock<HashMap<EnvId, Arc<Environment>>>> = LazyLock::new(RwLock::default);
+static ENVIRONMENTS: LazyLock<RwLock<HashMap<EnvId, Arc<Environment>, BuildSpread>>> = LazyLock::new(RwLock::default);
 static HOST: OnceLock<String> = OnceLock::new();
 static RUNTIME: OnceLock<Runtime> = OnceLock::new();
 

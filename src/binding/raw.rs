@@ -171,18 +171,11 @@ impl Js {
     /// # Safety
     /// The array's elements are of type `T`, and no other slice of the same memory is in use.
     pub unsafe fn slice<'a, T>(self, value: Value) -> &'a mut [T] {
-        let (mut kind, mut length, mut data) = (0, 0, ptr::null_mut());
-        let (mut buffer, mut offset) = (ptr::null_mut(), 0);
+        let (mut length, mut data) = (0, ptr::null_mut());
+        // What is not asked for is not looked up.
+        let (kind, buffer, offset) = (ptr::null_mut(), ptr::null_mut(), ptr::null_mut());
         unsafe {
-            let status = sys::napi_get_typedarray_info(
-                self.env,
-                value,
-                &mut kind,
-                &mut length,
-                &mut data,
-                &mut buffer,
-                &mut offset,
-            );
+            let status = sys::napi_get_typedarray_info(self.env, value, kind, &mut length, &mut data, buffer, offset);
             if status != sys::Status::napi_ok || data.is_null() {
                 return &mut [];
             }

@@ -1,5 +1,6 @@
 //! The lease rule: a holder stops believing in its hold before the server can give it to another.
 
+use super::spread::BuildSpread;
 use super::time::Moment;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -145,7 +146,7 @@ impl Lease {
 ///
 /// A lease that is over says the same as one that is missing. So nobody has to remove it, however its hold has ended: it makes room for later ones.
 #[derive(Debug, Default)]
-pub struct Leases(HashMap<u32, Lease>);
+pub struct Leases(HashMap<u32, Lease, BuildSpread>);
 
 impl Leases {
     /// Keeps the lease of a hold that was granted.

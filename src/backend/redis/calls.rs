@@ -1,7 +1,7 @@
 //! What the scripts are told: one place for both ways to the server, this backend's connections and the express lane.
 
 use super::info;
-use super::script::{self, Call};
+use super::script::{self, Call, Script};
 use crate::backend::{Ask, Identity};
 use crate::clock;
 use crate::url::Server;
@@ -35,67 +35,61 @@ impl Calls {
     }
 
     fn ask(&self, ask: &Ask, attempt: &str, channel: Option<&str>) -> Call {
-        let arguments = vec![
-            ask.owner.0.to_string(),
-            info::letter(ask.mode).to_owned(),
-            attempt.to_owned(),
-            fenced(ask),
-            self.ttl.clone(),
-            channel.unwrap_or("-").to_owned(),
-            info::write(ask, &self.identity),
-        ];
-        script::ACQUIRE.call(&ask.id, arguments)
+        let (mode, channel) = (info::letter(ask.mode), channel.unwrap_or("-"));
+        let info = info::write(ask, &self.identity);
+        let arguments = [&*ask.owner.0, mode, attempt, fenced(ask), &self.ttl, channel, &info];
+        script::ACQUIRE.call(&ask.id, &arguments)
     }
 
     /// Takes the lock from whoever has it.
     pub fn steal(&self, ask: &Ask) -> Call {
-        script::STEAL.call(&ask.id, self.insist(ask))
+        self.insist(&script::STEAL, ask)
     }
 
-    /// The arguments of a call that takes the lock exclusively and at once.
-    fn insist(&self, ask: &Ask) -> Vec<String> {
+    /// A call that takes the lock exclusively and at once.
+    fn insist(&self, script: &'static Script, ask: &Ask) -> Call {
         let info = info::write(ask, &self.identity);
-        vec![ask.owner.0.to_string(), fenced(ask), self.ttl.clone(), info]
+        script.call(&ask.id, &[&ask.owner.0, fenced(ask), &self.ttl, &info])
     }
 
     /// Takes the lock if that is the simplest case, else does nothing.
     pub fn acquire_simply(&self, ask: &Ask) -> Call {
-        script::EXPRESS_ACQUIRE.call(&ask.id, self.insist(ask))
+        self.insist(&script::EXPRESS_ACQUIRE, ask)
     }
 
     /// Releases the lock if that is the simplest case, else does nothing.
     pub fn release_simply(&self, ask: &Ask) -> Call {
-        script::EXPRESS_RELEASE.call(&ask.id, vec![held_by(ask)])
+        script::EXPRESS_RELEASE.call(&ask.id, &[&held_by(ask)])
     }
 
     pub fn release(&self, ask: &Ask) -> Call {
         let knows = !ask.lease.is_believed(clock::now());
         let note = if knows { "DEL" } else { "EXISTS" };
-        script::RELEASE.call(&ask.id, vec![ask.owner.0.to_string(), note.to_owned()])
+        script::RELEASE.call(&ask.id, &[&ask.owner.0, note])
     }
 
     /// Renews the holds and places of `asks`, which are for the same lock.
     pub fn renew(&self, asks: &[Rc<Ask>]) -> Call {
-        let owners = asks.iter().map(|ask| ask.owner.0.to_string());
-        script::RENEW.call(&asks[0].id, once(self.ttl.clone()).chain(owners).collect())
+        let owners = asks.iter().map(|ask| &*ask.owner.0);
+        script::RENEW.call(&asks[0].id, &Vec::from_iter(once(&*self.ttl).chain(owners)))
     }
 
     /// Renews an exclusive hold if it is there, else does nothing.
     pub fn renew_simply(&self, ask: &Ask) -> Call {
-        script::EXPRESS_RENEW.call(&ask.id, vec![held_by(ask), self.ttl.clone()])
+        script::EXPRESS_RENEW.call(&ask.id, &[&held_by(ask), &self.ttl])
     }
 
     pub fn query(&self, id: &str) -> Call {
-        script::QUERY.call(id, Vec::new())
+        script::QUERY.call(id, &[])
     }
 }
 
 /// How the main key begins while this is its exclusive holder.
 fn held_by(ask: &Ask) -> String {
-    format!("ipc-mutex:x {} ", ask.owner.0)
+    ["ipc-mutex:x ", &ask.owner.0, " "].concat()
 }
 
 /// Whether a token is wanted, as the scripts want it.
-fn fenced(ask: &Ask) -> String {
-    u8::from(ask.fenced).to_string()
+fn fenced(ask: &Ask) -> &'static str {
+    if ask.fenced { "1" } else { "0" }
 }

@@ -59,9 +59,9 @@ impl Express {
         let Some(length) = frame::length(&self.came[self.read..])? else {
             return Ok(None);
         };
-        let value = redis::parse_redis_value(&self.came[self.read..self.read + length]);
+        let value = frame::value(&self.came[self.read..self.read + length]);
         self.read += length;
-        value.map(Some).map_err(|_| Garbled)
+        value.map(Some)
     }
 
     /// Something that nobody asked for: keeps what waiters want to know.
@@ -123,19 +123,19 @@ impl Wire for Express {
     }
 
     fn ask(&mut self, ask: &Ask, may_queue: bool, out: &mut Vec<u8>) {
-        let command = if may_queue {
-            self.calls.join(ask, &self.channel).command(false)
+        let (call, whole) = if may_queue {
+            (self.calls.join(ask, &self.channel), false)
         } else if ask.attempt == Attempt::Try {
-            self.calls.acquire(ask, None).command(false)
+            (self.calls.acquire(ask, None), false)
         } else {
-            self.calls.acquire_simply(ask).command(take(&mut self.lacks_acquire))
+            (self.calls.acquire_simply(ask), take(&mut self.lacks_acquire))
         };
-        command.write_packed_command(out);
+        call.command(whole).write_packed_command(out);
     }
 
     fn release(&mut self, ask: &Ask, out: &mut Vec<u8>) {
-        let release = self.calls.release_simply(ask).command(take(&mut self.lacks_release));
-        release.write_packed_command(out);
+        let call = self.calls.release_simply(ask);
+        call.command(take(&mut self.lacks_release)).write_packed_command(out);
     }
 
     fn hand_over(&mut self, ask: &Ask, out: &mut Vec<u8>) {

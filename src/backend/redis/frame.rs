@@ -1,6 +1,7 @@
 //! Where one answer ends and the next begins in what came from the server (RESP, versions 2 and 3).
 
 use crate::backend::express::Garbled;
+use redis::Value;
 
 /// No script of ours answers with that much. What is longer is not an answer to us, whatever it claims.
 const LONGEST: usize = 1 << 16;
@@ -26,6 +27,16 @@ pub(super) fn length(bytes: &[u8]) -> Result<Option<usize>, Garbled> {
         }
     }
     Ok(Some(at).filter(|end| *end <= bytes.len()))
+}
+
+/// What a whole answer says. Those of an uncontended lock skip the parser, which takes microseconds to set up.
+pub(super) fn value(answer: &[u8]) -> Result<Value, Garbled> {
+    match answer {
+        b":1\r\n" => Ok(Value::Int(1)),
+        b"$1\r\n-\r\n" => Ok(Value::BulkString(b"-".to_vec())),
+        [b'$', b'1', b'6', b'\r', b'\n', token @ .., b'\r', b'\n'] => Ok(Value::BulkString(token.to_vec())),
+        _ => redis::parse_redis_value(answer).map_err(|_| Garbled),
+    }
 }
 
 /// The number that stands there; `None` for -1, which stands for nothing.
@@ -62,6 +73,23 @@ mod tests {
             }
             let followed = [answer, b"+more\r\n"].concat();
             assert_eq!(length(&followed), Ok(Some(answer.len())));
+        }
+    }
+
+    #[test]
+    fn answers_that_skip_the_parser_say_what_it_would() {
+        for answer in [
+            ":1\r\n",
+            ":10\r\n",
+            "$1\r\n-\r\n",
+            "$16\r\n1700000000000001\r\n",
+            "$16\r\n1700000000000001ab",
+        ] {
+            assert_eq!(
+                value(answer.as_bytes()).ok(),
+                redis::parse_redis_value(answer.as_bytes()).ok(),
+                "{answer:?}"
+            );
         }
     }
 

@@ -270,7 +270,7 @@ impl Link {
         let _turn = live.turns.acquire().await;
         let mut pipeline = redis::pipe();
         for call in calls {
-            pipeline.add_command(call.command(is_whole(call)));
+            pipeline.add_command(call.command(is_whole(call)).into_owned());
         }
         let sent = clock::now();
         let mut connection = live.connection.clone();

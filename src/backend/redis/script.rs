@@ -1,12 +1,13 @@
 //! The scripts, how they are called, and the names of their keys.
 
-use redis::Cmd;
+use redis::{Arg, Cmd, RedisWrite};
+use std::borrow::Cow;
 use std::sync::LazyLock;
 
 /// One script: the state that all of them share, then its own steps.
 pub(super) struct Script {
-    /// How many of a lock's keys it needs, the first ones.
-    keys: usize,
+    /// Which keys it needs beside the main key.
+    beside: &'static [&'static str],
     text: &'static str,
     /// The hexadecimal SHA-1 by which the server knows it.
     digest: String,
@@ -14,10 +15,10 @@ pub(super) struct Script {
 
 macro_rules! script {
     ($name:literal) => {
-        script!(KEYS, "words.lua", "state.lua", "legacy.lua", "queue.lua", $name)
+        script!(&BESIDE, "words.lua", "state.lua", "legacy.lua", "queue.lua", $name)
     };
-    ($keys:expr, $($part:literal),+) => {
-        LazyLock::new(|| Script::new($keys, concat!($(include_str!(concat!("lua/", $part)), "\n"),+)))
+    ($beside:expr, $($part:literal),+) => {
+        LazyLock::new(|| Script::new($beside, concat!($(include_str!(concat!("lua/", $part)), "\n"),+)))
     };
 }
 
@@ -26,33 +27,34 @@ pub(super) static ACQUIRE: LazyLock<Script> = script!("acquire.lua");
 pub(super) static RELEASE: LazyLock<Script> = script!("release.lua");
 pub(super) static RENEW: LazyLock<Script> = script!("renew.lua");
 pub(super) static STEAL: LazyLock<Script> = script!("steal.lua");
-pub(super) static QUERY: LazyLock<Script> = script!(KEYS, "words.lua", "state.lua", "query.lua");
-pub(super) static EXPRESS_ACQUIRE: LazyLock<Script> = script!(3, "words.lua", "express_acquire.lua");
-pub(super) static EXPRESS_RELEASE: LazyLock<Script> = script!(4, "express_release.lua");
-pub(super) static EXPRESS_RENEW: LazyLock<Script> = script!(1, "express_renew.lua");
+pub(super) static QUERY: LazyLock<Script> = script!(&BESIDE, "words.lua", "state.lua", "query.lua");
+pub(super) static EXPRESS_ACQUIRE: LazyLock<Script> = script!(&["queue", "token"], "words.lua", "express_acquire.lua");
+pub(super) static EXPRESS_RELEASE: LazyLock<Script> = script!(&["queue", "turns"], "express_release.lua");
+pub(super) static EXPRESS_RENEW: LazyLock<Script> = script!(&[], "express_renew.lua");
 
 impl Script {
-    fn new(keys: usize, text: &'static str) -> Self {
+    fn new(beside: &'static [&'static str], text: &'static str) -> Self {
         let digest = redis::Script::new(text).get_hash().to_owned();
-        Self { keys, text, digest }
+        Self { beside, text, digest }
     }
 
     /// A call for the lock `id`.
-    pub fn call(&'static self, id: &str, arguments: Vec<String>) -> Call {
-        let keys = keys(id, self.keys);
-        Call {
-            script: self,
-            keys,
-            arguments,
-        }
+    pub fn call(&'static self, id: &str, arguments: &[&str]) -> Call {
+        let keys = 1 + self.beside.len();
+        let bytes = (keys + 2) * KEY_ROOM + keys * id.len() + arguments.iter().map(|word| word.len()).sum::<usize>();
+        let mut command = Cmd::with_capacity(3 + keys + arguments.len(), bytes);
+        command.arg("EVALSHA").arg(&self.digest).arg(keys);
+        write_keys(id, self.beside, &mut command);
+        command.arg(arguments);
+        Call { script: self, command }
     }
 }
 
 /// A call of one script for one lock.
 pub(super) struct Call {
     script: &'static Script,
-    keys: Vec<String>,
-    arguments: Vec<String>,
+    /// By the script's digest.
+    command: Cmd,
 }
 
 impl Call {
@@ -62,25 +64,25 @@ impl Call {
 
     /// By the script's digest, which is all that goes over the wire once the server knows it; or `whole`, with its text, which the server keeps
     /// from then on.
-    pub fn command(&self, whole: bool) -> Cmd {
-        let (name, script) = match whole {
-            true => ("EVAL", self.script.text),
-            false => ("EVALSHA", self.digest()),
-        };
-        let mut command = redis::cmd(name);
-        command
-            .arg(script)
-            .arg(self.keys.len())
-            .arg(&self.keys)
-            .arg(&self.arguments);
-        command
+    pub fn command(&self, whole: bool) -> Cow<'_, Cmd> {
+        if !whole {
+            return Cow::Borrowed(&self.command);
+        }
+        let mut command = redis::cmd("EVAL");
+        command.arg(self.script.text);
+        for word in self.command.args_iter().skip(2) {
+            if let Arg::Simple(bytes) = word {
+                command.write_arg(bytes);
+            }
+        }
+        Cow::Owned(command)
     }
 }
 
+/// Enough bytes for what a key has besides the id.
+const KEY_ROOM: usize = 32;
 /// What stands beside the main key, in the order of `words.lua`.
 const BESIDE: [&str; 6] = ["queue", "token", "turns", "beats", "readers", "info"];
-/// How many keys a lock has.
-const KEYS: usize = 1 + BESIDE.len();
 
 /// What the main key ends with.
 const MAIN: &str = "/lock.IPC-Mutex-rpm";
@@ -98,22 +100,29 @@ pub(super) fn lock_of(key: &str) -> Option<&str> {
     main.strip_suffix(MAIN).filter(|id| !id.is_empty() && !id.contains('/'))
 }
 
-/// The main key of a lock and those beside it, `count` in all, in one slot of a Redis Cluster. That is decided by what stands between the first
+/// Adds the main key of a lock and those `beside` it, all in one slot of a Redis Cluster. That is decided by what stands between the first
 /// braces of a key, else by all of it: the others have the main key in braces, or begin with it where it has braces of its own.
-fn keys(id: &str, count: usize) -> Vec<String> {
-    let main = format!("{id}{MAIN}");
-    let tag = match main.split_once('{').and_then(|(_, rest)| rest.split_once('}')) {
-        Some((inside, _)) if !inside.is_empty() => main.clone(),
-        _ => format!("{{{main}}}"),
+fn write_keys(id: &str, beside: &[&str], command: &mut Cmd) {
+    let braces = id.split_once('{').and_then(|(_, rest)| rest.split_once('}'));
+    let (open, close) = match braces {
+        Some((inside, _)) if !inside.is_empty() => ("", ":"),
+        _ => ("{", "}:"),
     };
-    let mut keys = vec![main];
-    keys.extend(BESIDE.iter().take(count - 1).map(|part| format!("{tag}:{part}")));
-    keys
+    let mut key = String::with_capacity(id.len() + KEY_ROOM);
+    key.extend([open, id, MAIN]);
+    command.arg(&key[open.len()..]);
+    key.push_str(close);
+    let tag = key.len();
+    for part in beside {
+        key.truncate(tag);
+        key.push_str(part);
+        command.arg(&key);
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{keys, lock_of};
+    use super::{lock_of, write_keys};
 
     #[test]
     fn an_id_with_braces_decides_the_slot_of_all_keys() {
@@ -126,7 +135,12 @@ mod tests {
             let main = format!("{id}/lock.IPC-Mutex-rpm");
             assert_eq!(lock_of(&main), Some(id));
             assert_eq!(lock_of(beside), Some(id));
-            assert_eq!(keys(id, 2), [main, beside.to_owned()]);
+            let mut keys = redis::Cmd::new();
+            write_keys(id, &["queue"], &mut keys);
+            assert!(
+                keys.args_iter().eq(redis::cmd(&main).arg(beside).args_iter()),
+                "{keys:?}"
+            );
         }
     }
 

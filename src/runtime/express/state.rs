@@ -6,6 +6,7 @@ use super::{Adoption, Express, Late};
 use crate::backend::{Ask, Owner};
 use crate::clock;
 use crate::core::lease::Terms;
+use crate::core::spread::BuildSpread;
 use crate::core::time::Moment;
 use crate::runtime::commands::{Call, Command, MutexId};
 use crate::runtime::keeper;
@@ -63,9 +64,9 @@ pub struct State {
     /// Who waits at the server, by the name that it calls them.
     pub waiting: HashMap<Owner, Call>,
     numbers: HashMap<Server, u32>,
-    pub lanes: HashMap<u32, Lane>,
-    pub seats: HashMap<MutexId, Seat>,
-    pub lines: HashMap<u32, Line>,
+    pub lanes: HashMap<u32, Lane, BuildSpread>,
+    pub seats: HashMap<MutexId, Seat, BuildSpread>,
+    pub lines: HashMap<u32, Line, BuildSpread>,
     last_number: u32,
     pub last_owner: u64,
 }

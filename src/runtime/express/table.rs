@@ -12,6 +12,7 @@
 //! At most one request of a lock is in the lane, and only while the runtime has none of that lock. Every request leaves exactly
 //! once, by `over` or by `adopt`, and is answered by whoever has it then.
 
+use crate::core::spread::BuildSpread;
 use crate::core::time::Moment;
 use crate::runtime::commands::Call;
 use std::collections::HashMap;
@@ -72,14 +73,14 @@ struct Lock {
 #[derive(Debug)]
 pub struct Table<L> {
     locks: HashMap<Key, Lock>,
-    entries: HashMap<Call, Entry<L>>,
+    entries: HashMap<Call, Entry<L>, BuildSpread>,
 }
 
 impl<L> Default for Table<L> {
     fn default() -> Self {
         Self {
             locks: HashMap::new(),
-            entries: HashMap::new(),
+            entries: HashMap::default(),
         }
     }
 }

@@ -16,7 +16,7 @@ local function wait ()
         call('ZADD', QUEUE, text(last_ticket() + 1), owner)
     end
     keep_waiting(owner, queued or 0, ttl)
-    call('HSET', INFO, owner, table.concat({ mode, fenced, ttl, channel, text(micros), info }, ' '))
+    call('HSET', INFO, owner, table.concat({ mode, fenced, ttl, channel, micros, info }, ' '))
     keep(tonumber(ttl), QUEUE, BEATS, INFO)
 end
 
@@ -43,4 +43,4 @@ if not answer then
     end
     answer = place(owner)
 end
-return { text(micros), answer }
+return { micros, answer }

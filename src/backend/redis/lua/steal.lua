@@ -21,4 +21,4 @@ if not answer then
         call('PUBLISH', 'IPC-Mutex-rpm:ipc-mutex:' .. string.match(loser, '^[^-]*'), loser .. ' stolen')
     end
 end
-return { text(micros), answer }
+return { micros, answer }

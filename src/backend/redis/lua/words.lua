@@ -29,11 +29,11 @@ local function text (number)
     return string.format('%.0f', number)
 end
 
--- Microseconds on the server's clock.
+-- Microseconds on the server's clock, as digits: to format so large a number takes longer than a command.
 local micros
 local function read_clock ()
     local clock = call('TIME')
-    micros = clock[1] * 1000000 + clock[2]
+    micros = clock[1] .. string.sub('00000', #clock[2]) .. clock[2]
 end
 
 -- The next token: larger than all before it, also than those of a counter that was lost, since the server's clock is ahead of them, and than
@@ -44,8 +44,11 @@ local function mint (fenced)
     elseif not micros then
         read_clock()
     end
-    local last = tonumber(call('GET', COUNTER) or '0') or 0
-    local token = text(math.max(last + 1, micros))
+    local last = call('SET', COUNTER, micros, 'PX', REMEMBER, 'GET')
+    if not last or #last == #micros and last < micros then
+        return micros
+    end
+    local token = text(math.max((tonumber(last) or 0) + 1, tonumber(micros)))
     call('SET', COUNTER, token, 'PX', REMEMBER)
     return token
 end

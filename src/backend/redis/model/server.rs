@@ -108,6 +108,11 @@ impl Server {
                 }
                 is_new.then(|| "OK".into()).into()
             }
+            ("SET", [_, text, px, _, get]) if (&**px, &**get) == ("PX", "GET") => {
+                let before = self.get(key).cloned();
+                self.set(key, text, number(4));
+                before.into()
+            }
             ("DEL", keys) => {
                 let there: Vec<_> = keys.iter().filter(|key| self.data(key).is_some()).cloned().collect();
                 there.iter().for_each(|key| drop(self.keys.remove(key)));
