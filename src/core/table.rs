@@ -183,12 +183,9 @@ impl<T> Table<T> {
 
     /// Everybody at lock `id`, in order.
     pub fn snapshot(&self, id: &str) -> Snapshot<'_, T> {
-        match self.locks.find(id) {
-            Some(lock) => self.snapshot_at(LockKey(lock)),
-            None => Snapshot {
-                held: Vec::new(),
-                pending: Vec::new(),
-            },
+        Snapshot {
+            held: self.holders(id).collect(),
+            pending: self.waiters(id).collect(),
         }
     }
 
@@ -196,6 +193,12 @@ impl<T> Table<T> {
     pub fn holders(&self, id: &str) -> impl Iterator<Item = Seen<'_, T>> {
         let lock = self.locks.find(id).and_then(|lock| self.locks.get(lock));
         self.seen(lock.map(|lock| lock.holders).unwrap_or_default())
+    }
+
+    /// Its waiters, in their order.
+    pub fn waiters(&self, id: &str) -> impl Iterator<Item = Seen<'_, T>> {
+        let lock = self.locks.find(id).and_then(|lock| self.locks.get(lock));
+        self.seen(lock.map(|lock| lock.waiters).unwrap_or_default())
     }
 
     /// [`Table::snapshot`] of a pinned lock.

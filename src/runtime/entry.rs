@@ -42,12 +42,12 @@ pub struct Entry {
     pub sink: Arc<dyn Sink>,
     pub identity: Arc<Identity>,
     pub express: Weak<Express>,
-    gate: RefCell<Table<Rc<Request>>>,
+    pub gate: RefCell<Table<Rc<Request>>>,
     /// Every request that asks or holds, by the owner that the server knows it by.
     pub active: RefCell<HashMap<Owner, Rc<Request>>>,
     /// Those of them that steal, by lock: they have no place in the gate.
     pub thieves: RefCell<HashMap<Arc<str>, Vec<Rc<Request>>>>,
-    requests: Requests,
+    pub requests: Requests,
     pub leftovers: Leftovers,
     pub probes: Probes,
     pub lists: Lists,
@@ -114,7 +114,7 @@ impl Entry {
     }
 
     pub fn notify(&self, request: &Request, notice: Notice) {
-        self.sink.notify(request.call, notice);
+        self.sink.notify(request.call.get(), notice);
     }
 
     /// Takes the request's place in the gate, now, and asks the server when its turn has come. Returns whether it waits or
@@ -147,7 +147,7 @@ impl Entry {
     }
 
     fn at_the_gate(&self, request: &Rc<Request>, attempt: Attempt) -> Outcome {
-        let (id, owner, mode) = (&request.ask.id, OwnerId(request.call.env), request.ask.mode);
+        let (id, owner, mode) = (&request.ask.id, OwnerId(request.call.get().env), request.ask.mode);
         let outcome = self
             .gate
             .borrow_mut()
@@ -204,6 +204,7 @@ impl Entry {
             return; // It comes from the express lane, and holds.
         }
         request.phase.set(Phase::Asking);
+        request.entered.set(Instant::now());
         tokio::task::spawn_local(asking::ask(self.clone(), request));
     }
 
@@ -290,7 +291,7 @@ impl Entry {
     pub fn forget(&self, request: &Request) {
         self.active.borrow_mut().remove(&request.ask.owner);
         self.forget_thief(request);
-        self.requests.borrow_mut().remove(&request.call);
+        self.requests.borrow_mut().remove(&request.call.get());
     }
 
     /// Tries again to clear away what withdrawn requests have left, and resolves when nothing is.
@@ -321,7 +322,7 @@ impl Entry {
     pub fn leave_gate(self: &Rc<Self>, request: &Request) {
         let Some(ticket) = request.ticket.take() else { return };
         let mut next = Vec::new();
-        let owner = OwnerId(request.call.env);
+        let owner = OwnerId(request.call.get().env);
         let mut gate = self.gate.borrow_mut();
         if gate.release(ticket, owner, &mut next).is_err() {
             gate.cancel(ticket, owner, &mut next);
@@ -349,8 +350,7 @@ impl Entry {
     /// The requests that wait for lock `id` inside this process, in their order.
     pub fn waiting_inside(&self, id: &str) -> Vec<Rc<Request>> {
         let gate = self.gate.borrow();
-        let waiting = gate.snapshot(id).pending;
-        waiting.into_iter().map(|entry| entry.tag.clone()).collect()
+        gate.waiters(id).map(|entry| entry.tag.clone()).collect()
     }
 
     /// Whether the connection is gone, and there is somebody who needs one.

@@ -24,6 +24,7 @@ mod renewing;
 mod request;
 mod showing;
 mod stealing;
+mod succession;
 #[cfg(test)]
 mod tests;
 mod trying;

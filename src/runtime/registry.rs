@@ -176,7 +176,7 @@ impl Registry {
         let entry = &open.entry;
         let (stage, sent) = (adoption.stage, adoption.sent);
         let request = Rc::new(Request::adopted(adoption, entry.server.options.connect_timeout));
-        self.requests.borrow_mut().insert(request.call, request.clone());
+        self.requests.borrow_mut().insert(request.call.get(), request.clone());
         entry.adopt(&request, stage, sent);
         if open.closing.get() {
             leaving::withdraw(entry, &request);
@@ -198,7 +198,7 @@ impl Registry {
 
     fn find(&self, call: Call) -> Option<(Rc<Request>, Rc<Entry>)> {
         let request = self.requests.borrow().get(&call)?.clone();
-        let entry = self.mutexes.borrow().get(&request.mutex)?.entry.clone();
+        let entry = self.mutexes.borrow().get(&request.mutex.get())?.entry.clone();
         Some((request, entry))
     }
 
@@ -225,6 +225,7 @@ impl Registry {
             return self.sink.notify(answer, Notice::Done);
         };
         let trouble = entry.trouble_of(&request);
+        let request = entry.hand_on(request);
         leaving::withdraw(&entry, &request);
         let sink = self.sink.clone();
         tokio::task::spawn_local(async move {
@@ -260,7 +261,7 @@ impl Registry {
         let is_there = |open: &Rc<Open>| Rc::ptr_eq(&open.entry, entry);
         let asked = requests
             .values()
-            .filter(|request| mutexes.get(&request.mutex).is_some_and(is_there));
+            .filter(|request| mutexes.get(&request.mutex.get()).is_some_and(is_there));
         let opened = mutexes
             .values()
             .filter(|open| is_there(open))
@@ -290,7 +291,7 @@ impl Registry {
         // Also what is on its way out already: nothing may be cut off by the end of the connections.
         let mut leaving = Vec::new();
         for request in self.requests.borrow().values() {
-            if request.mutex == mutex {
+            if request.mutex.get() == mutex {
                 leaving.push(request.clone());
             }
         }

@@ -74,8 +74,11 @@ pub enum Renewal {
 }
 
 pub struct Request {
-    pub call: Call,
-    pub mutex: MutexId,
+    /// Whom it serves. That can change until it is granted, see [`super::succession`].
+    pub call: Cell<Call>,
+    pub mutex: Cell<MutexId>,
+    /// When it entered the gate; once it asks, when its turn came.
+    pub entered: Cell<Instant>,
     pub ask: Rc<Ask>,
     pub phase: Progress,
     /// The place in the gate.
@@ -110,8 +113,9 @@ pub struct Request {
 impl Request {
     pub fn new(call: Call, mutex: MutexId, ask: Ask, presence: Option<Presence>) -> Self {
         Self {
-            call,
-            mutex,
+            call: Cell::new(call),
+            mutex: Cell::new(mutex),
+            entered: Cell::new(Instant::now()),
             ask: Rc::new(ask),
             phase: Progress::new(),
             ticket: Cell::new(None),

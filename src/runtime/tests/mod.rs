@@ -4,5 +4,6 @@ mod leases;
 mod leaving;
 mod refused;
 mod stealing;
+mod succession;
 mod trying;
 mod world;

@@ -193,24 +193,33 @@ impl World {
         let entry = Rc::new(Entry::new(remote.server.clone(), server.clone(), around));
         let (events, told) = mpsc::unbounded_channel();
         tokio::task::spawn_local(keeper::run(entry.clone(), told));
-        entry.mutexes.borrow_mut().insert(MUTEX, 1);
-        let open = Open {
-            entry: entry.clone(),
-            env: 1,
-            id: "lock".into(),
-            label: None,
-            thread: 0,
-            closing: Cell::new(false),
-        };
-        registry.mutexes.borrow_mut().insert(MUTEX, Rc::new(open));
-        Self {
+        let world = Self {
             server,
             entry,
             events,
             registry,
             heard,
             next: Cell::new(1),
-        }
+        };
+        world.open(1, None);
+        world
+    }
+
+    /// One more mutex of the same lock, in the thread `env`.
+    pub fn open(&self, env: u32, label: Option<&str>) -> MutexId {
+        let mut mutexes = self.registry.mutexes.borrow_mut();
+        let mutex = MutexId(MUTEX.0 + mutexes.len() as u32);
+        self.entry.mutexes.borrow_mut().insert(mutex, env);
+        let open = Open {
+            entry: self.entry.clone(),
+            env,
+            id: "lock".into(),
+            label: label.map(Into::into),
+            thread: env - 1,
+            closing: Cell::new(false),
+        };
+        mutexes.insert(mutex, Rc::new(open));
+        mutex
     }
 
     fn call(&self) -> Call {
@@ -227,13 +236,22 @@ impl World {
     }
 
     pub fn request(&self, mode: Mode, attempt: Attempt) -> Call {
-        let call = self.call();
+        self.request_of(MUTEX, mode, attempt, true)
+    }
+
+    pub fn lock_of(&self, mutex: MutexId, fenced: bool) -> Call {
+        self.request_of(mutex, Mode::Exclusive, Attempt::Wait, fenced)
+    }
+
+    fn request_of(&self, mutex: MutexId, mode: Mode, attempt: Attempt, fenced: bool) -> Call {
+        let env = self.entry.mutexes.borrow().get(&mutex).copied().unwrap_or(1);
+        let call = Call { env, ..self.call() };
         self.registry.take(Command::Request {
-            lock: MUTEX.into(),
+            lock: mutex.into(),
             call,
             mode,
             attempt,
-            fenced: true,
+            fenced,
             presence: None,
         });
         call
