@@ -209,3 +209,21 @@ test("max_hold ends a hold as lost", async (t) => {
     const next = await opened(t, server.url("foo"))
     await (await next.lock()).release()
 })
+
+test("a token is the server's time, or one more than a counter that is ahead of that", async (t) => {
+    const server = await redis(t)
+    const mutex = await opened(t, server.url("foo"))
+    const count = (value) => server.admin.command("SET", "{foo/lock.IPC-Mutex-rpm}:token", String(value))
+    const time = async () => (await server.admin.command("TIME")).map(BigInt).reduce((seconds, micros) => seconds * 1_000_000n + micros)
+    for (const shared of [ false, true ]) {
+        const next = () => mutex.withLock({ shared }, ({ token }) => token)
+        for (const behind of [ 9, "no number", await time() ]) {
+            await count(behind)
+            const [ before, token, after ] = [ await time(), await next(), await time() ]
+            assert.ok(before <= token && token <= after, `${token} after ${behind}`)
+        }
+        const ahead = await time() + 3_600_000_000n
+        await count(ahead)
+        assert.deepEqual([ await next(), await next() ], [ ahead + 1n, ahead + 2n ])
+    }
+})
