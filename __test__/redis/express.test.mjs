@@ -252,7 +252,7 @@ test("a process with nothing to do ends, though its connection in the lane is op
     const server = await redis(t)
     const child = await startChild(t, PROGRAM, [ server.url("foo"), "idle" ])
     await child.message("ready")
-    await child.success({ timeout: 25_000 }) // less than the 30 s that a connection lasts after a use at its start
+    await child.success({ timeout: 25_000 }) // less than the 30 s after which a silent connection is closed
     await noLeftovers(server)
 })
 

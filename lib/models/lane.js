@@ -3,7 +3,7 @@
 const { connect } = require("node:net")
 const native = require("../native.js")
 const port = require("../port.js")
-const { clearTimeout, now, setImmediate, setTimeout } = require("../timing.js")
+const { now, setImmediate } = require("../timing.js")
 
 /*
  * The express lane's connections: this thread's own socket to a server, on which calls for locks that nobody else in this process
@@ -21,8 +21,8 @@ const GRANTED = 0, FENCED = 16
 /** Added to a number of answers: there is something to write. */
 const DEPARTING = 4096
 
-/** A connection that is silent from one look to the next is closed (milliseconds): it may be dead, and the next call must not find that out. */
-const IDLE = 15_000
+/** A connection that was silent for so long is closed (milliseconds): it may be dead, and the next call must not find that out. */
+const IDLE = 30_000
 /** The first and the longest pause between a connection that ended and the next (milliseconds). */
 const PAUSE = 100, LONGEST_PAUSE = 10_000
 
@@ -41,8 +41,6 @@ class Lane {
         this.socket    = undefined
         /** The addon's number of the connection; 0 while there is none. */
         this.line      = 0
-        this.timer     = undefined
-        this.wasUsed   = false
         this.pause     = PAUSE
         this.notBefore = 0
         this.flushing  = false
@@ -57,7 +55,6 @@ class Lane {
     }
 
     write (text) {
-        this.wasUsed = true
         try {
             this.socket.write(text, "latin1")
         }
@@ -109,7 +106,7 @@ class Lane {
             if (this.socket === socket)
                 this.end()
         }
-        this.endWhenIdle()
+        socket.setTimeout(IDLE, ended)
         socket.on("connect", () => {
             if (this.socket !== socket)
                 return
@@ -124,14 +121,7 @@ class Lane {
         socket.on("close", ended)
     }
 
-    /** The socket's own timeout would be set anew with each read and write, which costs 2 % of an uncontended lock. */
-    endWhenIdle () {
-        this.wasUsed = false
-        this.timer = setTimeout(() => this.wasUsed ? this.endWhenIdle() : this.end(), IDLE).unref()
-    }
-
     read (count, bytes) {
-        this.wasUsed = true
         const { line } = this
         let found = native.laneRead(port.attach(), line, bytes, count, answers, tokens)
         for (;;) {
@@ -160,7 +150,6 @@ class Lane {
         const { socket, line } = this
         this.socket = undefined
         this.line = 0
-        clearTimeout(this.timer)
         if (line !== 0)
             native.laneClosed(line)
         socket?.destroy()
