@@ -156,6 +156,8 @@ impl Etcd {
         {
             // An earlier message has freed the lock, unless the hold was stolen before that, or the server has gone back and has no history of it.
             has_left = latest > revision && !self.was_taken_away(ask, &slot, &value, revision).await?;
+            // The session may have ended while the history was read.
+            has_left &= ask.lease.is_believed(clock::now());
             if !has_left {
                 ask.lease.end();
             }
