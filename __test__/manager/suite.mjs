@@ -3,10 +3,12 @@ import { describe } from "node:test"
 import { basics } from "./basics.mjs"
 import { webLocks } from "./web-locks.mjs"
 import { listing } from "./listing.mjs"
+import { order } from "./order.mjs"
 import { several } from "./several.mjs"
 import { steal } from "./steal.mjs"
+import { walk } from "./walk.mjs"
 
-const SUBJECTS = { basics, webLocks, listing, several, steal }
+const SUBJECTS = { basics, webLocks, listing, order, several, steal, walk }
 
 /**
  * Declares the tests of every subject for one model.

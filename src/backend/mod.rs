@@ -22,6 +22,7 @@ pub mod etcd;
 pub mod express;
 #[cfg(test)]
 mod interleavings;
+mod latch;
 pub mod pgsql;
 pub mod redis;
 mod slots;
@@ -44,6 +45,7 @@ use tokio::sync::mpsc;
 
 pub use background::{Background, SingleFlight};
 pub use contained::contained;
+pub use latch::Latch;
 
 /// Who asks: unique among all processes of all machines, so that a process recognises its own traces on the server
 /// after a reply was lost. Letters, digits and hyphens only.
@@ -76,6 +78,8 @@ pub struct Ask {
     pub stage: Cell<Stage>,
     /// It has waited, in its process or at the server: what goes wrong for a moment does not end it, see [`Refusal::Failed`].
     pub waited: Cell<bool>,
+    /// It has had its first answer. The backend reports a place in the queue ([`Ask::stands_in_line`]), the runtime all else.
+    pub answered: Latch,
     /// Since when the server has refused it, and those before it in this process, without letting it wait in between.
     pub refused_since: Cell<Option<Moment>>,
     /// The server refuses to let it wait, for a reason that concerns this ask only. The backend says so, and takes it back when the ask
@@ -102,6 +106,7 @@ impl Ask {
             since: 0,
             stage: Cell::new(Stage::Waiting),
             waited: Cell::new(false),
+            answered: Latch::default(),
             refused_since: Cell::new(None),
             refused: Cell::new(false),
             was_sent: Cell::new(false),
@@ -109,9 +114,15 @@ impl Ask {
         }
     }
 
+    /// The lock is held, and this ask waits for it: `query` shows that from now on.
+    pub fn stands_in_line(&self) {
+        self.waited.set(true);
+        self.answered.set();
+    }
+
     /// The server lets it wait, whatever it said before.
     pub fn waits(&self) {
-        self.waited.set(true);
+        self.stands_in_line();
         self.refused_since.set(None);
     }
 

@@ -23,19 +23,20 @@ pub async fn ask(entry: Rc<Entry>, request: Rc<Request>) {
     let deadline = (request.ask.attempt == Attempt::Try).then(|| request.ends(entry.server.options.connect_timeout));
     tokio::select! {
         biased;
-        () = entry.earlier_thieves(&request) => {}
-        () = request.stopped() => {}
+        () = entry.earlier_calls(&request) => {}
+        () = request.stopped.wait() => {}
     }
     loop {
         let asked = clock::now();
         let answer = tokio::select! {
             // A stop that came together with a grant wins: the grant is given back.
             biased;
-            () = request.stopped() => {
-                request.phase.set(Phase::Leaving);
-                return leaving::undo(entry, request).await;
-            }
-            answer = acquire(&entry, &request, deadline) => answer,
+            () = request.stopped.wait() => None,
+            answer = acquire(&entry, &request, deadline) => Some(answer),
+        };
+        request.ask.answered.set();
+        let Some(answer) = answer else {
+            return leaving::undo(entry, request).await;
         };
         if matches!(answer, Ok(_) | Err(Refusal::Busy)) {
             entry.served.set(Instant::now());
@@ -74,7 +75,7 @@ pub async fn ask(entry: Rc<Entry>, request: Rc<Request>) {
         }
         tokio::select! {
             biased;
-            () = request.stopped() => {}
+            () = request.stopped.wait() => {}
             () = entry.reconnected.notified() => {}
             () = sleep(pause.next()) => {}
         }

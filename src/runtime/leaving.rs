@@ -138,7 +138,7 @@ pub fn withdraw(entry: &Rc<Entry>, request: &Rc<Request>) {
     match request.phase.get() {
         // What comes from the express lane may have left something at the server.
         Phase::Queued if request.late.borrow().is_none() => finish(entry, request),
-        Phase::Asking => request.stop(),
+        Phase::Asking => request.stopped.set(),
         Phase::Queued | Phase::Held => {
             request.phase.set(Phase::Leaving);
             tokio::task::spawn_local(undo(entry.clone(), request.clone()));

@@ -229,7 +229,7 @@ impl Registry {
         leaving::withdraw(&entry, &request);
         let sink = self.sink.clone();
         tokio::task::spawn_local(async move {
-            let _ = timeout(LONGEST_GOODBYE, request.finished()).await;
+            let _ = timeout(LONGEST_GOODBYE, request.finished.wait()).await;
             sink.notify(answer, trouble.map_or(Notice::Done, Notice::Failed));
         });
     }
@@ -300,7 +300,7 @@ impl Registry {
         }
         let all = async {
             for request in &leaving {
-                request.finished().await;
+                request.finished.wait().await;
             }
         };
         let deadline = Instant::now() + entry.server.options.connect_timeout;

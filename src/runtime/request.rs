@@ -2,7 +2,7 @@
 
 use super::commands::{Call, MutexId};
 use super::express::{Adoption, Late, Presence, Stage};
-use crate::backend::{Ask, Attempt};
+use crate::backend::{Ask, Attempt, Latch};
 use crate::clock;
 use crate::core::ids::Ticket;
 use crate::core::time::Moment;
@@ -10,7 +10,6 @@ use crate::error::Error;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::sync::Notify;
 use tokio::time::Instant;
 
 /// Where a request is.
@@ -84,11 +83,9 @@ pub struct Request {
     /// The place in the gate.
     pub ticket: Cell<Option<Ticket>>,
     /// Set by whoever wants an asking request to give up.
-    stop: Cell<bool>,
-    stopped: Notify,
+    pub stopped: Latch,
     /// Set when nothing of this request is left in this process.
-    finished: Cell<bool>,
-    on_finished: Notify,
+    pub finished: Latch,
     /// The hold's fencing token, as far as this side knows it.
     pub token: Cell<Option<u64>>,
     pub renewal: Cell<Renewal>,
@@ -119,10 +116,8 @@ impl Request {
             ask: Rc::new(ask),
             phase: Progress::new(),
             ticket: Cell::new(None),
-            stop: Cell::new(false),
-            stopped: Notify::new(),
-            finished: Cell::new(false),
-            on_finished: Notify::new(),
+            stopped: Latch::default(),
+            finished: Latch::default(),
             token: Cell::new(None),
             renewal: Cell::new(Renewal::None),
             trouble: RefCell::default(),
@@ -161,39 +156,8 @@ impl Request {
         self.deadline.take().unwrap_or_else(|| Instant::now() + limit)
     }
 
-    pub fn stop(&self) {
-        self.stop.set(true);
-        self.stopped.notify_waiters();
-    }
-
-    pub fn is_stopped(&self) -> bool {
-        self.stop.get()
-    }
-
-    /// Resolves once [`Request::stop`] was called.
-    pub async fn stopped(&self) {
-        wait_for(&self.stop, &self.stopped).await;
-    }
-
     pub fn finish(&self) {
         self.presence.take();
-        self.finished.set(true);
-        self.on_finished.notify_waiters();
-    }
-
-    /// Resolves once [`Request::finish`] was called.
-    pub async fn finished(&self) {
-        wait_for(&self.finished, &self.on_finished).await;
-    }
-}
-
-async fn wait_for(flag: &Cell<bool>, notify: &Notify) {
-    loop {
-        // Registered before the flag is read; on one thread nothing can come between these two lines anyway.
-        let notified = notify.notified();
-        if flag.get() {
-            return;
-        }
-        notified.await;
+        self.finished.set();
     }
 }

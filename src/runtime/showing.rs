@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
+use tokio::time::Instant;
 
 /// How many lists of all locks are read at a time. Each may be a walk through the whole database, which renewals have to get past.
 const AT_A_TIME: usize = 2;
@@ -47,12 +48,10 @@ pub fn list(
         // Never closed.
         let _turn = entry.lists.turns.acquire().await;
         let (calls, mut known) = (entry.lists.calls.take(), entry.lists.ids.take());
+        let earlier = entry.active.borrow().values().cloned().collect();
+        entry.answered(earlier, Instant::now()).await;
         known.extend(in_use(&entry));
-        let list = match entry.closed.get() {
-            // It would connect again.
-            true => Err(Error::new(Kind::Closed, "the lock manager was closed")),
-            false => all(&entry, known).await.map(Arc::new),
-        };
+        let list = all(&entry, known).await.map(Arc::new);
         for call in calls {
             entry
                 .sink
@@ -63,6 +62,9 @@ pub fn list(
 
 /// Everybody at lock `id`.
 pub async fn one(entry: &Entry, id: Arc<str>) -> Result<Snapshot> {
+    let earlier = [entry.at_turn(&id), entry.thieves_of(&id)].concat();
+    entry.answered(earlier, Instant::now()).await;
+    still_open(entry, "the mutex was closed")?;
     let mut snapshot = contained(entry.backend.query(id.clone())).await?;
     snapshot.pending.extend(waiting_inside(entry, &id));
     Ok(snapshot)
@@ -70,6 +72,7 @@ pub async fn one(entry: &Entry, id: Arc<str>) -> Result<Snapshot> {
 
 /// Everybody at every lock of the server, in the order of the ids; `known` are those of this process.
 async fn all(entry: &Entry, known: BTreeSet<Arc<str>>) -> Result<Snapshots> {
+    still_open(entry, "the lock manager was closed")?;
     let mut all: BTreeMap<_, _> = contained(entry.backend.list(known.clone()))
         .await?
         .into_iter()
@@ -79,6 +82,14 @@ async fn all(entry: &Entry, known: BTreeSet<Arc<str>>) -> Result<Snapshots> {
         all.entry(id).or_default().pending.extend(waiting);
     }
     Ok(all.into_iter().filter(|(_, snapshot)| !snapshot.is_empty()).collect())
+}
+
+/// A closed backend would connect again.
+fn still_open(entry: &Entry, message: &str) -> Result<()> {
+    match entry.closed.get() {
+        true => Err(Error::new(Kind::Closed, message)),
+        false => Ok(()),
+    }
 }
 
 fn waiting_inside<'a>(entry: &'a Entry, id: &str) -> impl Iterator<Item = Info> + use<'a> {

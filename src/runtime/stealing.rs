@@ -14,7 +14,7 @@ impl Entry {
         let token = granted.token.get();
         let is_other = |other: &Rc<Request>| other.phase.get() == Phase::Held && other.ask.owner != granted.ask.owner;
         let is_later = |other: &Rc<Request>| token.is_some() && other.token.get() > token;
-        let mut others = self.thieves.borrow().get(&granted.ask.id).cloned().unwrap_or_default();
+        let mut others = self.thieves_of(&granted.ask.id);
         others.retain(is_other);
         if others.iter().any(is_later) {
             granted.lost.replace(Some(self.stolen(granted)));
@@ -27,16 +27,20 @@ impl Entry {
     }
 
     /// Resolves when no earlier thief of this process can rob the request by being slower. One that is withdrawn may still be on its way. A thief waits
-    /// for the others too: the last caller wins, in whatever order a server would serve them.
-    pub async fn earlier_thieves(&self, request: &Request) {
+    /// for all earlier asks: the last caller wins, in whatever order a server would serve them.
+    pub async fn earlier_calls(&self, request: &Request) {
         if request.ask.attempt != Attempt::Steal {
-            let mut withdrawn = self.thieves.borrow().get(&request.ask.id).cloned().unwrap_or_default();
-            withdrawn.retain(|thief| thief.is_stopped());
+            self.answered(self.thieves_of(&request.ask.id), request.entered.get())
+                .await;
+            let mut withdrawn = self.thieves_of(&request.ask.id);
+            withdrawn.retain(|thief| thief.stopped.is_set());
             for thief in withdrawn {
-                thief.finished().await;
+                thief.finished.wait().await;
             }
             return;
         }
+        self.answered(self.at_turn(&request.ask.id), request.entered.get())
+            .await;
         let is_behind = |thieves: &Vec<Rc<Request>>| {
             let mut earlier = thieves.iter().take_while(|thief| !std::ptr::eq(&***thief, request));
             earlier.any(|thief| thief.phase.get() != Phase::Held)
@@ -44,6 +48,10 @@ impl Entry {
         while self.thieves.borrow().get(&request.ask.id).is_some_and(is_behind) {
             self.moved.notified().await;
         }
+    }
+
+    pub fn thieves_of(&self, id: &str) -> Vec<Rc<Request>> {
+        self.thieves.borrow().get(id).cloned().unwrap_or_default()
     }
 
     /// Wakes those who may wait for this request to ask or to hold.

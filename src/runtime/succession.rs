@@ -31,7 +31,7 @@ impl Entry {
 
 fn may_take_over(next: &Request, first: &Request) -> bool {
     (first.phase.get(), next.phase.get()) == (Phase::Asking, Phase::Queued)
-        && !first.is_stopped()
+        && !first.stopped.is_set()
         // Then it came before all who are behind the ask at the server, and overtakes nobody.
         && next.entered.get() < first.entered.get()
         && next.call.get().env == first.call.get().env

@@ -18,7 +18,7 @@ pub async fn wait_for_turn(entry: Rc<Entry>, request: Rc<Request>) {
     request.deadline.set(Some(deadline));
     let known = tokio::select! {
         biased;
-        () = request.finished() => return,
+        () = request.finished.wait() => return,
         known = timeout_at(deadline, known(&entry, &request)) => known,
     };
     if request.phase.get() != Phase::Queued {

@@ -131,7 +131,7 @@ impl<'a> Asking<'a> {
             }
             Role::Stray { .. } | Role::Twice { .. } => return self.begin_anew().await,
             Role::Waiter { place } => {
-                ask.waited.set(true);
+                ask.stands_in_line();
                 Some(place)
             }
             // It was granted and stolen before this process heard of either.
@@ -254,7 +254,7 @@ impl<'a> Asking<'a> {
         ops.extend(shows.then(|| Op::Tree(keys::folder(&ask.id))));
         match self.attempt(round, ops).await? {
             Ok(after) => {
-                ask.waited.set(true);
+                ask.stands_in_line();
                 self.is_alone = false;
                 self.known = shows.then_some(after);
                 Ok(())

@@ -203,8 +203,10 @@ impl Claim {
         if self.session.borrow().is_some() {
             request.ask.was_sent.set(true);
         }
-        if self.state() == State::Held {
-            request.since.set(clock::wall_ms());
+        match self.state() {
+            State::Held => request.since.set(clock::wall_ms()),
+            State::Waiting => request.ask.stands_in_line(),
+            State::Trying | State::Ending => {}
         }
     }
 
@@ -244,7 +246,7 @@ impl Claim {
         self.enters(State::Waiting);
         for member in self.members() {
             if member.ask.attempt != Attempt::Try {
-                member.ask.waited.set(true);
+                member.ask.stands_in_line();
             } else if self.leave(&member) {
                 member.enters(Phase::Refused(Refusal::Busy));
             } else {

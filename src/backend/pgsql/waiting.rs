@@ -160,7 +160,7 @@ impl Waiting {
         }
         claim.moves_to(Some(&session));
         for member in claim.members() {
-            member.ask.waited.set(true);
+            member.ask.stands_in_line();
             member.ask.refused.set(false);
         }
         self.watch();

@@ -41,6 +41,8 @@ fn a_grant_that_comes_behind_that_of_its_thief_is_told_as_lost_and_ends_nothing(
     run("connect_timeout=60", |world| async move {
         let thief = world.request(Mode::Exclusive, Attempt::Steal);
         let late = world.lock();
+        until("the thief's question", || world.server.acquire.count() == 1).await;
+        world.server.asked(0).stands_in_line();
         until("their questions", || world.server.acquire.count() == 2).await;
         // The order of their answers here is that of their questions; at the server it was the other way round.
         grants(&world, 2);
@@ -63,6 +65,31 @@ fn a_thief_asks_when_the_one_before_it_has_its_answer() {
         grants(&world, 2);
         assert_eq!(world.answer(last).await, "granted");
         assert_eq!(world.told(first), ["granted", "lost"]);
+    });
+}
+
+#[test]
+fn a_thief_and_a_waiter_ask_in_the_order_of_their_calls() {
+    for attempts in [[Attempt::Wait, Attempt::Steal], [Attempt::Steal, Attempt::Wait]] {
+        run("connect_timeout=600", |world| async move {
+            let _calls = attempts.map(|attempt| world.request(Mode::Exclusive, attempt));
+            rest().await;
+            assert_eq!(
+                (world.server.acquire.count(), world.server.asked(0).attempt),
+                (1, attempts[0])
+            );
+            world.server.asked(0).stands_in_line();
+            until("the second question", || world.server.acquire.count() == 2).await;
+        });
+    }
+}
+
+#[test]
+fn an_ask_that_hangs_does_not_stop_a_thief() {
+    run("connect_timeout=0.2", |world| async move {
+        world.lock();
+        world.request(Mode::Exclusive, Attempt::Steal);
+        until("both questions", || world.server.acquire.count() == 2).await;
     });
 }
 
