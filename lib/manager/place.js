@@ -36,7 +36,7 @@ class Place {
             throw new MutexError("ERR_INVALID_URL", "invalid user or password in URL: write \"@\", \":\", \"/\", \"?\" and \"#\" percent-encoded")
         if (found === null || hasId)
             // Says what is wrong, unless it is a mutex's.
-            throw parse(text) && withId()
+            throw parse(text) && withId(text)
         const query = (isRemote ? found[3] : found[2]) ?? ""
         if (query !== "" && (before === "spm:" || before === "mpm:"))
             throw new MutexError("ERR_INVALID_URL", `"${before}" takes no parameters`)
@@ -70,7 +70,13 @@ class Place {
     }
 }
 
-const withId = () => new MutexError("ERR_INVALID_URL",
-    "the URL of a LockManager must not contain an id: write for example \"spm:\", \"rpm+redis://localhost/\" or \"rpm+pgsql://localhost/<database>/\"")
+/** The URLs of other clients end with the database. Whoever just deleted that would lock in another one. */
+const EXAMPLES = { "rpm+pgsql": "end the database with a slash, as in rpm+pgsql://host/app/", "rpm+redis": "write rpm+redis://host/, or rpm+redis://host/?db=1" }
+
+function withId (text) {
+    const [ scheme ] = text.split(":")
+    const advice = EXAMPLES[scheme] ?? `write "${scheme}:${scheme.startsWith("rpm") ? "//host/" : ""}"`
+    return new MutexError("ERR_INVALID_URL", `the URL of a LockManager must not contain an id: ${advice}`)
+}
 
 module.exports = { Place }
