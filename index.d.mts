@@ -11,6 +11,7 @@ export type TryOptions = Mutex.TryOptions
 export type AcquireOptions = Mutex.AcquireOptions
 export type LockManagerOptions = Mutex.LockManagerOptions
 export type LockOptions = Mutex.LockOptions
+export type WithLockOptions = Mutex.WithLockOptions
 export type RequestOptions = Mutex.RequestOptions
 export type NamedLockInfo = Mutex.NamedLockInfo
 export type LockManagerSnapshot = Mutex.LockManagerSnapshot

@@ -129,9 +129,10 @@ declare class Mutex extends EventEmitter implements AsyncDisposable {
      * - If the lock cannot be acquired, rejects like {@link Mutex.lock} and does not call `fn`.
      * - If `fn` fails, rejects with its error. If the release fails too, its error is the property `releaseError` of that error.
      * - If only the release fails, rejects with its error. `ERR_LOCK_LOST` means that the lock was lost while `fn` ran.
+     * - Waits for `fn` even if the lock is lost or the mutex is closed, unless you set `rejectOnLoss`.
      */
     withLock<T> (fn: (lock: Mutex.Lock) => T | PromiseLike<T>): Promise<T>
-    withLock<T> (options: Mutex.LockOptions | undefined, fn: (lock: Mutex.Lock) => T | PromiseLike<T>): Promise<T>
+    withLock<T> (options: Mutex.WithLockOptions | undefined, fn: (lock: Mutex.Lock) => T | PromiseLike<T>): Promise<T>
 
     /**
      * Whether this object holds the lock now, without asking the server. Returns `false` as soon as you call `release()`, and after the hold is lost
@@ -236,19 +237,23 @@ declare namespace Mutex {
          * `timeout` and `signal` apply to the call as a whole. Duplicate names count once. If the call rejects, it holds nothing.
          */
         lock (names: readonly string[], options?: LockOptions): Promise<LockSet>
+        lock (names: string | readonly string[], options?: LockOptions): Promise<Lock | LockSet>
 
         /** Acquires the lock with this name if it is free, like {@link Mutex.tryLock}. */
         tryLock (name: string, options?: TryOptions): Promise<Lock | null>
         tryLock (names: readonly string[], options?: TryOptions): Promise<LockSet | null>
+        tryLock (names: string | readonly string[], options?: TryOptions): Promise<Lock | LockSet | null>
 
         /**
          * Acquires the lock with this name, or the locks with these names, calls `fn`, and releases the lock, whether `fn` returns or throws. Resolves to
          * the result of `fn`. Rejects like {@link Mutex.withLock}.
          */
         withLock<T> (name: string, fn: (lock: Lock) => T | PromiseLike<T>): Promise<T>
-        withLock<T> (name: string, options: LockOptions | undefined, fn: (lock: Lock) => T | PromiseLike<T>): Promise<T>
+        withLock<T> (name: string, options: WithLockOptions | undefined, fn: (lock: Lock) => T | PromiseLike<T>): Promise<T>
         withLock<T> (names: readonly string[], fn: (lock: LockSet) => T | PromiseLike<T>): Promise<T>
-        withLock<T> (names: readonly string[], options: LockOptions | undefined, fn: (lock: LockSet) => T | PromiseLike<T>): Promise<T>
+        withLock<T> (names: readonly string[], options: WithLockOptions | undefined, fn: (lock: LockSet) => T | PromiseLike<T>): Promise<T>
+        withLock<T> (names: string | readonly string[], fn: (lock: Lock | LockSet) => T | PromiseLike<T>): Promise<T>
+        withLock<T> (names: string | readonly string[], options: WithLockOptions | undefined, fn: (lock: Lock | LockSet) => T | PromiseLike<T>): Promise<T>
 
         /**
          * `request()` of the Web Locks API (`navigator.locks`): acquires the lock, calls `callback`, releases the lock when the callback's promise has
@@ -311,6 +316,14 @@ declare namespace Mutex {
          * `ERR_LOCK_LOST`, but may be in the middle of their work. Cannot be combined with `shared`. Default `false`.
          */
         steal?: boolean
+    }
+
+    export interface WithLockOptions extends LockOptions {
+        /**
+         * Reject as soon as the lock is lost (`ERR_LOCK_LOST`) or released by `close()` (`ERR_CLOSED`). The function keeps running, and its result or error
+         * is dropped. Of several locks, the others stay held until it ends. Default `false`.
+         */
+        rejectOnLoss?: boolean
     }
 
     /** The options of {@link LockManager.request}, as the Web Locks API has them. */

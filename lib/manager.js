@@ -213,14 +213,15 @@ class LockManager extends EventEmitter {
             if (hold !== undefined)
                 return withLock(() => hold.handle, options)
         }
+        let rejectOnLoss
         try {
-            [ options, fn ] = settings.withFunction(options, fn)
+            [ options, fn, rejectOnLoss ] = settings.withFunction(options, fn)
             load()
         }
         catch (error) {
             return Promise.reject(error)
         }
-        return withLock(() => this.lock(name, options), fn, Array.isArray(name) ? several.check : undefined)
+        return withLock(() => this.lock(name, options), fn, rejectOnLoss, Array.isArray(name) ? several.check : undefined)
     }
 
     request (...args) {

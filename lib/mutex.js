@@ -173,15 +173,16 @@ class Mutex extends EventEmitter {
     }
 
     withLock (options, fn) {
+        let rejectOnLoss
         try {
-            [ options, fn ] = settings.withFunction(options, fn)
+            [ options, fn, rejectOnLoss ] = settings.withFunction(options, fn)
             if (Session === undefined)
                 load()
         }
         catch (error) {
             return Promise.reject(error)
         }
-        return withLock(() => this.lock(options), fn)
+        return withLock(() => this.lock(options), fn, rejectOnLoss)
     }
 
     isHeld () {

@@ -60,7 +60,7 @@ function onlyKnown (options, known) {
 
 /* The options that there are. */
 const MUTEX = [ "label", "detectDeadlocks", "credentials" ], MANAGER = [ ...MUTEX, "maxPending" ]
-const TRY = [ "shared" ], ACQUIRE = [ ...TRY, "timeout", "signal" ], LOCK = [ ...ACQUIRE, "steal" ]
+const TRY = [ "shared" ], ACQUIRE = [ ...TRY, "timeout", "signal" ], LOCK = [ ...ACQUIRE, "steal" ], WITH_LOCK = [ ...LOCK, "rejectOnLoss" ]
 const NONE = Object.freeze({ label: undefined, detectDeadlocks: false, credentials: undefined })
 
 /** @returns {{ label?: string, detectDeadlocks: boolean, credentials?: Function }} */
@@ -148,7 +148,7 @@ function acquireOptions (options, known = ACQUIRE) {
 
 /**
  * The arguments of a method that takes a function, behind options that may be left out.
- * @returns {[ options: unknown, fn: Function ]}
+ * @returns {[ options: unknown, fn: Function, rejectOnLoss?: boolean ]}
  */
 function withFunction (options, fn) {
     if (typeof options === "function" && fn === undefined)
@@ -157,7 +157,12 @@ function withFunction (options, fn) {
         throw wrongType("options", "an object before the function", options)
     if (typeof fn !== "function")
         throw wrongType("fn", "a function", fn)
-    return [ options, fn ]
+    const rejectOnLoss = options?.rejectOnLoss
+    if (rejectOnLoss === undefined)
+        return [ options, fn ]
+    if (typeof rejectOnLoss !== "boolean")
+        throw wrongType("options.rejectOnLoss", "a boolean", rejectOnLoss)
+    return [ acquireOptions(options, WITH_LOCK), fn, rejectOnLoss ]
 }
 
 /** Gives one error another as a property, where that is possible, without showing it in enumerations. */

@@ -50,7 +50,7 @@ export function steal (world) {
     })
 
     test("steal: no callback begins with a lock that was stolen, at whatever step between the grant and the callback", async (t) => {
-        // At a server, a theft may come before the request, and the runtime's thread may hear of one while a callback begins.
+        // At a server, the runtime's thread may hear of one while a callback begins.
         if (world.name !== "spm")
             return t.skip("only where grants and thefts happen in the call")
         const locks = manager(t, world)
@@ -68,6 +68,29 @@ export function steal (world) {
             assert.ok(!wasOver.includes(true), `after ${steps} steps`)
             await thief.release()
         }
+    })
+
+    test("rejectOnLoss: withLock() rejects while its function runs, and keeps its other locks until that ends", async (t) => {
+        const [ locks, thief ] = [ manager(t, world), manager(t, world) ]
+        const [ stolen, kept ] = [ fresh(), fresh() ]
+        let fail
+        const failed = rejection(locks.withLock([ stolen, kept ], { rejectOnLoss: true }, () => new Promise((_, reject) => { fail = reject })))
+        await waitFor(() => fail, { what: "the function to begin" })
+        await thief.withLock(stolen, { steal: true, rejectOnLoss: true }, () => {})
+        assert.equal((await failed).code, "ERR_LOCK_LOST")
+        assert.equal(await thief.tryLock(kept), null)
+        fail(new Error("nobody hears this"))
+        await thief.withLock(kept, { timeout: 60_000 }, () => {})
+    })
+
+    test("rejectOnLoss: a mutex has it too, and close() counts", async (t) => {
+        const mutex = await opened(t, world.url(fresh()))
+        assert.equal(await mutex.withLock({ rejectOnLoss: true, shared: true }, ({ mode }) => mode), "shared")
+        await assert.rejects(mutex.withLock({ rejectOnLoss: 1 }, () => {}), { code: "ERR_INVALID_ARG_TYPE" })
+        await assert.rejects(mutex.withLock({ rejectOnLoss: true, timeuot: 1 }, () => {}), { code: "ERR_INVALID_ARG_VALUE" })
+        let closed
+        await assert.rejects(mutex.withLock({ rejectOnLoss: true }, () => new Promise(() => { closed = mutex.close() })), { code: "ERR_CLOSED" })
+        await closed
     })
 
     test("steal: all readers lose a shared lock", async (t) => {

@@ -76,6 +76,12 @@ const both: LockSet = await locks.lock([ "a", "b" ], { timeout: 5, steal: false 
 const bothTokens: ReadonlyMap<string, bigint> = both.tokens
 const bothOrNone: LockSet | null = await locks.tryLock([ "a", "b" ])
 const names: readonly string[] = await locks.withLock([ "a", "b" ], (held) => held.names)
+const either = names as string | readonly string[]
+await (await locks.lock(either)).release()
+await (await locks.tryLock(either))?.release()
+await locks.withLock(either, { rejectOnLoss: true }, (held) => held.signal)
+// @ts-expect-error: only a function can still be running
+await locks.lock("a", { rejectOnLoss: true })
 const requested: string = await locks.request("a", (held) => held.name)
 const available: string | undefined = await locks.request("a", { ifAvailable: true }, (held) => held?.name)
 const shared: string = await locks.request("a", { mode: "shared", signal }, (held) => held.mode)

@@ -6,8 +6,8 @@
  */
 
 const aborts = require("../aborts.js")
-const port = require("../port.js")
 const settings = require("../settings.js")
+const { untilLost } = require("../with-lock.js")
 const { nameOf } = require("./names.js")
 
 const MODES = [ "exclusive", "shared" ]
@@ -82,7 +82,7 @@ async function request (manager, args) {
     // Nothing comes between the look and the callback.
     if (aborted !== undefined)
         await aborted
-    return within(held, callback)
+    return untilLost(held, callback, translated)
 }
 
 /** Gives back what was granted if the signal has aborted between the grant and now. @throws its reason */
@@ -98,41 +98,6 @@ function unlessAborted (held, signal) {
         reason = error
     }
     return held.release().catch(() => {}).then(() => { throw reason })
-}
-
-/** Runs the callback, and releases. Rejects at the loss of the lock, whatever the callback still does. */
-function within (held, callback) {
-    return new Promise((resolve, reject) => {
-        const { signal } = held
-        if (signal.aborted)
-            return reject(translated(aborts.reasonOf(signal)))
-        const lost = () => {
-            port.letGo()
-            reject(translated(aborts.reasonOf(signal)))
-        }
-        signal.addEventListener("abort", lost, { once: true })
-        port.keepAlive()
-        const over = async (settle, value) => {
-            if (signal.aborted)
-                return
-            signal.removeEventListener("abort", lost)
-            try {
-                await held.release()
-            }
-            catch (error) {
-                if (settle === resolve)
-                    [ settle, value ] = [ reject, translated(error) ]
-                else
-                    // An error of the callback says more.
-                    settings.attach(value, "releaseError", error)
-            }
-            port.letGo()
-            settle(value)
-        }
-        // Awaited in the callback's own step, which shows deadlock.js that the flow waits for it.
-        const run = async () => await callback(held)
-        run().then((value) => over(resolve, value), (error) => over(reject, error))
-    })
 }
 
 /**
