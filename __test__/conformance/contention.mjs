@@ -63,6 +63,12 @@ export function contention (world) {
         assert.ok(seen.readers > 1)
     })
 
+    test("calls for two of four names, in every order, neither overlap nor wait for each other", async (t) => {
+        const names = Array.from({ length: 4 }, () => freshId())
+        const seen = check(await run(t, { names, rounds: rounds / 2, sharedEvery: 5, cancelEvery: 7 }, world.url("")), { order: "none", tokens: true })
+        assert.deepEqual([ seen.ids, seen.grants + seen.cancelled ], [ 4, 9 * rounds ])
+    })
+
     test("waiters that give up in between disturb nobody", async (t) => {
         const seen = check(await run(t, { sharedEvery: 3, cancelEvery: 2 }), { order: "none", tokens: true })
         assert.equal(seen.grants + seen.cancelled, 9 * rounds)

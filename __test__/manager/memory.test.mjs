@@ -1,9 +1,10 @@
 // Names that are used once leave nothing behind.
-import { test } from "node:test"
+import { after, test } from "node:test"
 import assert from "node:assert/strict"
 import { watchLeaks } from "../support/leaks.mjs"
 import { lockFolder } from "../support/lock-folder.mjs"
 import { startChild } from "../support/children.mjs"
+import { redis } from "../support/servers.mjs"
 
 watchLeaks()
 /** Bytes that may come and go: pages of the heap, compiled code. 100,000 names that stayed would be more than 50 MB. */
@@ -30,8 +31,11 @@ const program = (url, names) => new URL(`data:text/javascript,${encodeURICompone
     process.disconnect()
 `)}`)
 
-for (const [ url, names ] of [ [ "spm:", 100_000 ], [ "mpm:", 20_000 ], [ `lpm:?dir=${encodeURIComponent(lockFolder())}`, 20_000 ] ])
-    test(`${url.slice(0, 4)} ${names} names that are used once leave memory flat`, async (t) => {
+const server = await redis(after, { params: { ttl: 600, connect_timeout: 120 } })
+const lpm = `lpm:?dir=${encodeURIComponent(lockFolder())}`
+
+for (const [ url, names ] of [ [ "spm:", 100_000 ], [ "mpm:", 20_000 ], [ lpm, 20_000 ], [ server.url(""), 20_000 ] ])
+    test(`${url.split(":")[0]}: ${names} names that are used once leave memory flat`, async (t) => {
         const child = await startChild(t, program(url, names), [], { execArgv: [ "--expose-gc" ] })
         const { heap, rss } = await child.message("used", { timeout: 300_000 })
         assert.ok(heap < NOISE, `the heap has grown by ${heap} bytes`)

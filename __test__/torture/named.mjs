@@ -1,4 +1,4 @@
-// One lock of a LockManager, used as the torture uses a Mutex.
+// One lock of a LockManager, used as the torture uses a Mutex. Every third call takes a second name with it.
 import { LockManager } from "../../index.mjs"
 
 /** The URL of a mutex: what is before the id, the id, and the query. */
@@ -6,6 +6,7 @@ const PARTS = /^([^?]*[:/])([^:/?]+)(\?.*)?$/
 
 export class Named {
     #locks
+    #calls = 0
 
     constructor (url, options) {
         const [ , before, id, query = "" ] = PARTS.exec(url)
@@ -22,11 +23,19 @@ export class Named {
     }
 
     lock (options) {
-        return this.#locks.lock(this.id, options)
+        return this.#take("lock", options)
     }
 
     tryLock (options) {
-        return this.#locks.tryLock(this.id, options)
+        return this.#take("tryLock", options)
+    }
+
+    async #take (how, options) {
+        const { id } = this
+        if (++this.#calls % 3 !== 0)
+            return this.#locks[how](id, options)
+        const set = await this.#locks[how]([ id, `beside-${id}` ], options)
+        return set && Object.assign(set, { id, token: set.tokens.get(id) })
     }
 
     close () {
