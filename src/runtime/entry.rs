@@ -231,14 +231,7 @@ impl Entry {
             // JavaScript may go on with the grant before it hears the rest.
             request.ask.lease.end();
         }
-        self.notify(
-            request,
-            Notice::Granted {
-                // Some servers give one for nothing; who did not ask for one is not told, so that all are alike.
-                token: taken.token.filter(|_| request.ask.fenced),
-                lease: request.ask.lease.clone(),
-            },
-        );
+        self.notify(request, request.grant());
         self.tell_turn(request);
         if let Some(error) = lost {
             self.lose(request, error);

@@ -1,6 +1,6 @@
 //! One request of JavaScript for one lock, from the call to the end of its hold.
 
-use super::commands::{Call, MutexId};
+use super::commands::{Call, MutexId, Notice};
 use super::express::{Adoption, Late, Presence, Stage};
 use crate::backend::{Ask, Attempt, Latch};
 use crate::clock;
@@ -73,7 +73,7 @@ pub enum Renewal {
 }
 
 pub struct Request {
-    /// Whom it serves. That can change until it is granted, see [`super::succession`].
+    /// Whom it serves. That can change until a caller has accepted the grant, see [`super::succession`].
     pub call: Cell<Call>,
     pub mutex: Cell<MutexId>,
     /// When it entered the gate; once it asks, when its turn came.
@@ -154,6 +154,15 @@ impl Request {
     /// When `limit` is over: the deadline that was set before, or counted from now.
     pub fn ends(&self, limit: Duration) -> Instant {
         self.deadline.take().unwrap_or_else(|| Instant::now() + limit)
+    }
+
+    /// What its caller is told once it holds.
+    pub fn grant(&self) -> Notice {
+        Notice::Granted {
+            // Some servers give one for nothing; who did not ask for one is not told, so that all are alike.
+            token: self.token.get().filter(|_| self.ask.fenced),
+            lease: self.ask.lease.clone(),
+        }
     }
 
     pub fn finish(&self) {

@@ -6,6 +6,7 @@
 use super::entry::Entry;
 use super::request::{Phase, Request};
 use crate::backend::{Ask, Attempt};
+use crate::clock;
 use crate::core::mode::Mode;
 use std::rc::Rc;
 
@@ -25,13 +26,24 @@ impl Entry {
         request.mutex.swap(&next.mutex);
         let both = [&request, &next].map(|each| (each.call.get(), each.clone()));
         self.requests.borrow_mut().extend(both);
+        // The grant has crossed the withdrawal, so nobody has seen it. On a busy event loop, most do.
+        if request.phase.get() == Phase::Held {
+            request
+                .hold_limit
+                .set(self.server.options.max_hold.map(|limit| clock::now() + limit));
+            self.notify(&request, request.grant());
+        }
         next
     }
 }
 
 fn may_take_over(next: &Request, first: &Request) -> bool {
-    (first.phase.get(), next.phase.get()) == (Phase::Asking, Phase::Queued)
-        && !first.stopped.is_set()
+    let is_of_use = match first.phase.get() {
+        Phase::Asking => !first.stopped.is_set(),
+        Phase::Held => first.ask.lease.is_believed(clock::now()),
+        Phase::Queued | Phase::Leaving => false,
+    };
+    is_of_use && next.phase.get() == Phase::Queued
         // Then it came before all who are behind the ask at the server, and overtakes nobody.
         && next.entered.get() < first.entered.get()
         && next.call.get().env == first.call.get().env

@@ -1,6 +1,6 @@
 //! Who takes over the ask of a waiter that gives up.
 
-use super::world::{MUTEX, World, granted, run, until};
+use super::world::{MUTEX, TTL, World, granted, run, until};
 use crate::backend::{Attempt, Released};
 use crate::clock;
 use crate::core::mode::Mode;
@@ -64,12 +64,16 @@ fn a_call_that_came_after_the_ask_takes_a_place_of_its_own() {
 }
 
 #[test]
-fn a_grant_that_crosses_the_withdrawal_is_given_back() {
+fn a_grant_that_crosses_the_withdrawal_goes_to_the_next_as_long_as_its_lease_lasts() {
     run("connect_timeout=60", |world| async move {
-        let (first, _) = backlog(&world, World::lock).await;
+        let (first, [second, third]) = backlog(&world, |world| [world.lock(), world.lock()]).await;
         world.server.acquire.says(granted(clock::now()));
         world.answer(first).await;
-        is_withdrawn_at_the_server(&world, first).await;
+        world.cancel(first);
+        assert_eq!(world.told(second), ["granted"]);
+        world.pass(TTL);
+        is_withdrawn_at_the_server(&world, second).await;
+        assert!(world.told(third).is_empty());
     });
 }
 
