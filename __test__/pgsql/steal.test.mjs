@@ -2,6 +2,8 @@
 // time limit: 600 s
 import assert from "node:assert/strict"
 import { test } from "node:test"
+import { isDeepStrictEqual } from "node:util"
+import { fastest } from "../servers/fastest.mjs"
 import { testSteal } from "../servers/steal.mjs"
 import { startChild } from "../support/children.mjs"
 import { legacy } from "../support/legacy.mjs"
@@ -170,4 +172,28 @@ test("a thief that gives up while its question is on its way leaves nothing at t
     }
     await Promise.all([ mutex, thief ].map((each) => each.close()))
     await noLeftovers(server)
+})
+
+test("a thief that goes before waiters does not restart the waits for other locks, which could change their order", async (t) => {
+    const server = await postgres(t)
+    const restarts = await fastest(1, async () => {
+        const ids = [ freshId(), freshId() ]
+        const [ holders, waiters, thieves ] = await Promise.all([ 31, 32, 33 ].map((seconds) =>
+            Promise.all(ids.map((id) => opened(t, server.url(id, { connect_timeout: seconds }))))))
+        const waits = () => server.admin.query("SELECT virtualtransaction FROM pg_locks WHERE locktype = 'advisory' AND NOT granted")
+        await Promise.all(holders.map((mutex) => mutex.lock()))
+        const calls = []
+        const wait = async (at) => {
+            calls.push(waiters[at].withLock(() => {}))
+            return waitFor(() => waits().then((rows) => rows.length > at && rows), { what: "it to wait" })
+        }
+        const [ before ] = await wait(0)
+        await wait(1)
+        const after = await thieves[1].withLock({ steal: true }, waits)
+        await holders[0].close()
+        await Promise.all(calls)
+        // On a slow machine, it may have restarted because of its age.
+        return after.some((row) => isDeepStrictEqual(row, before)) ? 0 : 1
+    })
+    assert.equal(restarts, 0)
 })

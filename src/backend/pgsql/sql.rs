@@ -154,21 +154,23 @@ fn waits(version: i32) -> String {
     )
 }
 
-/// What is to be done about the waits of sessions like ours. A row with `true` if they are to [begin anew](begin_anew): somebody has to wait
-/// for the snapshot of one, or it is older than `seconds`, or a thief stands behind others. Rows with `false` and the locator of each lock
+/// What is to be done about the waits of sessions like ours. Rows with `true` say which are to [begin anew](begin_anew): those of each lock
+/// where a thief stands behind others; with a locator of zeros, all, because somebody waits for the snapshot of one, or it is older than `seconds`.
+/// Rows with `false` and the locator of each lock
 /// whose first waiter is a thief: whoever holds it is to let go.
 pub fn look_around(version: i32, seconds: u64) -> String {
     let waits = waits(version);
     format!(
-        "WITH w AS ({waits}), misplaced AS (SELECT FROM w JOIN w t USING (classid, objid, objsubid) WHERE t.steals AND NOT w.steals AND w.since < t.since) \
-         SELECT true, 0::bigint, 0::bigint, 0::smallint WHERE EXISTS (SELECT FROM misplaced) \
-         OR EXISTS (SELECT FROM w WHERE w.since < pg_catalog.clock_timestamp() - interval '{seconds} s' \
+        "WITH w AS ({waits}), misplaced AS (SELECT DISTINCT classid, objid, objsubid FROM w JOIN w t USING (classid, objid, objsubid) \
+         WHERE t.steals AND NOT w.steals AND w.since < t.since) \
+         SELECT true, classid::bigint, objid::bigint, objsubid FROM misplaced \
+         UNION ALL SELECT true, 0::bigint, 0::bigint, 0::smallint WHERE EXISTS (SELECT FROM w WHERE w.since < pg_catalog.clock_timestamp() - interval '{seconds} s' \
          OR EXISTS (SELECT FROM pg_catalog.pg_locks v WHERE v.locktype = 'virtualxid' AND NOT v.granted AND v.virtualxid = w.virtualtransaction)) \
          UNION ALL SELECT false, classid::bigint, objid::bigint, objsubid FROM w WHERE steals AND place = 1 AND NOT EXISTS (SELECT FROM misplaced)"
     )
 }
 
-/// Has all waits of sessions like ours begin anew, in the order of their queues, so that they keep it: the next in a queue is disturbed when the one
+/// Has the waits that [`look_around`] names begin anew, in the order of their queues, so that they keep it: the next in a queue is disturbed when the one
 /// before it waits again, or after two seconds. A lock that is released meanwhile may go to the wrong one, so this is done once: by one of the
 /// processes that have found it necessary, if it still is. Waits that this role sees but may not cancel are left to their own role.
 ///
@@ -180,11 +182,13 @@ pub fn begin_anew(version: i32, seconds: u64) -> String {
     let is_restart = format!("(l.classid::bigint, l.objid::bigint) = {RESTART:?}");
     let its_turn = "ROWS FROM (pg_catalog.unnest(turn.pids), pg_catalog.unnest(turn.waits)) s(pid, wait)";
     format!(
-        "DO $anew$DECLARE turn record; waiter int; cancelled int[]; BEGIN \
+        "DO $anew$DECLARE turn record; waiter int; cancelled int[]; needed text[]; BEGIN \
          IF NOT pg_catalog.pg_try_advisory_xact_lock{RESTART:?} THEN RETURN; END IF; \
-         IF EXISTS (SELECT FROM ({look}) l(is_needed) WHERE is_needed) THEN \
+         needed := ARRAY(SELECT (l.c, l.o, l.s)::text FROM ({look}) l(is_needed, c, o, s) WHERE is_needed); \
+         IF pg_catalog.cardinality(needed) > 0 THEN \
          FOR turn IN SELECT t.number, pg_catalog.array_agg(w.pid) AS pids, pg_catalog.array_agg(w.virtualtransaction) AS waits \
-         FROM ({waits}) w, LATERAL (SELECT w.place UNION SELECT 0 WHERE w.mode = 'ShareLock') t(number) GROUP BY t.number ORDER BY t.number LOOP \
+         FROM ({waits}) w, LATERAL (SELECT w.place UNION SELECT 0 WHERE w.mode = 'ShareLock') t(number) \
+         WHERE '(0,0,0)' = ANY (needed) OR (w.classid, w.objid, w.objsubid)::text = ANY (needed) GROUP BY t.number ORDER BY t.number LOOP \
          cancelled := ARRAY[]::int[]; \
          FOR waiter IN SELECT l.pid FROM {its_turn} JOIN pg_catalog.pg_locks l ON l.pid = s.pid \
          WHERE l.locktype = 'advisory' AND NOT l.granted AND (l.virtualtransaction = s.wait OR {is_restart}) LOOP \
