@@ -1,6 +1,7 @@
 // Listeners of lock.signal that come back to the package, when thousands of holds end together.
 import assert from "node:assert/strict"
 import { createHook } from "node:async_hooks"
+import { subscribe, unsubscribe } from "node:diagnostics_channel"
 import { test } from "node:test"
 import { startChild } from "../support/children.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
@@ -117,4 +118,19 @@ test("an async hook that aborts a call that has to wait leaves nothing that keep
         process.disconnect()
     `)}`))
     await child.success()
+})
+
+test("an uncontended withLock() is heard by a listener that came before the first call, and by a tracing subscriber", async (t) => {
+    for (const how of [ "on", "prependListener", "tracing" ]) {
+        const locks = manager(t, spm), heard = t.mock.fn()
+        if (how === "tracing") {
+            subscribe("tracing:ipc-mutex:hold:start", heard)
+            t.after(() => unsubscribe("tracing:ipc-mutex:hold:start", heard))
+        }
+        else
+            locks[how]("acquire", heard)
+        await locks.open()
+        await locks.withLock(fresh(), () => {})
+        assert.equal(heard.mock.callCount(), 1, how)
+    }
 })

@@ -5,7 +5,7 @@ const { setTimeout, clearTimeout } = timers
 const pending = new Set()
 
 timers.setTimeout = (call, milliseconds, ...args) => {
-    const timer = { call, args }
+    const timer = { call, args, milliseconds }
     pending.add(timer)
     return timer
 }

@@ -227,3 +227,13 @@ test("a token is the server's time, or one more than a counter that is ahead of 
         assert.deepEqual([ await next(), await next() ], [ ahead + 1n, ahead + 2n ])
     }
 })
+
+test("request() reports a loss that only its release finds, unless its callback has failed", async (t) => {
+    const server = await redis(t, { params: { ttl: 600, connect_timeout: 120 } })
+    const locks = new LockManager(server.url(""))
+    const lose = () => server.admin.command("FLUSHALL")
+    await assert.rejects(locks.request("foo", { mode: "shared" }, lose), { name: "AbortError" })
+    const error = await locks.request("foo", { mode: "shared" }, () => lose().then(() => assert.fail("mine"))).catch((error) => error)
+    await locks.close()
+    assert.deepEqual([ error.message, error.releaseError?.code ], [ "mine", "ERR_LOCK_LOST" ])
+})
