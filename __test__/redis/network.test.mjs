@@ -1,7 +1,10 @@
 // What a cut, silent or lying network does to locks on Redis.
 import assert from "node:assert/strict"
+import { once } from "node:events"
+import { connect, createServer } from "node:net"
 import { test } from "node:test"
 import { setTimeout } from "node:timers/promises"
+import { LockManager } from "../../index.mjs"
 import { over, split, testNetwork } from "../servers/network.mjs"
 import { opened, pending } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
@@ -83,4 +86,20 @@ test("a connection that has the number of an earlier one of this process, before
             await (await mutex.lock({ shared: true })).release()
         assert.equal((await server.admin.commandCounts())["client|kill"] ?? 0, 0)
     }
+})
+
+test("a connection that ends in the middle of an answer is an outage, not a strange server", async (t) => {
+    const server = await redis(t, { params: { ttl: 600, connect_timeout: 120 } })
+    let tears = false
+    const front = createServer((client) => {
+        const onward = connect(server.port, server.host).on("error", () => client.destroy())
+        onward.on("data", (bytes) => tears ? client.end("$9\r\nhalf") : client.write(bytes))
+        client.on("error", () => {}).on("close", () => onward.destroy()).pipe(onward)
+    }).listen(0, "127.0.0.1")
+    t.after(() => front.close())
+    await once(front, "listening")
+    const locks = new LockManager(server.url("", {}, front.address().port))
+    await locks.open()
+    tears = true
+    await assert.rejects(locks.query().finally(() => locks.close()), { code: "ERR_CONNECT" })
 })

@@ -131,6 +131,9 @@ impl Peer {
             (ErrorKind::Io, _) => (Kind::Connect, "the connection failed or was cut"),
             (ErrorKind::AuthenticationFailed, _) | (_, "WRONGPASS") => (Kind::Auth, self.wrong_password()),
             (ErrorKind::RESP3NotSupported, _) => (Kind::Server, "too old, 6.2 or newer is needed"),
+            (ErrorKind::Parse, _) if error.to_string().contains("Unexpected end of input") => {
+                (Kind::Connect, "the connection was cut during an answer")
+            }
             (ErrorKind::Parse, _) => (Kind::Server, "the server is not Redis"),
             (_, "NOAUTH") => (Kind::Auth, "a password is required"),
             (_, "NOPERM") => (Kind::Auth, "the user lacks a permission"),
