@@ -38,11 +38,9 @@ fn a_thief_does_not_wait_for_its_own_process_whose_holds_it_ends() {
 
 #[test]
 fn a_grant_that_comes_behind_that_of_its_thief_is_told_as_lost_and_ends_nothing() {
-    run("connect_timeout=60", |world| async move {
+    run("connect_timeout=1", |world| async move {
         let thief = world.request(Mode::Exclusive, Attempt::Steal);
         let late = world.lock();
-        until("the thief's question", || world.server.acquire.count() == 1).await;
-        world.server.asked(0).stands_in_line();
         until("their questions", || world.server.acquire.count() == 2).await;
         // The order of their answers here is that of their questions; at the server it was the other way round.
         grants(&world, 2);
@@ -79,6 +77,11 @@ fn a_thief_and_a_waiter_ask_in_the_order_of_their_calls() {
                 (1, attempts[0])
             );
             world.server.asked(0).stands_in_line();
+            if attempts[0] == Attempt::Steal {
+                rest().await;
+                assert_eq!(world.server.acquire.count(), 1);
+                grants(&world, 1);
+            }
             until("the second question", || world.server.acquire.count() == 2).await;
         });
     }
