@@ -3,9 +3,11 @@
 import assert from "node:assert/strict"
 import { test } from "node:test"
 import { isDeepStrictEqual } from "node:util"
+import { pgsqlKey } from "../../lib/manager/order.js"
 import { fastest } from "../servers/fastest.mjs"
 import { testSteal } from "../servers/steal.mjs"
 import { startChild } from "../support/children.mjs"
+import { PgClient } from "../support/clients/pg.mjs"
 import { legacy } from "../support/legacy.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
@@ -196,4 +198,22 @@ test("a thief that goes before waiters does not restart the waits for other lock
         return after.some((row) => isDeepStrictEqual(row, before)) ? 0 : 1
     })
     assert.equal(restarts, 0)
+})
+
+test("a theft does not wait for the thief of another lock, and does not end a hold that nobody steals", async (t) => {
+    const server = await postgres(t, { database: "postgres" })
+    const ids = [ freshId(), freshId(), freshId() ]
+    const open = (id, seconds) => opened(t, server.url(id, { connect_timeout: seconds }))
+    const [ , , innocent ] = await Promise.all(ids.map(async (id) => (await open(id, 31)).lock()))
+    const waits = (call, count) => (call.catch(() => {}), waitFor(async () => await sessions(server, false) === count, { what: `${count} to wait` }))
+    // With this lock held, no wait restarts: the thief stays behind the waiter.
+    await server.admin.query("SELECT pg_advisory_lock(1768973101, 1970632053)")
+    await waits((await open(ids[0], 32)).lock(), 1)
+    await waits((await open(ids[0], 33)).lock({ steal: true }), 2)
+    // What a holder sees of a session that goes on to another lock while the server's views are read.
+    const { query } = (await server.admin.sessions()).find((session) => /^DO \$\$[^;]*to steal/.test(session.query))
+    const reused = new PgClient({ host: server.host, port: server.port }, { user: server.user, database: "postgres" })
+    await waits(reused.query(query.replace(`(${pgsqlKey(ids[0])})`, `(${pgsqlKey(ids[2])})`)), 3)
+    await (await open(ids[1], 34)).withLock({ steal: true, timeout: 60_000 }, () => {})
+    await innocent.release()
 })

@@ -92,9 +92,10 @@ fn suffix(mode: Mode) -> &'static str {
     }
 }
 
-/// How a wait begins, by which others recognise it in `pg_stat_activity`; and what follows if it is a thief's.
+/// How a wait begins, by which others recognise it in `pg_stat_activity`; and what follows if it is a thief's, before the lock's locator.
+/// That view and `pg_locks` are read at different moments, between which a session may go on to another lock.
 const WAIT: &str = "DO $$/* ipc-mutex waits for a lock ";
-const STEALS: &str = "to steal it ";
+const STEALS: &str = "to steal ";
 
 /// The key of the lock that [`begin_anew`] holds while it runs.
 const RESTART: (i32, i32) = (1_768_973_101, 1_970_632_053);
@@ -107,12 +108,16 @@ const RESTART: (i32, i32) = (1_768_973_101, 1_970_632_053);
 /// An interrupted reader stays out of the queue until [`begin_anew`] interrupts it once more, or has ended.
 pub fn wait(mode: Mode, key: Key, steals: bool, again: bool, guard: &str) -> String {
     let suffix = suffix(mode);
-    let what = if steals { STEALS } else { "" };
     let number = match key {
         Key::Big(n) => n.to_string(),
         Key::Pair(a, b) => format!("{a},{b}"),
     };
     let (class, object, sub) = key.locator();
+    let what = if steals {
+        format!("{STEALS}({class},{object},{sub}) ")
+    } else {
+        String::new()
+    };
     let look = format!(
         "IF EXISTS (SELECT FROM pg_catalog.pg_locks WHERE pid = pg_catalog.pg_backend_pid() AND locktype = 'advisory' \
          AND granted AND classid::bigint = {class} AND objid::bigint = {object} AND objsubid = {sub}) THEN PERFORM true{guard}; RETURN; END IF; "
@@ -145,7 +150,7 @@ fn waiting_since(version: i32) -> &'static str {
 /// has one locked would end the holds, be it VACUUM FULL that waits for the end of a pg_dump.
 fn waits(version: i32) -> String {
     let since = waiting_since(version);
-    let steals = format!("pg_catalog.starts_with(a.query, '{WAIT}{STEALS}')");
+    let steals = format!("pg_catalog.starts_with(a.query, '{WAIT}{STEALS}' || (l.classid, l.objid, l.objsubid)::text)");
     format!(
         "SELECT l.pid, l.classid, l.objid, l.objsubid, l.mode, l.virtualtransaction, {since} AS since, {steals} AS steals, pg_catalog.row_number() \
          OVER (PARTITION BY l.classid, l.objid, l.objsubid ORDER BY {steals} DESC, {since} NULLS LAST, l.pid) AS place \
@@ -166,7 +171,8 @@ pub fn look_around(version: i32, seconds: u64) -> String {
          SELECT true, classid::bigint, objid::bigint, objsubid FROM misplaced \
          UNION ALL SELECT true, 0::bigint, 0::bigint, 0::smallint WHERE EXISTS (SELECT FROM w WHERE w.since < pg_catalog.clock_timestamp() - interval '{seconds} s' \
          OR EXISTS (SELECT FROM pg_catalog.pg_locks v WHERE v.locktype = 'virtualxid' AND NOT v.granted AND v.virtualxid = w.virtualtransaction)) \
-         UNION ALL SELECT false, classid::bigint, objid::bigint, objsubid FROM w WHERE steals AND place = 1 AND NOT EXISTS (SELECT FROM misplaced)"
+         UNION ALL SELECT false, classid::bigint, objid::bigint, objsubid FROM w WHERE steals AND place = 1 \
+         AND (classid, objid, objsubid) NOT IN (SELECT * FROM misplaced)"
     )
 }
 
