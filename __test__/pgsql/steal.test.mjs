@@ -200,6 +200,8 @@ test("a thief that goes before waiters does not restart the waits for other lock
     assert.equal(restarts, 0)
 })
 
+const stranger = ({ host, port, user }) => new PgClient({ host, port }, { user, database: "postgres" })
+
 test("a theft does not wait for the thief of another lock, and does not end a hold that nobody steals", async (t) => {
     const server = await postgres(t, { database: "postgres" })
     const ids = [ freshId(), freshId(), freshId() ]
@@ -212,8 +214,26 @@ test("a theft does not wait for the thief of another lock, and does not end a ho
     await waits((await open(ids[0], 33)).lock({ steal: true }), 2)
     // What a holder sees of a session that goes on to another lock while the server's views are read.
     const { query } = (await server.admin.sessions()).find((session) => /^DO \$\$[^;]*to steal/.test(session.query))
-    const reused = new PgClient({ host: server.host, port: server.port }, { user: server.user, database: "postgres" })
-    await waits(reused.query(query.replace(`(${pgsqlKey(ids[0])})`, `(${pgsqlKey(ids[2])})`)), 3)
+    await waits(stranger(server).query(query.replace(`(${pgsqlKey(ids[0])})`, `(${pgsqlKey(ids[2])})`)), 3)
     await (await open(ids[1], 34)).withLock({ steal: true, timeout: 60_000 }, () => {})
     await innocent.release()
+})
+
+test("a restart of the waits goes on to the last one if the process that began it is killed", async (t) => {
+    const server = await postgres(t, { database: "postgres" })
+    const take = `pg_advisory_lock(${pgsqlKey("foo")})`, waits = []
+    await server.admin.query(`SELECT ${take}`)
+    // They pass for ours. The first does not queue again, which holds the restart up for two seconds.
+    for (const then of [ "PERFORM pg_sleep(600);", "" ]) {
+        const sql = `DO $$/* ipc-mutex waits for a lock */BEGIN PERFORM ${take}; EXCEPTION WHEN query_canceled THEN ${then} END$$`
+        waits.push(watch(stranger(server).query(sql).catch(() => {})))
+        await waitFor(async () => await sessions(server, false) === waits.length, { what: "it to wait" })
+    }
+    const program = `import Mutex from ${JSON.stringify(new URL("../../index.mjs", import.meta.url).href)}
+        await new Mutex.LockManager(process.argv[2]).lock("foo", { steal: true })`
+    const thief = await startChild(t, new URL(`data:text/javascript,${encodeURIComponent(program)}`), [ server.url("") ])
+    const sleeping = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'PgSleep' AND query LIKE '%pg_sleep(600)%'"
+    await waitFor(async () => (await server.admin.query(sleeping)).length > 0, { what: "the restart to begin" })
+    await thief.kill("SIGKILL")
+    await waitFor(() => waits[1].settled, { what: "the last wait to be interrupted" })
 })

@@ -321,6 +321,8 @@ pub fn settings(ttl: std::time::Duration, purpose: Purpose) -> String {
     } else {
         30_000
     };
+    // A restart of the waits must outlast its client: cut off, it would leave the queues out of order.
+    let check = if purpose == Purpose::Service { 0 } else { 500 };
     let interval = (silent / 5).clamp(1, 10);
     let values = [
         ("lock_timeout", blocked.to_string()),
@@ -336,7 +338,7 @@ pub fn settings(ttl: std::time::Duration, purpose: Purpose) -> String {
         ("tcp_keepalives_interval", interval.to_string()),
         ("tcp_keepalives_count", "3".to_owned()),
         ("tcp_user_timeout", (silent * 1000).to_string()),
-        ("client_connection_check_interval", "500".to_owned()),
+        ("client_connection_check_interval", check.to_string()),
     ];
     let values: Vec<String> = values
         .iter()
