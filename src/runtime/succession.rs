@@ -19,7 +19,13 @@ impl Entry {
             .waiters(&request.ask.id)
             .next()
             .map(|next| next.tag.clone());
-        let Some(next) = next.filter(|next| may_take_over(next, &request)) else {
+        // The next one is a waiter, so a thief goes before it. With this ask it could be the thief's victim instead.
+        let no_theft = || {
+            self.thieves_of(&request.ask.id)
+                .iter()
+                .all(|thief| thief.phase.get() == Phase::Held)
+        };
+        let Some(next) = next.filter(|next| may_take_over(next, &request) && no_theft()) else {
             return request;
         };
         request.call.swap(&next.call);
@@ -39,7 +45,7 @@ impl Entry {
 
 fn may_take_over(next: &Request, first: &Request) -> bool {
     let is_of_use = match first.phase.get() {
-        Phase::Asking => !first.stopped.is_set(),
+        Phase::Asking => !first.stopped.is_set() && first.lost.borrow().is_none(),
         Phase::Held => first.ask.lease.is_believed(clock::now()),
         Phase::Queued | Phase::Leaving => false,
     };

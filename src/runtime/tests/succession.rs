@@ -93,3 +93,22 @@ fn a_call_that_wants_or_shows_something_else_asks_for_itself() {
         });
     }
 }
+
+#[test]
+fn nobody_takes_over_an_ask_that_a_thief_is_about_to_rob() {
+    run("connect_timeout=600", |world| async move {
+        let (first, _) = backlog(&world, World::lock).await;
+        world.request(Mode::Exclusive, Attempt::Steal);
+        is_withdrawn_at_the_server(&world, first).await;
+        assert_eq!(world.server.asked(2).attempt, Attempt::Steal);
+    });
+}
+
+#[test]
+fn nobody_takes_over_an_ask_whose_grant_is_known_to_be_stolen() {
+    run("connect_timeout=600", |world| async move {
+        let (first, _) = backlog(&world, World::lock).await;
+        world.entry.stolen_from(&world.server.asked(1).owner);
+        is_withdrawn_at_the_server(&world, first).await;
+    });
+}
