@@ -18,11 +18,16 @@ impl Entry {
         others.retain(is_other);
         if others.iter().any(is_later) {
             granted.lost.replace(Some(self.stolen(granted)));
-        } else if granted.ask.attempt == Attempt::Steal {
+            return;
+        }
+        if granted.ask.attempt == Attempt::Steal {
             others.extend(self.at_turn(&granted.ask.id).into_iter().filter(is_other));
-            for robbed in others.iter().filter(|other| !is_later(other)) {
-                self.lose(robbed, self.stolen(robbed));
-            }
+        } else if token.is_none() {
+            return;
+        }
+        // A plain grant counts too: it proves that the earlier hold of a thief is over.
+        for robbed in others.iter().filter(|other| !is_later(other)) {
+            self.lose(robbed, self.stolen(robbed));
         }
     }
 

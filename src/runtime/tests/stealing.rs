@@ -161,3 +161,16 @@ fn a_thief_waits_for_a_server_that_is_away() {
         assert_eq!(world.answer(thief).await, "granted");
     });
 }
+
+#[test]
+fn a_later_grant_to_its_own_process_tells_a_thief_that_its_hold_is_over() {
+    run("connect_timeout=60", |world| async move {
+        let thief = world.request(Mode::Exclusive, Attempt::Steal);
+        grants(&world, 1);
+        assert_eq!(world.answer(thief).await, "granted");
+        let waiter = world.lock();
+        grants(&world, 3);
+        assert_eq!(world.answer(waiter).await, "granted");
+        assert_eq!(world.told(thief), ["granted", "lost"]);
+    });
+}
