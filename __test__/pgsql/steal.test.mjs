@@ -237,3 +237,21 @@ test("a restart of the waits goes on to the last one if the process that began i
     await thief.kill("SIGKILL")
     await waitFor(() => waits[1].settled, { what: "the last wait to be interrupted" })
 })
+
+test("a request behind a steal of its process takes its place in the queue while the thief still waits", async (t) => {
+    const server = await postgres(t, { password: true })
+    const id = freshId()
+    // Neither a heartbeat of the holder nor the end of a time limit helps.
+    const proxy = await startProxy(server, t)
+    const holder = await opened(t, server.url(id, { ttl: 900 }, proxy.port))
+    const [ ours, observer ] = await Promise.all([ 3000, 3001 ].map((limit) => opened(t, server.url(id, { connect_timeout: limit }))))
+    const held = await holder.lock()
+    proxy.freeze()
+    const served = []
+    const calls = [ ours.withLock({ steal: true }, () => served.push("thief")), ours.withLock(() => served.push("next")) ]
+    await waitFor(async () => (await observer.query()).pending.length === 2, { what: "both in the server's queue" })
+    await proxy.pass()
+    await held.release().catch((error) => assert.equal(error.code, "ERR_LOCK_LOST"))
+    await Promise.all(calls)
+    assert.deepEqual(served, [ "thief", "next" ])
+})

@@ -35,7 +35,6 @@ pub async fn ask(entry: Rc<Entry>, request: Rc<Request>) {
             answer = acquire(&entry, &request, deadline) => Some(answer),
         };
         request.ask.answered.set();
-        request.decided.set();
         let Some(answer) = answer else {
             return leaving::undo(entry, request).await;
         };

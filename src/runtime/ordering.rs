@@ -5,29 +5,19 @@
 
 use super::entry::Entry;
 use super::request::{Phase, Request};
-use crate::backend::Latch;
 use std::rc::Rc;
 use tokio::time::{Instant, timeout_at};
 
 impl Entry {
-    /// Resolves when those of `others` that began to ask before `moment` have had their first answer.
-    pub async fn answered(&self, others: Vec<Rc<Request>>, moment: Instant) {
-        self.reached(others, moment, |other| &other.ask.answered).await;
-    }
-
-    /// The same, but a place in the queue is not enough. A thief that is still on its way to the head of it would rob whoever gets there first.
-    pub async fn decided(&self, others: Vec<Rc<Request>>, moment: Instant) {
-        self.reached(others, moment, |other| &other.decided).await;
-    }
-
-    /// Each gets a quarter of `connect_timeout`, from its own beginning: one that hangs must not stop the thief or the query that is meant to deal with it.
-    async fn reached(&self, mut others: Vec<Rc<Request>>, moment: Instant, step: fn(&Request) -> &Latch) {
+    /// Resolves when those of `others` that began to ask before `moment` have had their first answer. Each gets a quarter of `connect_timeout`, from its
+    /// own beginning: one that hangs must not stop the thief or the query that is meant to deal with it.
+    pub async fn answered(&self, mut others: Vec<Rc<Request>>, moment: Instant) {
         others.retain(|other| {
-            other.phase.get() == Phase::Asking && other.entered.get() < moment && !step(other).is_set()
+            other.phase.get() == Phase::Asking && other.entered.get() < moment && !other.ask.answered.is_set()
         });
         for other in others {
             let deadline = other.entered.get() + self.server.options.connect_timeout / 4;
-            let _ = timeout_at(deadline, step(&other).wait()).await;
+            let _ = timeout_at(deadline, other.ask.answered.wait()).await;
         }
     }
 }

@@ -82,8 +82,6 @@ pub struct Request {
     pub phase: Progress,
     /// The place in the gate.
     pub ticket: Cell<Option<Ticket>>,
-    /// Set when its first `acquire` has ended, in whatever way.
-    pub decided: Latch,
     /// Set by whoever wants an asking request to give up.
     pub stopped: Latch,
     /// Set when nothing of this request is left in this process.
@@ -118,7 +116,6 @@ impl Request {
             ask: Rc::new(ask),
             phase: Progress::new(),
             ticket: Cell::new(None),
-            decided: Latch::default(),
             stopped: Latch::default(),
             finished: Latch::default(),
             token: Cell::new(None),

@@ -35,7 +35,7 @@ impl Entry {
     /// for all earlier asks: the last caller wins, in whatever order a server would serve them.
     pub async fn earlier_calls(&self, request: &Request) {
         if request.ask.attempt != Attempt::Steal {
-            self.decided(self.thieves_of(&request.ask.id), request.entered.get())
+            self.answered(self.thieves_of(&request.ask.id), request.entered.get())
                 .await;
             let mut withdrawn = self.thieves_of(&request.ask.id);
             withdrawn.retain(|thief| thief.stopped.is_set());

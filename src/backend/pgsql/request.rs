@@ -82,6 +82,14 @@ impl Request {
         until(&self.news, || Some(self.phase()).filter(|phase| !left(phase))).await
     }
 
+    /// The lock is taken. A thief has its place only at the head of the queue: until then it would rob a later request that gets there first.
+    pub fn has_to_wait(&self) {
+        match self.ask.attempt {
+            Attempt::Steal => self.ask.waited.set(true),
+            Attempt::Wait | Attempt::Try => self.ask.stands_in_line(),
+        }
+    }
+
     /// What it has a part in.
     pub fn claim(&self) -> Option<Rc<Claim>> {
         self.claim.borrow().clone()
@@ -205,7 +213,7 @@ impl Claim {
         }
         match self.state() {
             State::Held => request.since.set(clock::wall_ms()),
-            State::Waiting => request.ask.stands_in_line(),
+            State::Waiting => request.has_to_wait(),
             State::Trying | State::Ending => {}
         }
     }
@@ -246,7 +254,7 @@ impl Claim {
         self.enters(State::Waiting);
         for member in self.members() {
             if member.ask.attempt != Attempt::Try {
-                member.ask.stands_in_line();
+                member.has_to_wait();
             } else if self.leave(&member) {
                 member.enters(Phase::Refused(Refusal::Busy));
             } else {

@@ -160,7 +160,7 @@ impl Waiting {
         }
         claim.moves_to(Some(&session));
         for member in claim.members() {
-            member.ask.stands_in_line();
+            member.has_to_wait();
             member.ask.refused.set(false);
         }
         self.watch();
@@ -312,6 +312,7 @@ impl Waiting {
     async fn make_way(&self, look: impl Future<Output = Result<Vec<Row>>>) -> Result<bool> {
         // What is granted from now on, perhaps to the thief, is not meant.
         let held = self.claims.all(|claim| claim.state() == State::Held);
+        let thieves = self.claims.all(|claim| claim.steals);
         let rows = look.await?;
         let column = |row: &Row, at| row.try_get::<_, i64>(at).unwrap_or_default();
         let is_in_the_way = |row: &&Row| row.try_get(0).unwrap_or(false);
@@ -323,6 +324,11 @@ impl Waiting {
                 .flat_map(|claim| claim.members())
             {
                 self.login.context.tell(Event::Stolen(member.ask.owner.clone()));
+            }
+            let pid = row.try_get::<_, i32>(4).ok();
+            let is_it = |thief: &&Rc<Claim>| thief.session().is_some_and(|at| Some(at.id.pid) == pid);
+            for member in thieves.iter().filter(is_it).flat_map(|thief| thief.members()) {
+                member.ask.stands_in_line();
             }
         }
         Ok(rows.iter().any(|row| is_in_the_way(&row)))

@@ -77,11 +77,6 @@ fn a_thief_and_a_waiter_ask_in_the_order_of_their_calls() {
                 (1, attempts[0])
             );
             world.server.asked(0).stands_in_line();
-            if attempts[0] == Attempt::Steal {
-                rest().await;
-                assert_eq!(world.server.acquire.count(), 1);
-                grants(&world, 1);
-            }
             until("the second question", || world.server.acquire.count() == 2).await;
         });
     }
