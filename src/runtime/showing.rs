@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
-use tokio::time::Instant;
 
 /// How many lists of all locks are read at a time. Each may be a walk through the whole database, which renewals have to get past.
 const AT_A_TIME: usize = 2;
@@ -48,8 +47,8 @@ pub fn list(
         // Never closed.
         let _turn = entry.lists.turns.acquire().await;
         let (calls, mut known) = (entry.lists.calls.take(), entry.lists.ids.take());
-        let earlier = entry.active.borrow().values().cloned().collect();
-        entry.answered(earlier, Instant::now()).await;
+        let current = || entry.active.borrow().values().cloned().collect();
+        entry.caught_up(current).await;
         known.extend(in_use(&entry));
         let list = all(&entry, known).await.map(Arc::new);
         for call in calls {
@@ -62,8 +61,8 @@ pub fn list(
 
 /// Everybody at lock `id`.
 pub async fn one(entry: &Entry, id: Arc<str>) -> Result<Snapshot> {
-    let earlier = [entry.at_turn(&id), entry.thieves_of(&id)].concat();
-    entry.answered(earlier, Instant::now()).await;
+    let current = || [entry.at_turn(&id), entry.thieves_of(&id)].concat();
+    entry.caught_up(current).await;
     still_open(entry, "the mutex was closed")?;
     let mut snapshot = contained(entry.backend.query(id.clone())).await?;
     snapshot.pending.extend(waiting_inside(entry, &id));
