@@ -131,7 +131,7 @@ impl<'a> Asking<'a> {
             }
             Role::Stray { .. } | Role::Twice { .. } => return self.begin_anew().await,
             Role::Waiter { place } => {
-                ask.stands_in_line();
+                ask.waited.set(true);
                 Some(place)
             }
             // It was granted and stolen before this process heard of either.
@@ -166,6 +166,7 @@ impl<'a> Asking<'a> {
             && self.stood_back.replace(room) != Some(room)
         {
             drop(turn);
+            ask.stands_in_line();
             // Not the whole time for each waiter: one after the other might give up before it is over.
             let passed = Duration::from_millis(clock::wall_ms().saturating_sub(room));
             clock::sleep(STAND_BACK.saturating_sub(passed)).await;
@@ -241,7 +242,12 @@ impl<'a> Asking<'a> {
             // The place in line is taken now, not when the delay is over.
             Attempt::Wait if round.place.is_none() => return self.enqueue(round).await,
             Attempt::Wait if round.place > Some(0) => self.is_delayed = true,
-            _ => clock::sleep(DELAYED).await,
+            _ => {
+                if round.place.is_some() {
+                    self.ask.stands_in_line();
+                }
+                clock::sleep(DELAYED).await;
+            }
         }
         Ok(())
     }
@@ -254,7 +260,7 @@ impl<'a> Asking<'a> {
         ops.extend(shows.then(|| Op::Tree(keys::folder(&ask.id))));
         match self.attempt(round, ops).await? {
             Ok(after) => {
-                ask.stands_in_line();
+                ask.waited.set(true);
                 self.is_alone = false;
                 self.known = shows.then_some(after);
                 Ok(())
@@ -266,6 +272,8 @@ impl<'a> Asking<'a> {
     async fn wait(&mut self, round: &Round, key: &str) -> Result<(), Refusal> {
         let Self { consul, ask, .. } = *self;
         let (Round { sessions, view, .. }, place) = (round, round.place.unwrap_or(0));
+        // Not with the place itself: readers take one when their steps collide, with nobody to wait for.
+        ask.stands_in_line();
         // Whoever is not reached finds out with the next renewal.
         let alarm = async || drop(consul.link.txn(Lane::Call, &liveness::alarm(view.holders(), &[])).await);
         self.ahead = consul.look_after(view.ahead_of(ask.mode, place), place, &sessions.key);
