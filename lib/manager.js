@@ -231,7 +231,7 @@ class LockManager extends EventEmitter {
         catch (error) {
             return Promise.reject(error)
         }
-        return webLocks.request(this, args)
+        return webLocks.request((name, kind, given) => this.#send(name, kind, given), args)
     }
 
     isHeld (name) {

@@ -77,6 +77,8 @@ class Request extends Member {
         this.session  = session
         this.shared   = given.shared
         this.steal    = given.steal === true
+        /** Whether its answer must not overtake those of earlier such requests of its manager. */
+        this.inOrder  = given.inOrder === true
         /** The model's own names for the request. */
         this.key      = 0
         this.ticket   = 0

@@ -27,6 +27,41 @@ export function order (world) {
         }
     })
 
+    test("mode-shared, mode-mixed: callbacks of requests that need not wait begin in the order of the calls", async (t) => {
+        const locks = manager(t, world)
+        for (let round = 0; round < 20; round++) {
+            const [ a, b, c ] = [ fresh(), fresh(), fresh() ], begun = [], shared = { mode: "shared" }
+            const calls = [ [ a, shared ], [ b, shared ], [ a, shared ], [ b, shared ], [ c, {} ], [ fresh(), { ifAvailable: true } ] ]
+            await Promise.all(calls.map(([ name, options ], at) => locks.request(name, options, () => begun.push(at))))
+            assert.deepEqual(begun, [ ...calls.keys() ])
+        }
+    })
+
+    test("mode-exclusive: a request for a free lock goes before an earlier one that had to wait", async (t) => {
+        const locks = manager(t, world)
+        for (let round = 0; round < 20; round++) {
+            const names = [ fresh(), fresh() ], begun = []
+            const inner = await locks.request(names[0], () => names.map((name) => locks.request(name, () => begun.push(name))))
+            await Promise.all(inner)
+            assert.deepEqual(begun, names.reverse())
+        }
+    })
+
+    test("query-ordering: after a release that nobody awaited, the next holder shows", async (t) => {
+        const locks = manager(t, world)
+        for (let round = 0; round < rounds; round++) {
+            const name = fresh()
+            const mutex = await opened(t, world.url(name))
+            const first = await locks.lock(name)
+            const next = locks.lock(name, { shared: true })
+            const released = first.release()
+            const modes = (list) => list.filter((info) => (info.name ?? name) === name).map(({ mode }) => mode)
+            for (const { held, pending } of await Promise.all([ locks.query(), mutex.query() ]))
+                assert.deepEqual([ modes(held), modes(pending) ], [ [ "shared" ], [] ])
+            await Promise.all([ released, (await next).release() ])
+        }
+    })
+
     test("query: shows the requests that were made just before", async (t) => {
         const locks = manager(t, world)
         await locks.open()

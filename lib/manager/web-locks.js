@@ -54,10 +54,10 @@ function check (name, { ifAvailable, mode, signal, steal }) {
 }
 
 /**
- * @param {import("../manager.js").LockManager} manager
+ * @param {(name: string, kind: string, given: object) => Promise<import("../lock.js").Lock | null>} send makes the request
  * @param {unknown[]} args of the call
  */
-async function request (manager, args) {
+async function request (send, args) {
     if (args.length < 2)
         throw settings.wrongType("callback", "a function", undefined)
     const name = `${args[0]}`
@@ -67,10 +67,9 @@ async function request (manager, args) {
         throw settings.wrongType("callback", "a function", callback)
     check(name, options)
     const { ifAvailable, mode, signal, steal } = options
-    const shared = mode === "shared"
     let held
     try {
-        held = await (ifAvailable ? manager.tryLock(name, { shared }) : manager.lock(name, { shared, signal, steal }))
+        held = await send(name, ifAvailable ? "TRY_LOCK" : "LOCK", { shared: mode === "shared", signal, steal, inOrder: true })
     }
     catch (error) {
         // The signal's reason is the caller's own.

@@ -5,6 +5,7 @@ const port = require("../port.js")
 const credentials = require("../credentials.js")
 const { MutexError } = require("../errors.js")
 const lanes = require("./lane.js")
+const { Sequence } = require("./sequence.js")
 const snapshot = require("../snapshot.js")
 
 /** How much a request insists; the numbers are those of src/binding/remote.rs. */
@@ -20,6 +21,8 @@ function completeRoots (url) {
     if ((/[?&](tls|crt)=/i.test(url) || process.env.PGSSLMODE) && native.remoteRoots(undefined))
         native.remoteRoots(require("node:tls").rootCertificates.join("\n"))
 }
+
+const answered = (key) => port.call((number) => native.remoteAnswered(port.attach(), number, key))
 
 port.onCredentials(credentials.asked)
 
@@ -39,6 +42,8 @@ class RpmModel {
         this.lane    = undefined
         /** The id of the lock, if the mutex of that number is another model's. */
         this.id      = undefined
+        /** Shared by the models of a manager's names. */
+        this.order   = undefined
     }
 
     disconnected () {
@@ -73,10 +78,13 @@ class RpmModel {
         this.mutex = other.mutex
         this.lane  = other.lane
         this.id    = this.session.id
+        this.order = other.order ??= new Sequence(answered)
     }
 
     ask (request) {
-        request.key = port.listen(new Asking(request))
+        request.key = port.listen(request.inOrder ? new AskingInOrder(request, this.order) : new Asking(request))
+        if (request.inOrder)
+            request.ticket = this.order.enter(request.key, request.wait && !request.steal && !request.shared && this.session.hasHolds)
         const attempt = request.steal ? STEAL : request.wait ? WAIT : TRY
         const step = native.remoteRequest(port.attach(), request.key, this.mutex, request.shared, attempt, request.fenced,
             this.lane?.line ?? 0, this.id)
@@ -90,6 +98,8 @@ class RpmModel {
      */
     cancel (request, isClosing) {
         port.forget(request.key)
+        if (request.inOrder)
+            this.order.leave(request.ticket)
         if (!isClosing)
             return port.call((number) => native.remoteCancel(port.attach(), number, request.key))
     }
@@ -167,6 +177,32 @@ class Asking {
     failed (error) {
         port.forget(this.request.key)
         this.request.failed(error)
+    }
+}
+
+/** To the request, it is as if the answer had been longer on its way. */
+class AskingInOrder extends Asking {
+    constructor (request, order) {
+        super(request)
+        this.order = order
+    }
+
+    granted (token) {
+        this.order.answer(this.request.ticket, () => super.granted(token))
+    }
+
+    busy () {
+        this.order.answer(this.request.ticket, () => super.busy())
+    }
+
+    failed (error) {
+        this.order.leave(this.request.ticket)
+        super.failed(error)
+    }
+
+    /** The grant was still held back. */
+    lose (error) {
+        this.failed(error)
     }
 }
 

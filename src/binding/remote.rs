@@ -26,6 +26,7 @@ pub const FUNCTIONS: &[Function] = &[
     ("remoteCredentials", credentials),
     ("remoteRequest", request),
     ("remoteCancel", cancel),
+    ("remoteAnswered", answered),
     ("remoteRelease", release),
     ("remoteBelieved", believed),
     ("remoteQuery", query),
@@ -132,6 +133,16 @@ entry! {
         forget(request);
         express(js, |express| {
             express.cancel(request, call(js, args[0], args[1]));
+            Way::Runtime
+        })
+    }
+}
+
+entry! {
+    /// `remoteAnswered(env, call, request)`: `call` hears when the request has its answer, or has to wait for it.
+    answered(3) |js, args| {
+        express(js, |express| {
+            express.answered(call(js, args[0], args[2]), call(js, args[0], args[1]));
             Way::Runtime
         })
     }

@@ -98,6 +98,7 @@ impl Registry {
             Command::Adopt(adoption) => self.adopt(*adoption),
             Command::Stolen(owner) => self.stolen(&owner),
             Command::Cancel { request, call } => self.cancel(request, call),
+            Command::Answered { request, call } => self.answered(request, call),
             Command::Release { request } => self.release(request),
             Command::Query { lock, call } => self.query(lock, call),
             Command::List { mutex, call, ids } => self.list(mutex, call, ids),
@@ -231,6 +232,16 @@ impl Registry {
         tokio::task::spawn_local(async move {
             let _ = timeout(LONGEST_GOODBYE, request.finished.wait()).await;
             sink.notify(answer, trouble.map_or(Notice::Done, Notice::Failed));
+        });
+    }
+
+    fn answered(&self, call: Call, answer: Call) {
+        let (found, sink) = (self.find(call), self.sink.clone());
+        tokio::task::spawn_local(async move {
+            if let Some((request, entry)) = found {
+                entry.answered(vec![request], Instant::now()).await;
+            }
+            sink.notify(answer, Notice::Done);
         });
     }
 

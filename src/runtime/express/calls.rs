@@ -124,6 +124,12 @@ impl Express {
         self.send(Command::Cancel { request, call });
     }
 
+    pub fn answered(&self, request: Call, call: Call) {
+        let mut state = self.state.lock();
+        state.adopt(request, true, &self.commands);
+        self.send(Command::Answered { request, call });
+    }
+
     /// What is on its way in the lane goes to the runtime first, so that the answer comes after what was asked before.
     pub fn query(&self, lock: Wanted, call: Call) {
         let mut state = self.state.lock();

@@ -10,7 +10,7 @@
 //! | what happens | who adopts |
 //! |---|---|
 //! | another request for the same lock, from any thread | the call that makes it, before it goes to the runtime itself |
-//! | cancel, `close()`, `query()` of what is on its way | that call |
+//! | cancel, `close()`, `query()` of what is on its way, the question whether it has to wait | that call |
 //! | an answer other than held, queued, free or freed; a lock that is taken where the server may not bring news; a waiter that is put off | whoever reads that |
 //! | anything older than a moment: unanswered, a place or a hold that needs renewal | the keeper, when it looks |
 //! | the connection breaks | whoever hears of that |

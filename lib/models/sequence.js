@@ -1,0 +1,76 @@
+"use strict"
+
+const { Member, Members } = require("../members.js")
+
+class Place extends Member {
+    /** Passes the answer on, once there is one. */
+    tell = undefined
+    /** Whether this and all before it are sure to leave soon. */
+    isDue = false
+
+    constructor (key) {
+        super()
+        this.key = key
+    }
+}
+
+/**
+ * Passes a server's answers on in the order of the requests, as the Web Locks API wants: they are sent in parallel, and overtake each other.
+ * A request that has to wait for its lock leaves the sequence, and joins its end with the answer.
+ */
+class Sequence {
+    #places = new Members()
+    #answered
+
+    /** @param {(key: number) => Promise<void>} answered resolves behind the answer to a request, or when that has to wait. Called only for one that is overtaken */
+    constructor (answered) {
+        this.#answered = answered
+    }
+
+    /** @param {boolean} waits whether the request is known to have to wait */
+    enter (key, waits) {
+        const place = new Place(key)
+        if (!waits)
+            this.#places.add(place)
+        return place
+    }
+
+    /** Calls `tell` when nobody is before `place` any more. */
+    answer (place, tell) {
+        place.tell = tell
+        if (place.among === undefined) {
+            place.isDue = false
+            this.#places.add(place)
+        }
+        const overtaken = []
+        for (let each = place; each?.isDue === false; each = each.before) {
+            each.isDue = true
+            if (each.tell === undefined)
+                overtaken.push(each)
+        }
+        for (const each of overtaken)
+            this.#answered(each.key).then(() => this.#pass(each))
+        this.#advance()
+    }
+
+    /** Tells nobody, as it may be called while a manager closes. If answers wait behind `place`, an `answered` is still to resolve. */
+    leave (place) {
+        this.#places.delete(place)
+    }
+
+    #pass (place) {
+        if (place.tell === undefined)
+            this.leave(place)
+        this.#advance()
+    }
+
+    #advance () {
+        while (this.#places.first?.tell !== undefined) {
+            const { first } = this.#places
+            this.leave(first)
+            first.tell()
+        }
+    }
+}
+
+module.exports = { Sequence }
