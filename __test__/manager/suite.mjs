@@ -7,8 +7,9 @@ import { order } from "./order.mjs"
 import { several } from "./several.mjs"
 import { steal } from "./steal.mjs"
 import { walk } from "./walk.mjs"
+import { workers } from "./workers.mjs"
 
-const SUBJECTS = { basics, webLocks, listing, order, several, steal, walk }
+const SUBJECTS = { basics, webLocks, listing, order, several, steal, walk, workers }
 
 /**
  * Declares the tests of every subject for one model.
