@@ -43,7 +43,7 @@ const notAcquired = (id) => new MutexError("ERR_NOT_ACQUIRED", `still not acquir
 const closed      = (id) => new MutexError("ERR_CLOSED", `mutex "${id}" was closed`)
 const managerClosed = () => new MutexError("ERR_CLOSED", "the lock manager was closed")
 const stolen      = (id) => new MutexError("ERR_LOCK_LOST", `lock "${id}" was lost: another request has stolen it`)
-const queueFull   = (name, pending) => new MutexError("ERR_QUEUE_FULL", `lock "${name}" has ${pending} pending calls: maxPending allows no more`)
+const queueFull   = (name, pending) => new MutexError("ERR_QUEUE_FULL", `lock "${name}" has as many pending calls as maxPending allows: ${pending}`)
 const timedOut    = (id, ms) => new MutexError("ERR_TIMEOUT", `lock "${id}" was not acquired within ${ms} ms`)
 
 /**

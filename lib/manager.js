@@ -242,9 +242,14 @@ class LockManager extends EventEmitter {
 
     async query () {
         await this.open()
-        // Unless it has been closed meanwhile.
-        this.#ready()
-        return webLocks.snapshot(await this.#anchor.model.queryAll([ ...this.#sessions ].map(({ id }) => id)))
+        try {
+            // Unless it has been closed meanwhile.
+            this.#ready()
+            return webLocks.snapshot(await this.#anchor.model.queryAll([ ...this.#sessions ].map(({ id }) => id)))
+        }
+        catch (error) {
+            throw errors.retraced(error)
+        }
     }
 
     close () {
@@ -280,7 +285,8 @@ class LockManager extends EventEmitter {
     }
 
     [inspect.custom] (depth, options) {
-        return `LockManager ${inspect({ model: this.#place.model, state: this.#isClosed ? "closed" : "open" }, options)}`
+        const state = this.#anchor === undefined ? "not open yet" : "open"
+        return `LockManager ${inspect({ model: this.#place.model, state: this.#isClosed ? "closed" : state }, options)}`
     }
 
     /* As in Mutex. */

@@ -10,9 +10,10 @@ const LONGEST = 2 ** 31 - 1
  * @param {string} name
  * @param {string} expected
  * @param {unknown} actual
+ * @param {string} [shown] what to call it
  */
-function wrongType (name, expected, actual) {
-    const error = new TypeError(`"${name}" must be ${expected}, not ${actual === null ? "null" : typeof actual}`)
+function wrongType (name, expected, actual, shown = actual === null ? "null" : typeof actual) {
+    const error = new TypeError(`"${name}" must be ${expected}, not ${shown}`)
     error.code = "ERR_INVALID_ARG_TYPE"
     return error
 }
@@ -158,9 +159,7 @@ function withFunction (options, fn) {
     if (typeof fn !== "function")
         throw wrongType("fn", "a function", fn)
     const rejectOnLoss = options?.rejectOnLoss
-    if (rejectOnLoss === undefined)
-        return [ options, fn ]
-    if (typeof rejectOnLoss !== "boolean")
+    if (rejectOnLoss !== undefined && typeof rejectOnLoss !== "boolean")
         throw wrongType("options.rejectOnLoss", "a boolean", rejectOnLoss)
     return [ acquireOptions(options, WITH_LOCK), fn, rejectOnLoss ]
 }

@@ -45,7 +45,7 @@ class Place {
         this.#before = isRemote ? before + path : before
         this.#after  = query
         this.isPgsql = before.startsWith("rpm+pgsql:")
-        this.model   = parse(this.urlOf("x")).model
+        this.model   = parse(this.urlOf("NAME")).model
     }
 
     /**

@@ -32,7 +32,7 @@ function read (options) {
     const ifAvailable = Boolean(options.ifAvailable)
     const mode = options.mode === undefined ? "exclusive" : `${options.mode}`
     if (!MODES.includes(mode))
-        throw settings.wrongType("options.mode", "\"exclusive\" or \"shared\"", options.mode)
+        throw settings.wrongType("options.mode", "\"exclusive\" or \"shared\"", mode, `"${mode}"`)
     const { signal } = options
     if (signal !== undefined && !settings.isSignal(signal))
         throw settings.wrongType("options.signal", "an AbortSignal", signal)

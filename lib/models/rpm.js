@@ -119,7 +119,7 @@ class RpmModel {
         if (native.remoteBelieved(port.attach(), hold.key))
             return
         port.forget(hold.key)
-        hold.lose(new MutexError("ERR_LOCK_LOST", "the lock was lost: it was not renewed in time, was stolen, or reached max_hold"))
+        hold.lose(new MutexError("ERR_LOCK_LOST", `lock "${this.session.name}" was lost: it was not renewed in time, was stolen, or reached max_hold`))
     }
 
     /** @param {string} [id] of another lock of the server */

@@ -92,7 +92,10 @@ pub fn open(given: Option<&Path>) -> Result<Files> {
     if given.is_none() {
         Folder::make(&folder, 0o700).map_err(|error| failed("cannot be created", error))?;
     }
-    let opened = Folder::open(&folder).map_err(|error| failed("cannot be opened", error))?;
+    let opened = Folder::open(&folder).map_err(|error| match error.kind() {
+        io::ErrorKind::NotFound => failed("does not exist: create it", error),
+        _ => failed("cannot be opened", error),
+    })?;
     if given.is_none() && !opened.is_private() {
         return Err(refused(&folder, "must belong to this user and have mode 0700"));
     }
