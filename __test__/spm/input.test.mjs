@@ -103,7 +103,7 @@ test("what follows the id is ignored, unless it is about TLS, with a warning tha
     })
     const told = (ignored, id) => [ "IPC_MUTEX_IGNORED_PATH",
         `"${ignored}" behind the id in a mutex URL is ignored: the lock is "${id}"; in a name, write "%2F" for "/" and "%23" for "#"` ]
-    assert.deepEqual(warned, [ told("/1", "orders"), told("#1", "build"), told("#1", "x") ])
+    assert.deepEqual(warned, [ told("/1", "orders"), told("#1", "build"), told("#1", "NAME") ])
 })
 
 test("a ttl that is meant to be in milliseconds leads to a warning", async () => {

@@ -1,0 +1,97 @@
+// Corners of calls for several names and of close(), with an addon and timers that act when the test says so.
+import { restore, running } from "../model/manual-timers.mjs"
+import { test } from "node:test"
+import assert from "node:assert/strict"
+import { createRequire } from "node:module"
+import { scripted, turn } from "./scripted.mjs"
+import { fresh, manager, rejection, watch } from "./world.mjs"
+
+const require = createRequire(import.meta.url)
+const native = require("../../lib/native.js")
+const { detector } = require("../../lib/deadlock.js")
+const { Sessions } = require("../../lib/manager/sessions.js")
+const { Tries } = require("../../lib/manager/several.js")
+
+restore()
+
+const spm = { url: () => "spm:" }
+
+test("several: a lock that was given back is tried again only when it is released, and no timer is left", async (t) => {
+    const { locks, addon } = await scripted(t)
+    const call = locks.lock([ "a", "b" ])
+    await addon.busy("a")
+    await addon.grant("b", "a")
+    assert.deepEqual(addon.asked, [ "a", "b", "a" ])
+    await addon.confirm("b")
+    await Promise.all([ call, addon.grant("b") ])
+    assert.deepEqual(running(), [])
+})
+
+test("several: a call rejects only when what it gave back is released", async (t) => {
+    const { locks, addon } = await scripted(t)
+    const call = watch(locks.lock([ "a", "b" ]))
+    await addon.busy("a")
+    await addon.grant("b")
+    await addon.fail("a", "ERR_AUTH")
+    assert.equal(call.settled, false)
+    await addon.confirm("b")
+    await assert.rejects(call.promise, { code: "ERR_AUTH" })
+})
+
+test("several: a try goes on if it loses a lock that it gives back anyway", async (t) => {
+    const { locks, addon } = await scripted(t)
+    const call = locks.tryLock([ "a", "b", "c" ])
+    await addon.busy("b")
+    await addon.grant("a", "c")
+    await addon.lose("c")
+    assert.deepEqual(addon.released, [ "c" ])
+    await addon.grant("b", "c")
+    assert.deepEqual((await call).names, [ "a", "b", "c" ])
+})
+
+test("several: only the last 1000 names that tries have missed are remembered", async () => {
+    const missed = new Set()
+    for (let at = 0; at <= 1000; at++)
+        await new Tries(missed).all([ [ `n${at}` ] ], async () => null)
+    assert.deepEqual([ missed.size, missed.has("n0") ], [ 1000, false ])
+})
+
+for (const [ method, options ] of [ [ "tryLock" ], [ "lock", { steal: true } ], [ "lock", { timeout: 600_000 } ], [ "lock", { shared: true } ] ])
+    test(`several: ${method}(${JSON.stringify(options) ?? ""}) under the caller's own shared hold is no deadlock`, async (t) => {
+        const { addon } = await scripted(t)
+        const locks = manager(t, { url: () => "rpm+redis://other/" }, { detectDeadlocks: true })
+        await locks.open()
+        watch(locks.withLock("a", { shared: true }, async () => await locks[method]([ "a" ], options)))
+        await addon.grant("a")
+        await turn()
+        assert.deepEqual([ addon.asked, addon.cancelled ], [ [ "a", "a" ], [] ])
+    })
+
+test("the detector is told when a call for several names has failed, and when the manager closes", async (t) => {
+    const leave = t.mock.method(detector(), "leave"), group = t.mock.method(detector(), "group")
+    const locks = manager(t, spm, { detectDeadlocks: true })
+    await rejection(locks.lock([ fresh() ], { signal: AbortSignal.abort() }))
+    await locks.close()
+    assert.deepEqual([ group.mock.calls[0].result.flow.isAsked, leave.mock.callCount() ], [ false, 1 ])
+})
+
+test("close() during the opening closes the connection", async (t) => {
+    await scripted(t)
+    const close = t.mock.method(native, "remoteClose")
+    const locks = manager(t, { url: () => "rpm+redis://other/" })
+    const { remoteOpen } = native
+    t.mock.method(native, "remoteOpen", (...args) => {
+        setImmediate(remoteOpen, ...args)
+        return 2
+    })
+    await Promise.allSettled([ locks.open(), locks.close() ])
+    assert.equal(close.mock.callCount(), 1)
+})
+
+test("close() reports a name that fails to close, and keeps nothing of it", async () => {
+    const sessions = new Sessions((name) => ({ name, close: () => Promise.reject(new Error(name)) }), 0, 0)
+    for (const name of "ab") {
+        sessions.of(name)
+        await assert.rejects(sessions.close(), { message: name })
+    }
+})
