@@ -257,8 +257,7 @@ declare namespace Mutex {
 
         /**
          * `request()` of the Web Locks API (`navigator.locks`): acquires the lock, calls `callback`, releases the lock when the callback's promise has
-         * settled, and resolves to its result. With `ifAvailable`, `callback` gets `null` if the lock is not free. The callbacks of requests for free locks
-         * begin in the order of the calls.
+         * settled, and resolves to its result. With `ifAvailable`, `callback` gets `null` if the lock is not free.
          *
          * If the lock is stolen or lost, or the manager is closed, the promise rejects at once with a `DOMException` named `AbortError`, whose `cause` is
          * the {@link MutexError}. The callback keeps running, and `lock.signal` aborts.

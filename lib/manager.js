@@ -203,7 +203,9 @@ class LockManager extends EventEmitter {
             this.#ready()
             const { timeout, total = timeout } = given
             const left = timeout === undefined ? undefined : Math.max(0, timeout - (now() - begun))
-            return this.#sendNow(name, kind, { ...given, timeout: left, total })
+            const asked = this.#sendNow(name, kind, { ...given, timeout: left, total })
+            // Passed through more promises, its answer would reach the caller behind those of later calls.
+            return given.inOrder ? [ asked ] : asked
         })
     }
 

@@ -15,7 +15,7 @@ const GRANTED = 0, BUSY = 1, DONE = 2, FAILED = 4, LOST = 5
 export const turn = () => new Promise(setImmediate)
 
 /** An open manager, and the addon below it. */
-export async function scripted (t) {
+export async function scripted (t, beforeOpen) {
     const names = new Map(), requests = new Map(), questions = new Map()
     const done = (call) => queueMicrotask(() => answer(DONE, call))
     const say = (kind, calls, ...args) => async (...all) => {
@@ -59,6 +59,7 @@ export async function scripted (t) {
     })
     const locks = new LockManager("rpm+redis://scripted/")
     t.after(() => locks.close())
+    beforeOpen?.(locks)
     await locks.open()
     return { locks, addon }
 }

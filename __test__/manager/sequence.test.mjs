@@ -2,6 +2,7 @@
 import { test } from "node:test"
 import assert from "node:assert/strict"
 import { scripted, turn } from "./scripted.mjs"
+import { manager, rejection, watch } from "./world.mjs"
 
 /** Makes a request for each letter. @returns {string[]} what becomes of them */
 function request (locks, names, options = {}, seen = []) {
@@ -31,41 +32,58 @@ test("grants and refusals wait for earlier answers, and each overtaken request i
     assert.deepEqual(seen, [ "a", "b", "c taken", "d" ])
 })
 
-test("a request that has to wait holds up nobody, and its grant comes behind those under way", async (t) => {
+test("a request that has to wait holds up nobody, and its grant does not wait for later requests", async (t) => {
     const { locks, addon } = await scripted(t)
     const seen = request(locks, "abc")
     await addon.grant("b")
     await addon.answered("a")
     await addon.grant("a")
-    assert.deepEqual(seen, [ "b" ])
-    await addon.answered("c")
     assert.deepEqual(seen, [ "b", "a" ])
 })
 
-test("a grant that is lost or aborted while it is held back starts no callback", async (t) => {
+test("a request for a lock that the manager holds goes behind those of its own step, and no further", async (t) => {
     const { locks, addon } = await scripted(t)
-    const controller = new AbortController()
+    const [ held ] = await Promise.all([ locks.lock("a"), addon.grant("a") ])
     const seen = request(locks, "ab")
-    request(locks, "c", { signal: controller.signal }, seen)
-    request(locks, "d", {}, seen)
-    await addon.grant("b", "c", "d")
-    await addon.lose("b")
-    controller.abort()
+    held.release()
     await turn()
-    await addon.grant("a")
-    assert.deepEqual([ seen, addon.cancelled ], [ [ "b ERR_LOCK_LOST", "c AbortError", "a", "d" ], [ "c" ] ])
+    request(locks, "c")
+    await addon.grant("a", "b")
+    assert.deepEqual(seen, [ "b", "a" ])
 })
 
-test("a request that has failed or was aborted leaves the sequence", async (t) => {
+test("a request with a signal is never held back: in a backlog, each would be aborted meanwhile", async (t) => {
     const { locks, addon } = await scripted(t)
-    const controller = new AbortController()
-    request(locks, "a", { signal: controller.signal })
-    request(locks, "b")
-    const seen = request(locks, "c")
-    controller.abort()
-    await addon.fail("b", "ERR_AUTH")
-    await addon.grant("c")
-    assert.deepEqual(seen, [ "c" ])
+    request(locks, "a")
+    const seen = request(locks, "b", { signal: new AbortController().signal })
+    await addon.grant("b")
+    assert.deepEqual(seen, [ "b" ])
+})
+
+test("requests made before the manager was open stay ahead of later ones", async (t) => {
+    const seen = []
+    const { locks, addon } = await scripted(t, (early) => request(early, "ab", {}, seen))
+    request(locks, "c", {}, seen)
+    await addon.grant("c", "b", "a")
+    assert.deepEqual(seen, [ "a", "b", "c" ])
+})
+
+test("a grant that is lost while it is held back starts no callback", async (t) => {
+    const { locks, addon } = await scripted(t)
+    const seen = request(locks, "abc")
+    await addon.grant("b", "c")
+    await addon.lose("b")
+    await addon.grant("a")
+    assert.deepEqual(seen, [ "b ERR_LOCK_LOST", "a", "c" ])
+})
+
+test("a request that has failed leaves the sequence", async (t) => {
+    const { locks, addon } = await scripted(t)
+    request(locks, "a")
+    const seen = request(locks, "b")
+    await addon.fail("a", "ERR_AUTH")
+    await addon.grant("b")
+    assert.deepEqual(seen, [ "b" ])
 })
 
 test("close() grants nothing that was held back", async (t) => {
@@ -85,4 +103,46 @@ test("lock() neither waits for other names nor holds them up", async (t) => {
     await addon.grant("c", "b")
     assert.deepEqual(seen, [ "c", "b" ])
     await Promise.all([ first, last, addon.grant("a") ])
+})
+
+test("an answer that is held back is passed on when the request before it fails", async (t) => {
+    const { locks, addon } = await scripted(t)
+    const seen = request(locks, "ab")
+    await addon.grant("b")
+    await addon.fail("a", "ERR_AUTH")
+    await addon.answered("a")
+    assert.deepEqual(seen, [ "a MutexError", "b" ])
+})
+
+for (const options of [ { ifAvailable: true }, { steal: true }, { mode: "shared" } ])
+    test(`a request with ${JSON.stringify(options)} keeps its place although its manager holds the lock`, async (t) => {
+        const { locks, addon } = await scripted(t)
+        await Promise.all([ locks.lock("a", { shared: true }), addon.grant("a") ])
+        const seen = request(locks, "b", {}, request(locks, "a", options))
+        await addon.grant("b")
+        await (options.ifAvailable ? addon.busy("a") : addon.grant("a"))
+        assert.deepEqual(seen, [ options.ifAvailable ? "a taken" : "a", "b" ])
+    })
+
+test("the requests of one manager do not wait for those of another", async (t) => {
+    const { locks, addon } = await scripted(t)
+    const other = manager(t, { url: () => "rpm+redis://other/" })
+    await other.open()
+    request(other, "a")
+    const seen = request(locks, "b")
+    await addon.grant("b")
+    assert.deepEqual(seen, [ "b" ])
+})
+
+test("a grant that was held back keeps its token, and starts no callback if its lease has ended unheard", async (t) => {
+    const { locks, addon } = await scripted(t)
+    const tokens = []
+    request(locks, "a")
+    watch(locks.request("b", ({ token }) => tokens.push(token)))
+    const late = rejection(locks.request("c d", assert.fail))
+    await addon.grant("b", "c%20d")
+    addon.expired.add("c%20d")
+    await addon.grant("a")
+    assert.deepEqual(tokens, [ 1n ])
+    assert.match((await late).message, /^lock "c d" was lost/)
 })

@@ -54,7 +54,8 @@ function check (name, { ifAvailable, mode, signal, steal }) {
 }
 
 /**
- * @param {(name: string, kind: string, given: object) => Promise<import("../lock.js").Lock | null>} send makes the request
+ * @param {(name: string, kind: string, given: object) => Promise<unknown>} send makes the request. If the manager has to open first, it may resolve to
+ *     `[ promise ]`
  * @param {unknown[]} args of the call
  */
 async function request (send, args) {
@@ -69,7 +70,10 @@ async function request (send, args) {
     const { ifAvailable, mode, signal, steal } = options
     let held
     try {
-        held = await send(name, ifAvailable ? "TRY_LOCK" : "LOCK", { shared: mode === "shared", signal, steal, inOrder: true })
+        // A signal may be a deadline. In a backlog, a grant that is held back would miss that of one caller after the other.
+        held = await send(name, ifAvailable ? "TRY_LOCK" : "LOCK", { shared: mode === "shared", signal, steal, inOrder: signal === undefined })
+        if (Array.isArray(held))
+            held = await held[0]
     }
     catch (error) {
         // The signal's reason is the caller's own.

@@ -1,12 +1,14 @@
 "use strict"
 
 const { Member, Members } = require("../members.js")
+const { microtask } = require("../timing.js")
 
 class Place extends Member {
     /** Passes the answer on, once there is one. */
     tell = undefined
     /** Whether this and all before it are sure to leave soon. */
     isDue = false
+    hasLeft = false
 
     constructor (key) {
         super()
@@ -16,32 +18,34 @@ class Place extends Member {
 
 /**
  * Passes a server's answers on in the order of the requests, as the Web Locks API wants: they are sent in parallel, and overtake each other.
- * A request that has to wait for its lock leaves the sequence, and joins its end with the answer.
+ * A request that has to wait for its lock leaves the sequence for good.
  */
 class Sequence {
     #places = new Members()
     #answered
 
-    /** @param {(key: number) => Promise<void>} answered resolves behind the answer to a request, or when that has to wait. Called only for one that is overtaken */
+    /** @param {(key: number) => Promise<void>} answered resolves when an overtaken request has its answer, or has to wait */
     constructor (answered) {
         this.#answered = answered
     }
 
-    /** @param {boolean} waits whether the request is known to have to wait */
+    /** @param {boolean} waits whether the request is known to have to wait: then the others of this step of the program go first */
     enter (key, waits) {
         const place = new Place(key)
-        if (!waits)
+        if (waits)
+            microtask(() => place.hasLeft || this.#places.add(place))
+        else
             this.#places.add(place)
         return place
     }
 
     /** Calls `tell` when nobody is before `place` any more. */
     answer (place, tell) {
-        place.tell = tell
         if (place.among === undefined) {
-            place.isDue = false
-            this.#places.add(place)
+            this.leave(place)
+            return tell()
         }
+        place.tell = tell
         const overtaken = []
         for (let each = place; each?.isDue === false; each = each.before) {
             each.isDue = true
@@ -55,6 +59,7 @@ class Sequence {
 
     /** Tells nobody, as it may be called while a manager closes. If answers wait behind `place`, an `answered` is still to resolve. */
     leave (place) {
+        place.hasLeft = true
         this.#places.delete(place)
     }
 

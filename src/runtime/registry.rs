@@ -238,7 +238,10 @@ impl Registry {
     fn answered(&self, call: Call, answer: Call) {
         let (found, sink) = (self.find(call), self.sink.clone());
         tokio::task::spawn_local(async move {
-            if let Some((request, entry)) = found {
+            // Thieves and those behind them wait for each other before they ask.
+            if let Some((request, entry)) = found
+                && entry.thieves_of(&request.ask.id).is_empty()
+            {
                 entry.answered(vec![request], Instant::now()).await;
             }
             sink.notify(answer, Notice::Done);

@@ -169,3 +169,18 @@ fn a_later_grant_to_its_own_process_tells_a_thief_that_its_hold_is_over() {
         assert_eq!(world.told(thief), ["granted", "lost"]);
     });
 }
+
+#[test]
+fn requests_for_other_locks_wait_for_a_first_answer_but_not_for_a_theft() {
+    run("connect_timeout=600", |world| async move {
+        let question = world.answered(world.lock());
+        rest().await;
+        assert!(world.told(question).is_empty());
+        world.server.asked(0).stands_in_line();
+        assert_eq!(world.answer(question).await, "done");
+        for _ in 0..2 {
+            let thief = world.request(Mode::Exclusive, Attempt::Steal);
+            assert_eq!(world.answer(world.answered(thief)).await, "done");
+        }
+    });
+}

@@ -276,6 +276,12 @@ impl World {
         call
     }
 
+    pub fn answered(&self, request: Call) -> Call {
+        let call = self.call();
+        self.registry.take(Command::Answered { request, call });
+        call
+    }
+
     pub fn close(&self) -> Call {
         let call = self.call();
         self.registry.take(Command::Close { mutex: MUTEX, call });
