@@ -27,6 +27,17 @@ export function order (world) {
         }
     })
 
+    test("steal: a try that is made just after the thief's release gets the lock", async (t) => {
+        const locks = manager(t, world)
+        for (let round = 0; round < rounds; round++) {
+            const name = fresh()
+            const stolen = await locks.lock(name, { steal: true })
+            const [ , tried ] = await Promise.all([ stolen.release(), locks.tryLock(name) ])
+            assert.notEqual(tried, null)
+            await tried.release()
+        }
+    })
+
     test("mode-shared, mode-mixed: callbacks of requests that need not wait begin in the order of the calls", async (t) => {
         const locks = manager(t, world)
         for (let round = 0; round < 20; round++) {

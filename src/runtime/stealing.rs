@@ -37,6 +37,12 @@ impl Entry {
         if request.ask.attempt != Attempt::Steal {
             self.answered(self.thieves_of(&request.ask.id), request.entered.get())
                 .await;
+            if request.ask.attempt == Attempt::Try {
+                // What a thief of this process is releasing is not taken.
+                let mut leaving = self.thieves_of(&request.ask.id);
+                leaving.retain(|thief| thief.phase.get() == Phase::Leaving);
+                self.caught_up(|| leaving.clone()).await;
+            }
             let mut withdrawn = self.thieves_of(&request.ask.id);
             withdrawn.retain(|thief| thief.stopped.is_set());
             for thief in withdrawn {
