@@ -255,3 +255,22 @@ test("a request behind a steal of its process takes its place in the queue while
     await Promise.all(calls)
     assert.deepEqual(served, [ "thief", "next" ])
 })
+
+test("a request behind a steal does not queue during a restart of the waits, for which earlier readers have stepped aside", async (t) => {
+    const server = await postgres(t, { database: "postgres" })
+    const restart = "(1768973101, 1970632053)"
+    await server.admin.query(`SELECT pg_advisory_lock(${pgsqlKey("foo")}), pg_advisory_lock${restart}`)
+    const [ ours, other ] = await Promise.all([ "foo", "bar" ].map((id) => opened(t, server.url(id, { connect_timeout: 3000 }))))
+    const observer = await opened(t, server.url("foo"))
+    const waiters = async () => (await observer.query()).pending.length
+    const calls = [ ours.withLock({ steal: true }, () => {}), ours.withLock(() => {}) ]
+    await waitFor(async () => await waiters() > 0, { what: "the thief" })
+    // Each theft from itself proves that the process has looked at the queues.
+    for (let round = 0; round < 4; round++)
+        await other.lock({ steal: true })
+    assert.equal(await waiters(), 1)
+    await server.admin.query(`SELECT pg_advisory_unlock${restart}`)
+    await waitFor(async () => await waiters() === 2, { what: "the request" })
+    await server.admin.query("SELECT pg_advisory_unlock_all()")
+    await Promise.all(calls)
+})

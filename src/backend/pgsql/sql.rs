@@ -162,6 +162,7 @@ fn waits(version: i32) -> String {
 /// What is to be done about the waits of sessions like ours. Rows with `true` say which are to [begin anew](begin_anew): those of each lock
 /// where a thief stands behind others; with a locator of zeros, all, because somebody waits for the snapshot of one, or it is older than `seconds`.
 /// Rows with `false`, the locator and the process id of each thief that has only thieves before it: whoever holds the lock is to let go.
+/// The process id is null while waits begin anew: those that have stepped aside must be back before anybody queues behind the thief.
 pub fn look_around(version: i32, seconds: u64) -> String {
     let waits = waits(version);
     format!(
@@ -170,7 +171,8 @@ pub fn look_around(version: i32, seconds: u64) -> String {
          SELECT true, classid::bigint, objid::bigint, objsubid, 0 FROM misplaced \
          UNION ALL SELECT true, 0::bigint, 0::bigint, 0::smallint, 0 WHERE EXISTS (SELECT FROM w WHERE w.since < pg_catalog.clock_timestamp() - interval '{seconds} s' \
          OR EXISTS (SELECT FROM pg_catalog.pg_locks v WHERE v.locktype = 'virtualxid' AND NOT v.granted AND v.virtualxid = w.virtualtransaction)) \
-         UNION ALL SELECT false, classid::bigint, objid::bigint, objsubid, pid FROM w WHERE steals \
+         UNION ALL SELECT false, classid::bigint, objid::bigint, objsubid, CASE WHEN NOT EXISTS (SELECT FROM pg_catalog.pg_locks l \
+         WHERE l.locktype = 'advisory' AND {DATABASE} AND (l.classid::bigint, l.objid::bigint) = {RESTART:?}) THEN pid END FROM w WHERE steals \
          AND (classid, objid, objsubid) NOT IN (SELECT * FROM misplaced)"
     )
 }
