@@ -77,8 +77,11 @@ class Request extends Member {
         this.session  = session
         this.shared   = given.shared
         this.steal    = given.steal === true
-        /** Whether its answer must not overtake those of earlier such requests of its manager. */
-        this.inOrder  = given.inOrder === true
+        /**
+         * Whether its answer must not overtake those of earlier such requests of its manager. Not with a signal, which may be a deadline: in a backlog,
+         * a grant that is held back would miss one deadline after the other.
+         */
+        this.inOrder  = given.inOrder === true && given.signal === undefined
         /** The model's own names for the request. */
         this.key      = 0
         this.ticket   = 0

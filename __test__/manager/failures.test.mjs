@@ -82,6 +82,12 @@ test("a listener that was prepended hears of each early call in that call's own 
     assert.deepEqual(heard, [ 1, 2 ])
 })
 
+test("requests made before the opening begin in their order, with or without a signal", async (t) => {
+    const locks = manager(t, cluster), begun = []
+    await Promise.all([ { signal: new AbortController().signal }, {} ].map((options, at) => locks.request(fresh(), options, () => begun.push(at))))
+    assert.deepEqual(begun, [ 0, 1 ])
+})
+
 test("wrong options are named, with what is accepted", async (t) => {
     const locks = manager(t, cluster)
     await assert.rejects(locks.withLock("a", { rejectOnLose: true }, assert.fail), /"rejectOnLose", expected .*rejectOnLoss/)

@@ -70,8 +70,7 @@ async function request (send, args) {
     const { ifAvailable, mode, signal, steal } = options
     let held
     try {
-        // A signal may be a deadline. In a backlog, a grant that is held back would miss that of one caller after the other.
-        held = await send(name, ifAvailable ? "TRY_LOCK" : "LOCK", { shared: mode === "shared", signal, steal, inOrder: signal === undefined })
+        held = await send(name, ifAvailable ? "TRY_LOCK" : "LOCK", { shared: mode === "shared", signal, steal, inOrder: true })
         if (Array.isArray(held))
             held = await held[0]
     }

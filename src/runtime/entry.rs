@@ -136,6 +136,7 @@ impl Entry {
             }
             Outcome::Queued(ticket) => {
                 request.ticket.set(Some(ticket));
+                request.was_queued.set(true);
                 request.ask.waited.set(true);
                 if request.ask.attempt == Attempt::Try {
                     tokio::task::spawn_local(trying::wait_for_turn(self.clone(), request.clone()));

@@ -240,6 +240,7 @@ impl Registry {
         tokio::task::spawn_local(async move {
             // Thieves and those behind them wait for each other before they ask.
             if let Some((request, entry)) = found
+                && !request.was_queued.get()
                 && entry.thieves_of(&request.ask.id).is_empty()
             {
                 entry.answered(vec![request], Instant::now()).await;

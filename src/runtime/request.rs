@@ -82,6 +82,8 @@ pub struct Request {
     pub phase: Progress,
     /// The place in the gate.
     pub ticket: Cell<Option<Ticket>>,
+    /// It had to wait for its turn there.
+    pub was_queued: Cell<bool>,
     /// Set by whoever wants an asking request to give up.
     pub stopped: Latch,
     /// Set when nothing of this request is left in this process.
@@ -116,6 +118,7 @@ impl Request {
             ask: Rc::new(ask),
             phase: Progress::new(),
             ticket: Cell::new(None),
+            was_queued: Cell::new(false),
             stopped: Latch::default(),
             finished: Latch::default(),
             token: Cell::new(None),

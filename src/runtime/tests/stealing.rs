@@ -184,3 +184,15 @@ fn requests_for_other_locks_wait_for_a_first_answer_but_not_for_a_theft() {
         }
     });
 }
+
+#[test]
+fn requests_for_other_locks_do_not_wait_for_one_that_has_queued_in_the_process() {
+    run("connect_timeout=600", |world| async move {
+        let holder = world.held(Mode::Exclusive).await;
+        let next = world.lock();
+        world.release(holder);
+        world.server.release.says(Ok(Released::Freed));
+        until("its question", || world.server.acquire.count() == 2).await;
+        assert_eq!(world.answer(world.answered(next)).await, "done");
+    });
+}
