@@ -114,7 +114,9 @@ fn shown(rows: &[&Row], key: Key, mut ours: Requests, identity: &Identity) -> Sn
 /// Whether the request is one of those whom the session with this process id stands for.
 fn stands_at(request: &Request, pid: i32, granted: bool) -> bool {
     let stands = |claim: Rc<Claim>| {
-        (claim.state() == State::Held) == granted && claim.session().is_some_and(|session| session.id.pid == pid)
+        // The grant of one that waits may be on its way.
+        let agrees = claim.state() == State::Waiting || (claim.state() == State::Held) == granted;
+        agrees && claim.session().is_some_and(|session| session.id.pid == pid)
     };
     request.claim().is_some_and(stands)
 }
