@@ -1,6 +1,7 @@
 // The order in which the answers to request() are passed on, with an addon that answers when the test says so.
 import { test } from "node:test"
 import assert from "node:assert/strict"
+import { createHook } from "node:async_hooks"
 import { scripted, turn } from "./scripted.mjs"
 import { manager, rejection, watch } from "./world.mjs"
 
@@ -145,4 +146,18 @@ test("a grant that was held back keeps its token, and starts no callback if its 
     await addon.grant("a")
     assert.deepEqual(tokens, [ 1n ])
     assert.match((await late).message, /^lock "c d" was lost/)
+})
+
+test("an async hook may close the manager at any promise that request() makes", async (t) => {
+    for (let at = 1; at <= 12; at++) {
+        const { locks, addon } = await scripted(t)
+        await Promise.all([ locks.lock("a"), addon.grant("a") ])
+        let count = 0
+        const hook = createHook({ init: () => void (++count === at && locks.close()) }).enable()
+        const seen = request(locks, "a")
+        hook.disable()
+        await locks.close()
+        await turn()
+        assert.deepEqual(seen, [ "a ERR_CLOSED" ])
+    }
 })

@@ -5,7 +5,7 @@ const port = require("../port.js")
 const credentials = require("../credentials.js")
 const { MutexError } = require("../errors.js")
 const lanes = require("./lane.js")
-const { Sequence } = require("./sequence.js")
+const { Place, Sequence } = require("./sequence.js")
 const snapshot = require("../snapshot.js")
 
 /** How much a request insists; the numbers are those of src/binding/remote.rs. */
@@ -84,12 +84,15 @@ class RpmModel {
     ask (request) {
         request.key = port.listen(request.inOrder ? new AskingInOrder(request, this.order) : new Asking(request))
         if (request.inOrder)
-            request.ticket = this.order.enter(request.key, request.wait && !request.steal && !request.shared && this.session.hasHolds)
+            request.ticket = new Place(request.key)
         const attempt = request.steal ? STEAL : request.wait ? WAIT : TRY
         const step = native.remoteRequest(port.attach(), request.key, this.mutex, request.shared, attempt, request.fenced,
             this.lane?.line ?? 0, this.id)
         if (step !== undefined)
             this.lane?.go(step)
+        // Last, as it may run the program's async hooks.
+        if (request.inOrder)
+            this.order.enter(request.ticket, request.wait && !request.steal && !request.shared && this.session.hasHolds)
     }
 
     /**

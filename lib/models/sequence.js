@@ -30,13 +30,11 @@ class Sequence {
     }
 
     /** @param {boolean} waits whether the request is known to have to wait: then the others of this step of the program go first */
-    enter (key, waits) {
-        const place = new Place(key)
+    enter (place, waits) {
         if (waits)
-            microtask(() => place.hasLeft || this.#places.add(place))
-        else
+            microtask(() => this.enter(place, false))
+        else if (!place.hasLeft)
             this.#places.add(place)
-        return place
     }
 
     /** Calls `tell` when nobody is before `place` any more. */
@@ -78,4 +76,4 @@ class Sequence {
     }
 }
 
-module.exports = { Sequence }
+module.exports = { Place, Sequence }
