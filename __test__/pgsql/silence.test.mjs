@@ -3,6 +3,7 @@
 import { connect, createServer } from "node:net"
 import { after, test } from "node:test"
 import assert from "node:assert/strict"
+import { pgsqlKey } from "../../lib/manager/order.js"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { freshId, opened, watch } from "../conformance/world.mjs"
@@ -282,4 +283,18 @@ test("without a main session, the end of the session for tokens costs a few logi
     await contend({ shared: true }, () => server.admin.query(
         "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE query LIKE '%pg_logical%' AND pid <> pg_backend_pid()"))
     assert.ok(proxy.accepted - before < 20, `${proxy.accepted - before} logins`)
+})
+
+test("query() lists a waiter once while its grant is on its way", async (t) => {
+    const server = await postgres(t, { database: "postgres" })
+    const proxy = await startProxy(server, t)
+    await server.admin.query(`SELECT pg_advisory_lock(${pgsqlKey("foo")})`)
+    const [ mutex, observer ] = [ await opened(t, server.url("foo", { ttl: 900 }, proxy.port)), await opened(t, server.url("foo")) ]
+    watch(mutex.lock())
+    await waitFor(async () => (await observer.query()).pending.length === 1, { what: "the waiter" })
+    proxy.lie((bytes) => bytes.includes("DO\0") ? Buffer.alloc(0) : bytes)
+    await server.admin.query("SELECT pg_advisory_unlock_all()")
+    const { held, pending } = await mutex.query()
+    await mutex.close()
+    assert.deepEqual([ held.length, pending.length ], [ 1, 0 ])
 })

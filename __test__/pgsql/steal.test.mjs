@@ -274,17 +274,3 @@ test("a request behind a steal does not queue during a restart of the waits, for
     await server.admin.query("SELECT pg_advisory_unlock_all()")
     await Promise.all(calls)
 })
-
-test("query() lists a waiter once while its grant is on its way", async (t) => {
-    const server = await postgres(t, { database: "postgres" })
-    const proxy = await startProxy(server, t)
-    await server.admin.query(`SELECT pg_advisory_lock(${pgsqlKey("foo")})`)
-    const [ mutex, observer ] = [ await opened(t, server.url("foo", { ttl: 900 }, proxy.port)), await opened(t, server.url("foo")) ]
-    watch(mutex.lock())
-    await waitFor(async () => (await observer.query()).pending.length === 1, { what: "the waiter" })
-    proxy.lie((bytes) => bytes.includes("DO\0") ? Buffer.alloc(0) : bytes)
-    await server.admin.query("SELECT pg_advisory_unlock_all()")
-    const { held, pending } = await mutex.query()
-    await mutex.close()
-    assert.deepEqual([ held.length, pending.length ], [ 1, 0 ])
-})

@@ -67,7 +67,7 @@ pub enum Command {
     /// server has no trace of it, at the latest after a second; `Failed` instead, with the reason, if it had to wait because the
     /// server was away.
     Cancel { request: Call, call: Call },
-    /// `call` hears `Done` once `request` has heard its first answer, has to wait, or has asked for a quarter of `connect_timeout`.
+    /// `call` hears `Done` once `request` has heard its first answer, has or had to wait, or has asked for a quarter of `connect_timeout`.
     Answered { request: Call, call: Call },
     /// Frees what `request` holds; it hears `Done` or `Failed`.
     Release { request: Call },

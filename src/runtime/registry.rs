@@ -238,7 +238,7 @@ impl Registry {
     fn answered(&self, call: Call, answer: Call) {
         let (found, sink) = (self.find(call), self.sink.clone());
         tokio::task::spawn_local(async move {
-            // Thieves and those behind them wait for each other before they ask.
+            // Thieves and those behind them wait for each other before they ask, as others do in the gate.
             if let Some((request, entry)) = found
                 && !request.was_queued.get()
                 && entry.thieves_of(&request.ask.id).is_empty()
