@@ -220,9 +220,7 @@ impl Entry {
         request.ask.stage.set(Stage::Held);
         request.renewal.set(Renewal::None);
         request.token.set(taken.token);
-        if request.lost.borrow().is_none() {
-            self.end_stolen(request);
-        }
+        self.end_stolen(request);
         request
             .hold_limit
             .set(self.server.options.max_hold.map(|limit| now + limit));

@@ -12,21 +12,25 @@ impl Entry {
     /// only at requests of the same lock: a process may hold thousands of others.
     pub fn end_stolen(self: &Rc<Self>, granted: &Request) {
         let token = granted.token.get();
-        let is_other = |other: &Rc<Request>| other.phase.get() == Phase::Held && other.ask.owner != granted.ask.owner;
-        let is_later = |other: &Rc<Request>| token.is_some() && other.token.get() > token;
-        let mut others = self.thieves_of(&granted.ask.id);
-        others.retain(is_other);
-        if others.iter().any(is_later) {
-            granted.lost.replace(Some(self.stolen(granted)));
-            return;
+        let steals = granted.ask.attempt == Attempt::Steal;
+        let mut rivals = self.thieves_of(&granted.ask.id);
+        if steals {
+            rivals.extend(self.at_turn(&granted.ask.id));
         }
-        if granted.ask.attempt == Attempt::Steal {
-            others.extend(self.at_turn(&granted.ask.id).into_iter().filter(is_other));
-        } else if token.is_none() {
+        rivals.retain(|rival| rival.ask.owner != granted.ask.owner);
+        // This hold may be over when their answers arrive.
+        for rival in rivals.iter().filter(|rival| rival.phase.get() == Phase::Asking) {
+            rival.rival_token.set(rival.rival_token.get().max(token));
+        }
+        let is_later = |other: Option<u64>| token.is_some() && other > token;
+        if is_later(granted.rival_token.get()) {
+            granted.lost.replace(Some(self.stolen(granted)));
+        }
+        if granted.lost.borrow().is_some() || !steals && token.is_none() {
             return;
         }
         // A plain grant counts too: it proves that the earlier hold of a thief is over.
-        for robbed in others.iter().filter(|other| !is_later(other)) {
+        for robbed in rivals.iter().filter(|rival| !is_later(rival.token.get())) {
             self.lose(robbed, self.stolen(robbed));
         }
     }

@@ -52,6 +52,26 @@ fn a_grant_that_comes_behind_that_of_its_thief_is_told_as_lost_and_ends_nothing(
 }
 
 #[test]
+fn a_grant_that_comes_after_a_later_hold_has_ended_is_told_as_lost() {
+    for attempts in [[Attempt::Steal, Attempt::Wait], [Attempt::Wait, Attempt::Steal]] {
+        run("connect_timeout=600", |world| async move {
+            let [quick, late] = attempts.map(|attempt| world.request(Mode::Exclusive, attempt));
+            until("the first question", || world.server.acquire.count() == 1).await;
+            world.server.asked(0).stands_in_line();
+            until("the second question", || world.server.acquire.count() == 2).await;
+            grants(&world, 2);
+            assert_eq!(world.answer(quick).await, "granted");
+            world.server.release.says(Ok(Released::Freed));
+            world.release(quick);
+            assert_eq!(world.answer_after(quick, 1).await, "done");
+            grants(&world, 1);
+            world.answer(late).await;
+            assert_eq!(world.told(late), ["granted in vain", "lost"]);
+        });
+    }
+}
+
+#[test]
 fn a_thief_asks_when_the_one_before_it_has_its_answer() {
     run("connect_timeout=60", |world| async move {
         let [first, last] = [(); 2].map(|()| world.request(Mode::Exclusive, Attempt::Steal));
