@@ -47,6 +47,19 @@ export function testSteal (start, { left, rounds = 40, inside = 1 } = {}) {
         await noLeftovers(server, left)
     })
 
+    test("a waiter behind a thief of its own process gets the lock from a server that has forgotten its tokens", async (t) => {
+        const server = await start(t)
+        const [ mutex, other ] = await Promise.all([ 20, 21 ].map((ttl) => opened(t, server.url("foo", { ...PATIENT, ttl }))))
+        for (let count = 0; count < 40; count++)
+            await other.withLock(() => {})
+        await other.lock()
+        const waiting = mutex.withLock(({ signal }) => signal.aborted)
+        await pending(other, 1)
+        await mutex.lock({ steal: true })
+        const [ isLost ] = await Promise.all([ waiting, server.restart({ wipe: true, kill: true }) ])
+        assert.equal(isLost, false)
+    })
+
     test("a thief goes before those who wait in other processes, and they follow in their order", async (t) => {
         const server = await start(t)
         const url = server.url("foo", PATIENT)

@@ -49,6 +49,8 @@ pub struct Ask {
     /// A message that may take the lock, or a place in line, has left for the server. Said by the express lane, and by a backend that keeps no other
     /// record of it.
     pub was_sent: Cell<bool>,
+    /// The largest token that this process was granted, while this one asked, for a hold that excludes it. See [`Ask::starts_afresh`].
+    pub rival_token: Cell<Option<u64>>,
     /// How long the hold may be believed in, once there is one. The backend proves it ([`Ask::prove`]), the runtime begins and ends it.
     pub lease: Lease,
 }
@@ -71,6 +73,7 @@ impl Ask {
             refused_since: Cell::new(None),
             refused: Cell::new(false),
             was_sent: Cell::new(false),
+            rival_token: Cell::new(None),
             lease: Lease::new(terms),
         }
     }
@@ -85,6 +88,12 @@ impl Ask {
     pub fn waits(&self) {
         self.stands_in_line();
         self.refused_since.set(None);
+    }
+
+    /// Its grant will answer a question that is not sent yet. So it is later than all that this process has heard of, even with a smaller token: a server
+    /// that has lost its data may count from the start.
+    pub fn starts_afresh(&self) {
+        self.rival_token.set(None);
     }
 
     /// A message that was sent at `sent` has proven that the server still has this hold, and that its time counts from then. What

@@ -90,8 +90,6 @@ pub struct Request {
     pub finished: Latch,
     /// The hold's fencing token, as far as this side knows it.
     pub token: Cell<Option<u64>>,
-    /// The largest token that this process was granted, while this one asked, for a hold that excludes it.
-    pub rival_token: Cell<Option<u64>>,
     pub renewal: Cell<Renewal>,
     /// Why the server could not be asked the last time, while it has not answered since.
     pub trouble: RefCell<Option<Error>>,
@@ -124,7 +122,6 @@ impl Request {
             stopped: Latch::default(),
             finished: Latch::default(),
             token: Cell::new(None),
-            rival_token: Cell::new(None),
             renewal: Cell::new(Renewal::None),
             trouble: RefCell::default(),
             lost: RefCell::default(),

@@ -20,17 +20,18 @@ impl Entry {
         rivals.retain(|rival| rival.ask.owner != granted.ask.owner);
         // This hold may be over when their answers arrive.
         for rival in rivals.iter().filter(|rival| rival.phase.get() == Phase::Asking) {
-            rival.rival_token.set(rival.rival_token.get().max(token));
+            rival.ask.rival_token.set(rival.ask.rival_token.get().max(token));
         }
-        let is_later = |other: Option<u64>| token.is_some() && other > token;
-        if is_later(granted.rival_token.get()) {
+        if token.is_some() && granted.ask.rival_token.get() > token {
             granted.lost.replace(Some(self.stolen(granted)));
         }
-        if granted.lost.borrow().is_some() || !steals && token.is_none() {
-            return;
-        }
+        let is_over = granted.lost.borrow().is_some();
+        let is_earlier = |other: Option<u64>| match other.zip(token) {
+            Some((other, token)) => other <= token,
+            None => !is_over && (steals || token.is_some()),
+        };
         // A plain grant counts too: it proves that the earlier hold of a thief is over.
-        for robbed in rivals.iter().filter(|rival| !is_later(rival.token.get())) {
+        for robbed in rivals.iter().filter(|rival| is_earlier(rival.token.get())) {
             self.lose(robbed, self.stolen(robbed));
         }
     }

@@ -137,7 +137,10 @@ impl<'a> Asking<'a> {
             // It was granted and stolen before this process heard of either.
             Role::Nobody if is_stolen && ask.attempt == Attempt::Steal => return Err(Refusal::Busy),
             Role::Nobody if is_stolen => return self.begin_anew().await,
-            Role::Nobody => None,
+            Role::Nobody => {
+                ask.starts_afresh();
+                None
+            }
         };
         let round = Round {
             trace,

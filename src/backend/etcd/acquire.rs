@@ -56,6 +56,7 @@ impl Etcd {
         let who = Contender { ask, keys, slot, value };
         loop {
             let session = self.session(&who.keys).await?;
+            ask.starts_afresh();
             let asking = Asking {
                 etcd: self,
                 who: &who,

@@ -98,6 +98,7 @@ impl Locks {
                 known
             }
             _ => {
+                ask.starts_afresh();
                 let request = Request::new(self.keys.of(&ask.id), ask);
                 self.requests
                     .borrow_mut()

@@ -72,6 +72,21 @@ fn a_grant_that_comes_after_a_later_hold_has_ended_is_told_as_lost() {
 }
 
 #[test]
+fn a_thief_that_is_robbed_before_its_grant_still_ends_what_it_has_taken() {
+    run("connect_timeout=60", |world| async move {
+        let holder = world.held(Mode::Shared).await;
+        let thief = world.request(Mode::Exclusive, Attempt::Steal);
+        until("its question", || world.server.acquire.count() == 2).await;
+        let owner = world.server.asked(1).owner.clone();
+        world.events.send(Event::Stolen(owner)).unwrap();
+        rest().await;
+        grants(&world, 2);
+        assert_eq!(world.answer_after(thief, 1).await, "lost");
+        assert_eq!(world.told(holder), ["granted", "lost"]);
+    });
+}
+
+#[test]
 fn a_thief_asks_when_the_one_before_it_has_its_answer() {
     run("connect_timeout=60", |world| async move {
         let [first, last] = [(); 2].map(|()| world.request(Mode::Exclusive, Attempt::Steal));
