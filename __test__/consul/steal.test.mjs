@@ -2,7 +2,7 @@
 import assert from "node:assert/strict"
 import { test } from "node:test"
 import { testCutReleases, testSteal } from "../servers/steal.mjs"
-import { ended, holder, opened } from "../support/contenders.mjs"
+import { ended, holder, opened, pending } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { consul, noLeftovers } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
@@ -80,4 +80,43 @@ test("a holder whose look at its holds fails after a theft looks again before it
     await thief.lock({ steal: true })
     await waitFor(() => signal.aborted, { timeout: 25_000, what: "the loss to be told" })
     assert.ok(refused > 0)
+})
+
+test("a thief waits for a lock delay at the head of the queue, and robs no waiter", async (t) => {
+    const server = await consul(t, { params: { connect_timeout: 30, lockdelay: 15 } })
+    const [ dead, early, thief, late ] = await Promise.all([ 60, 61, 62, 63 ].map((ttl) => opened(t, server.url("foo", { ttl }))))
+    await dead.lock()
+    await server.admin.destroy((await server.admin.keys()).find(({ key }) => key.endsWith("/foo/leader")).session)
+    const calls = [], order = []
+    for (const [ name, mutex ] of Object.entries({ early, thief, late })) {
+        calls.push(mutex.withLock({ steal: mutex === thief }, () => order.push(name)))
+        await pending(early, calls.length)
+    }
+    await Promise.all(calls)
+    assert.deepEqual(order, [ "thief", "early", "late" ])
+})
+
+test("a thief's call to a crashed process does not count as its sign of life", async (t) => {
+    const server = await consul(t, { params: { connect_timeout: 30 } })
+    const dead = await holder(t, server.url("foo", { ttl: 10 }))
+    await dead.kill("SIGKILL")
+    const sessions = await server.admin.sessions()
+    const mutex = await opened(t, server.url("foo", { ttl: 60 }))
+    const put = async (path, body) => (await fetch(`http://127.0.0.1:${server.port}/v1/${path}`, { method: "PUT", body })).text()
+    let isIn = false, calls = 0
+    const waiting = mutex.withLock(() => { isIn = true })
+    let last = 0
+    await waitFor(async () => {
+        if (performance.now() - last > 2000) {
+            last = performance.now()
+            // Consul itself must not end them.
+            await Promise.all(sessions.map(({ ID }) => put(`session/renew/${ID}`)))
+            const ping = (await server.admin.keys()).find(({ key }) => key.endsWith("/alive"))
+            if (ping !== undefined)
+                await put(`kv/${ping.key}?acquire=${ping.session}`, `call ${++calls}`)
+        }
+        return isIn
+    }, { timeout: 60_000, what: "the waiter to find the holder dead" })
+    await waiting
+    assert.ok(calls > 0)
 })

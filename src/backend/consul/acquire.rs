@@ -196,7 +196,7 @@ impl<'a> Asking<'a> {
             (step, turn) if goes_in => self.enter(round, &step, turn.flatten()).await,
             _ if ask.attempt == Attempt::Try => Err(self.give_up()),
             (Step::Await(key), _) => self.wait(round, &key).await,
-            _ => self.enqueue(round).await,
+            _ => self.enqueue(round, false).await,
         }
     }
 
@@ -243,21 +243,19 @@ impl<'a> Asking<'a> {
         match self.ask.attempt {
             Attempt::Try => return Err(self.give_up()),
             // The place in line is taken now, not when the delay is over.
-            Attempt::Wait if round.place.is_none() => return self.enqueue(round).await,
+            attempt if round.place.is_none() => return self.enqueue(round, attempt == Attempt::Steal).await,
             Attempt::Wait if round.place > Some(0) => self.is_delayed = true,
             _ => {
-                if round.place.is_some() {
-                    self.ask.stands_in_line();
-                }
+                self.ask.waits();
                 clock::sleep(DELAYED).await;
             }
         }
         Ok(())
     }
 
-    async fn enqueue(&mut self, round: &Round) -> Result<(), Refusal> {
+    async fn enqueue(&mut self, round: &Round, first: bool) -> Result<(), Refusal> {
         let Self { consul, ask, .. } = *self;
-        let mut ops = consul.plan_to_wait(ask, &self.slot, &round.sessions);
+        let mut ops = consul.plan_to_wait(ask, &self.slot, &round.sessions, first);
         // Shows the lock as it is right after that.
         let shows = !self.sight.is_crowded(&round.view);
         ops.extend(shows.then(|| Op::Tree(keys::folder(&ask.id))));
@@ -285,6 +283,7 @@ impl<'a> Asking<'a> {
             alarm().await;
         }
         let seen = consul.look_out(sessions, key, view.index, self.looks).await?;
+        ask.waits();
         self.looks += 1;
         let Some(seen) = seen.filter(|_| key == keys::leader(&ask.id)) else {
             return Ok(());

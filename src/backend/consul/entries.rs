@@ -17,7 +17,7 @@ pub struct Entry {
     created: u64,
 }
 
-/// In the order of arrival.
+/// In the order of arrival, but for [`Record::first`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Entries {
     all: Vec<Entry>,
@@ -68,7 +68,7 @@ impl FromIterator<Entry> for Entries {
     fn from_iter<I: IntoIterator<Item = Entry>>(found: I) -> Self {
         let mut entries = Self::default();
         entries.all.extend(found);
-        entries.all.sort_by_key(|entry| entry.created);
+        entries.all.sort_by_key(|entry| (!entry.record.first, entry.created));
         for (at, entry) in entries.all.iter().enumerate() {
             entries.by_owner.entry(entry.record.owner.clone()).or_insert(at);
             entries.higher.push(entries.last_above(entry.rank(), at));

@@ -107,6 +107,9 @@ pub struct Record {
     /// On a leader key: since when the lock has gone from waiter to waiter, in milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unbroken: Option<u64>,
+    /// On a place in the queue: it comes before all others. That of a thief who waits for a lock delay.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub first: bool,
 }
 
 /// Who occupies a leader key.

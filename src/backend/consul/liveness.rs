@@ -100,16 +100,18 @@ impl Consul {
         for suspect in suspects {
             let (process, ping) = (&suspect.process, keys::ping(&suspect.process));
             let own = keys::session_of(process);
-            let (now, out) = (clock::now(), txn::find(&pairs, &ping).map(|ping| ping.modify_index));
+            let (now, out) = (clock::now(), txn::find(&pairs, &ping));
+            // A thief's call rewrites the ping; only an answer deletes it.
+            let made = out.map(|ping| ping.create_index);
             let mut is_dead = txn::find(&pairs, process).is_none();
             // Without its key it cannot renew. But only a ping proves that its last renewal has run out.
             let belief = if is_dead { suspect.ttl } else { Duration::ZERO };
-            match (suspect.ping.replace(out), out) {
+            match (suspect.ping.replace(made), out) {
                 _ if is_dead => {}
-                (before, out) if before != out => suspect.since.set(now),
-                (_, Some(index)) => {
+                (before, _) if before != made => suspect.since.set(now),
+                (_, Some(out)) => {
                     if now.since(suspect.since.get()) >= suspect.ttl + GRACE {
-                        let ops = [Op::CheckIndex(ping, index), Op::Delete(process.clone())];
+                        let ops = [Op::CheckIndex(ping, out.modify_index), Op::Delete(process.clone())];
                         is_dead = matches!(self.link.txn(Lane::Call, &ops).await?, Outcome::Done(_));
                     }
                 }

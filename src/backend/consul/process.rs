@@ -83,7 +83,7 @@ pub struct Suspect {
     pub ttl: Duration,
     /// How long it is trusted between two pings.
     pub calm: Cell<Duration>,
-    /// When the ping was written that is out, by the server's index.
+    /// When the ping was made that is out, by the server's index.
     pub ping: Cell<Option<u64>>,
     /// At least since then it is out; or when the process was there, or had answered.
     pub since: Cell<Moment>,

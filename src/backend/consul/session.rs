@@ -124,6 +124,7 @@ impl Sessions {
             process: self.key.clone(),
             info: Info::of(ask, identity),
             unbroken: None,
+            first: false,
         }
     }
 

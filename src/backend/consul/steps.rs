@@ -3,7 +3,7 @@
 use super::entries::Entry;
 use super::http::Lane;
 use super::http::txn::{self, Objection, Op, Outcome, Pair};
-use super::keys;
+use super::keys::{self, Record};
 use super::liveness;
 use super::process::{Consul, Hold, Trace, Write};
 use super::session::{self, Sessions};
@@ -61,10 +61,13 @@ impl Consul {
         Ok(ops)
     }
 
-    /// Takes a place in line.
-    pub fn plan_to_wait(&self, ask: &Ask, slot: &Slot, sessions: &Sessions) -> Vec<Op> {
+    /// Takes a place in line: the last, or the `first`.
+    pub fn plan_to_wait(&self, ask: &Ask, slot: &Slot, sessions: &Sessions, first: bool) -> Vec<Op> {
         let place = keys::place(&ask.id, slot);
-        let record = sessions.record(ask, &self.context.identity);
+        let record = Record {
+            first,
+            ..sessions.record(ask, &self.context.identity)
+        };
         vec![
             sessions.fence(),
             Op::Lock(place, sessions.own.clone(), keys::to_bytes(&record)),

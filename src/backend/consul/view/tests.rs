@@ -34,6 +34,7 @@ fn record(owner: &str, mode: Mode, ttl: u64) -> Record {
             ..Info::default()
         },
         unbroken: None,
+        first: false,
     }
 }
 
