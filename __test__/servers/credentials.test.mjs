@@ -89,22 +89,22 @@ for (const [ name, [ options, right ] ] of Object.entries(KINDS))
 const TTL = 5
 
 /** A holder and a waiter of one lock over a proxy, whose function fails once `fail()` was called. */
-const holdAndWait = async (t, name) => {
+const holdAndWait = async (t, name, ttl = TTL) => {
     const [ options, right ] = KINDS[name]
     const server = await servers[name](t, options)
     const proxy = await startProxy(server, t)
-    let isSealed = false
+    let isSealed = false, refusals = 0
     const credentials = () => {
-        if (isSealed)
+        if (isSealed && ++refusals)
             throw new Error("vault is sealed")
         return right(server)
     }
-    const params = { ttl: TTL, connect_timeout: 30 }
+    const params = { ttl, connect_timeout: 30 }
     const mutex = new Mutex(server.url("foo", params, { user: undefined, password: undefined, port: proxy.port }), { credentials })
     const other = new Mutex(server.url("foo", params))
     await Promise.all([ mutex.open(), other.open() ])
     t.after(() => Promise.all([ mutex.close(), other.close() ]))
-    return { mutex, other, proxy, fail: () => { isSealed = true } }
+    return { mutex, other, proxy, fail: (fails = true) => { isSealed = fails }, refusals: () => refusals }
 }
 
 /** Copies of the PEM files, as parameters of a URL, and a function that replaces them. */
@@ -168,6 +168,27 @@ for (const name of [ "redis", "pgsql" ])
         proxy.reset()
         await assert.rejects(waiting, { code: "ERR_AUTH" })
         await lock.release()
+    })
+
+for (const name of [ "redis", "pgsql" ])
+    test(`${name}: short refusals do not add up if the call stands in the queue between them`, async (t) => {
+        const { mutex, other, proxy, fail, refusals } = await holdAndWait(t, name, 12)
+        const lock = await other.lock()
+        const refuse = async () => {
+            await waitFor(async () => (await other.query()).pending.length === 1)
+            const before = refusals()
+            fail()
+            proxy.reset()
+            await waitFor(() => refusals() > before + 4)
+            fail(false)
+        }
+        const disturb = async () => {
+            await refuse()
+            await assert.rejects(other.lock({ timeout: 13_000 }), { code: "ERR_TIMEOUT" })
+            await refuse()
+            await lock.release()
+        }
+        await Promise.all([ mutex.withLock(() => {}), disturb() ])
     })
 
 test("what says back all that it hears is quoted without the password", async (t) => {

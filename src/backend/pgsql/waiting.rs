@@ -175,6 +175,12 @@ impl Waiting {
             }
             Ok(()) => Err(session.lost().into()),
             Err(refusal) => {
+                // The server had let them wait: the next refusal of a login is another one.
+                if matches!(refusal, Refusal::Away(_)) {
+                    for member in claim.members() {
+                        member.ask.refused_since.set(None);
+                    }
+                }
                 self.was_late
                     .set(claim.state() == State::Ending && begun.elapsed() < 2 * login);
                 // The lock may have been granted before that.
