@@ -1,5 +1,7 @@
 // time limit: 600 s
-import { after } from "node:test"
+import assert from "node:assert/strict"
+import { after, test } from "node:test"
+import { LockManager } from "../../index.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { redis } from "../support/servers.mjs"
 import { PATIENT } from "../conformance/world.mjs"
@@ -8,3 +10,13 @@ import { suite } from "./suite.mjs"
 watchLeaks({ grace: 120_000 })
 const server = await redis(after, { password: true })
 suite({ name: "redis", url: (id, params) => server.url(id, { ...PATIENT, ...params }), listsAll: true })
+
+test("query() leaves out a key that only looks like a lock's, and says why if the server refuses", async (t) => {
+    const server = await redis(t)
+    const locks = new LockManager(server.url("", PATIENT))
+    t.after(() => locks.close())
+    await server.admin.command("LPUSH", "list/lock.IPC-Mutex-rpm", "x")
+    await locks.withLock("foo", async () => assert.deepEqual((await locks.query()).held.map(({ name }) => name), [ "foo" ]))
+    await server.admin.command("ACL", "SETUSER", "default", "-@scripting")
+    await assert.rejects(locks.query(), { code: "ERR_AUTH" })
+})

@@ -42,9 +42,13 @@ impl Redis {
             for ids in fresh.chunks(TOGETHER) {
                 let calls: Vec<_> = ids.iter().map(|id| self.calls.query(id)).collect();
                 let (_, values) = self.foreground.call_all(&live, &calls, self.peer.patience()).await?;
-                for (id, value) in ids.iter().zip(&values) {
-                    let snapshot = info::read(value).ok_or_else(|| self.peer.unexpected())?;
-                    all.push((id.clone(), snapshot));
+                for (id, value) in ids.iter().zip(values) {
+                    match value {
+                        // Another program's key. Before Redis 7, the code stands within the script's error.
+                        Value::ServerError(error) if error.to_string().contains("WRONGTYPE") => {}
+                        Value::ServerError(error) => return Err(self.foreground.refused(&live, error).await.into()),
+                        value => all.push((id.clone(), info::read(&value).ok_or_else(|| self.peer.unexpected())?)),
+                    }
                 }
             }
             if next == "0" {
