@@ -71,8 +71,18 @@ impl Etcd {
         Ok(session)
     }
 
+    /// Comes before each renewal of the session. A process that gets no answers cannot clear its keys away, so it must not keep them alive. That a
+    /// connection is open shows nothing: without a password, opening needs no answer.
+    async fn probe_if_overdue(&self, link: &Link, session: &Session) -> Result<(), Fault> {
+        if clock::now().since(session.renewed.get()) >= self.ttl {
+            probe(link).await?;
+        }
+        Ok(())
+    }
+
     /// Renews the session and proves that by a read of `key`; whether there still is a session.
     pub async fn renew_session(&self, session: &Session, key: &str) -> Result<bool, Fault> {
+        self.probe_if_overdue(&self.link, session).await?;
         for _ in 0..TERMS {
             let renewal = match keep_alive(&self.link, session.lease).await {
                 Err(Fault::LeaseGone) => {
@@ -143,6 +153,7 @@ impl Etcd {
         held: Vec<Rc<Ask>>,
         gone: &mut Vec<Owner>,
     ) -> Result<Option<Vec<Rc<Ask>>>, Fault> {
+        self.probe_if_overdue(link, session).await?;
         let renewals = self.keep_all_alive(link, session.lease, &held).await;
         let own = match renewals.get(&session.lease).cloned().ok_or_else(|| self.closed())? {
             Err(Fault::LeaseGone) => {
