@@ -89,7 +89,7 @@ for (const [ name, [ options, right ] ] of Object.entries(KINDS))
 const TTL = 5
 
 /** A holder and a waiter of one lock over a proxy, whose function fails once `fail()` was called. */
-const holdAndWait = async (t, name, ttl = TTL) => {
+const holdAndWait = async (t, name, more) => {
     const [ options, right ] = KINDS[name]
     const server = await servers[name](t, options)
     const proxy = await startProxy(server, t)
@@ -99,12 +99,14 @@ const holdAndWait = async (t, name, ttl = TTL) => {
             throw new Error("vault is sealed")
         return right(server)
     }
-    const params = { ttl, connect_timeout: 30 }
-    const mutex = new Mutex(server.url("foo", params, { user: undefined, password: undefined, port: proxy.port }), { credentials })
+    const params = { ttl: TTL, connect_timeout: 30, ...more }
+    const far = (id) => server.url(id, params, { user: undefined, password: undefined, port: proxy.port })
+    const managers = () => [ new LockManager(far(""), { credentials }), new LockManager(server.url("", params)) ]
+    const mutex = new Mutex(far("foo"), { credentials })
     const other = new Mutex(server.url("foo", params))
     await Promise.all([ mutex.open(), other.open() ])
     t.after(() => Promise.all([ mutex.close(), other.close() ]))
-    return { mutex, other, proxy, fail: (fails = true) => { isSealed = fails }, refusals: () => refusals }
+    return { mutex, other, managers, proxy, fail: (fails = true) => { isSealed = fails }, refusals: () => refusals }
 }
 
 /** Copies of the PEM files, as parameters of a URL, and a function that replaces them. */
@@ -172,10 +174,14 @@ for (const name of [ "redis", "pgsql" ])
 
 for (const name of [ "redis", "pgsql" ])
     test(`${name}: short refusals do not add up if the call stands in the queue between them`, async (t) => {
-        const { mutex, other, proxy, fail, refusals } = await holdAndWait(t, name, 12)
-        const lock = await other.lock()
+        const { mutex, other, proxy, fail, refusals, managers } = await holdAndWait(t, name, { ttl: 12, ...name === "pgsql" && { max_waiting: 1 } })
+        const [ far, near ] = managers()
+        t.after(() => Promise.all([ far.close(), near.close() ]))
+        await far.open()
+        // On PostgreSQL, one of the two waits polls.
+        const lock = await near.lock([ "foo", "bar" ])
         const refuse = async () => {
-            await waitFor(async () => (await other.query()).pending.length === 1)
+            await waitFor(async () => (await near.query()).pending.length > 0)
             const before = refusals()
             fail()
             proxy.reset()
@@ -188,7 +194,7 @@ for (const name of [ "redis", "pgsql" ])
             await refuse()
             await lock.release()
         }
-        await Promise.all([ mutex.withLock(() => {}), disturb() ])
+        await Promise.all([ mutex.withLock(() => {}), far.withLock("bar", () => {}), disturb() ])
     })
 
 test("what says back all that it hears is quoted without the password", async (t) => {

@@ -173,7 +173,12 @@ impl Locks {
                 Ok(false) => {}
                 // The server is there, and our own stolen locks may be what leaves no room for a main session: the thief's time runs on.
                 Err(error) if claim.steals && error.kind == Kind::Connect && holds() => {}
-                Err(error) => return Err(error.into()),
+                Err(error) => {
+                    if claim.state() == State::Waiting {
+                        claim.was_let_in();
+                    }
+                    return Err(error.into());
+                }
             }
             if !is_tidy() && !std::mem::replace(&mut has_tidied, true) {
                 // A former session of ours may have it. Should this fail, the lock is taken.

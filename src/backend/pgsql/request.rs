@@ -264,6 +264,13 @@ impl Claim {
         true
     }
 
+    /// The server had let them wait until their session failed: the next refusal of a login is another one.
+    pub fn was_let_in(&self) {
+        for member in self.members() {
+            member.ask.refused_since.set(None);
+        }
+    }
+
     /// A request is withdrawn that waits for the lock.
     fn let_go(&self, request: &Request) {
         if matches!(self.state(), State::Trying | State::Waiting) && self.leave(request) {

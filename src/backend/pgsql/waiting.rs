@@ -175,11 +175,8 @@ impl Waiting {
             }
             Ok(()) => Err(session.lost().into()),
             Err(refusal) => {
-                // The server had let them wait: the next refusal of a login is another one.
                 if matches!(refusal, Refusal::Away(_)) {
-                    for member in claim.members() {
-                        member.ask.refused_since.set(None);
-                    }
+                    claim.was_let_in();
                 }
                 self.was_late
                     .set(claim.state() == State::Ending && begun.elapsed() < 2 * login);
