@@ -17,6 +17,8 @@ test("query() leaves out a key that only looks like a lock's, and says why if th
     t.after(() => locks.close())
     await server.admin.command("LPUSH", "list/lock.IPC-Mutex-rpm", "x")
     await locks.withLock("foo", async () => assert.deepEqual((await locks.query()).held.map(({ name }) => name), [ "foo" ]))
+    await server.admin.command("SETBIT", "bits/lock.IPC-Mutex-rpm", "0", "1")
+    assert.deepEqual((await locks.query()).held.map(({ name }) => name), [ "bits" ], "any string takes the lock")
     await server.admin.command("ACL", "SETUSER", "default", "-@scripting")
     await assert.rejects(locks.query(), { code: "ERR_AUTH" })
 })

@@ -26,7 +26,11 @@ pub(super) fn read(value: &Value) -> Option<Snapshot> {
         return None;
     };
     let mut held: Vec<Info> = readers.as_sequence()?.iter().filter_map(entry).collect();
-    held.extend(exclusive(text(main)?));
+    held.extend(match (main, text(main)) {
+        // Another program's bytes keep everybody out, as a holder does.
+        (Value::BulkString(_), None) => Some(Info::default()),
+        (_, main) => exclusive(main?),
+    });
     let waiter = |value| entry(value).map(|info| Info { token: None, ..info });
     let pending = waiters.as_sequence()?.iter().filter_map(waiter).collect();
     Some(Snapshot { held, pending })
