@@ -97,11 +97,17 @@ class LockManager extends EventEmitter {
         const anchor = new Session(this, this.#place.urlOf(ANCHOR), { model, id: ANCHOR }, undefined, false)
         anchor.model = createModel(anchor, this.#options)
         if (model !== "spm") {
+            let begin
+            const opening = new Promise((resolve) => { begin = resolve })
+            // It may be that only the calls that wait hear of a failure.
+            opening.catch(() => {})
+            // The program's async hooks have run, and may have called in.
+            if (this.#isClosed || this.#opening !== undefined)
+                return this.#ready()
             this.#early ??= new Patience()
-            this.#opening = this.#open(anchor)
-            // It may be that only those calls hear of a failure.
-            this.#opening.catch(() => {})
-            return this.#opening
+            this.#opening = opening
+            begin(this.#open(anchor))
+            return opening
         }
         anchor.model.openWith()
         this.#opened(anchor)
@@ -184,7 +190,8 @@ class LockManager extends EventEmitter {
     }
 
     #send (name, kind, given) {
-        return this.#ready() === undefined ? this.#sendNow(name, kind, given) : this.#sendLater(name, kind, given)
+        // While the early calls go on, a tracing subscriber may make another.
+        return this.#ready() === undefined && !this.#early?.hasCalls ? this.#sendNow(name, kind, given) : this.#sendLater(name, kind, given)
     }
 
     #sendNow (name, kind, given) {

@@ -9,6 +9,10 @@ const { clearTimeout, setTimeout } = require("../timing.js")
 class Patience {
     #waiting = new Set()
 
+    get hasCalls () {
+        return this.#waiting.size > 0
+    }
+
     /**
      * Lets a call wait for the opening, no longer than it may.
      * @template T
@@ -27,7 +31,9 @@ class Patience {
                 this.#waiting.delete(call)
                 if (timer !== undefined)
                     clearTimeout(timer)
-                unlisten?.()
+                const stop = unlisten
+                unlisten = undefined
+                stop?.()
             }
             const call = {
                 goOn () {
@@ -47,10 +53,10 @@ class Patience {
             // What may run foreign code comes first, as in request.js.
             if (signal !== undefined)
                 unlisten = aborts.listen(signal, call.fail)
-            if (isOver)
-                return unlisten()
             if (timeout !== undefined)
                 timer = setTimeout(() => call.fail(errors.timedOut(name, total)), timeout)
+            if (isOver)
+                return over()
             this.#waiting.add(call)
         }).catch((error) => { throw errors.retraced(error) })
     }
