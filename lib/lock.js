@@ -62,7 +62,14 @@ const { holdOf } = Lock
 delete Lock.holdOf
 
 /** @throws {Error} why the holder must not begin with its work, if the hold is over */
-const check = (lock) => { holdOf(lock)?.check() }
+function check (lock) {
+    const hold = holdOf(lock)
+    if (hold !== undefined)
+        hold.check()
+    // A subclass's handle, or one made by a part of this package that was loaded before the modules were reset.
+    else if (lock.signal?.aborted)
+        throw lock.signal.reason
+}
 
 /** @param {import("./hold.js").Hold} hold */
 const lockOf = (hold) => new Lock(KEY, hold)

@@ -230,3 +230,37 @@ test("a mutex that opens again behind a reset of the module registry does not lo
         process.exit()`, join(root, "index.js"), "")
     assert.equal(printed, "spm false\nlpm false\nmpm false")
 })
+
+test("withLock() does not begin on a stolen lock when parts of the package were loaded anew", async () => {
+    const { printed } = await run(`
+        const { LockManager, Mutex } = require(A)
+        await new Mutex("spm:foo").open()
+        for (const file of Object.keys(require.cache))
+            delete require.cache[file]
+        const locks = new LockManager("spm:")
+        await locks.open()
+        locks.withLock("x", () => console.log("began")).catch(({ code }) => console.log(code))
+        await locks.lock("x", { steal: true })
+    `, copy("reset"))
+    assert.equal(printed, "ERR_LOCK_LOST")
+})
+
+test("a primary serves its workers although nothing refers to the package any more, as in a minified bundle", async () => {
+    const { printed } = await run(`
+        const cluster = require("node:cluster")
+        if (cluster.isWorker) {
+            console.log(await new (require(A).LockManager)("mpm:").withLock("x", () => "served").catch(({ code }) => code))
+            return cluster.worker.disconnect()
+        }
+        (() => { require(A) })()
+        for (const file of Object.keys(require.cache))
+            delete require.cache[file]
+        module.children.length = 0
+        for (let count = 0; count < 3; count++) {
+            await new Promise(setImmediate)
+            gc()
+        }
+        cluster.fork()
+    `, copy("forgotten"), undefined, "--expose-gc")
+    assert.equal(printed, "served")
+})

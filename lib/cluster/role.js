@@ -75,10 +75,14 @@ const LISTEN = `(children) => {
 
 /** Offers this copy, should the process become a cluster's primary. */
 function offer () {
+    const children = channel("child_process")
     if (process !== globalThis.process)
         primary = require("./primary.js")
+    else
+        // Outside a test runner's realm, the newest copy stays: in a minified bundle, nothing else refers to it.
+        children[Symbol.for("ipc-mutex: primary")] = serve
     // Beside the addon, which all copies share.
-    native.offer ??= runInThisContext(LISTEN)(channel("child_process"))
+    native.offer ??= runInThisContext(LISTEN)(children)
     native.offer(serve)
 }
 
