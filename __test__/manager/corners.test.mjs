@@ -95,3 +95,9 @@ test("close() reports a name that fails to close, and keeps nothing of it", asyn
         await assert.rejects(sessions.close(), { message: name })
     }
 })
+
+test("a folder in the place of an id, and numbers among names, are called what they are", async (t) => {
+    const { locks } = await scripted(t)
+    assert.throws(() => new locks.constructor("lpm:/srv/locks"), { code: "ERR_INVALID_URL", message: /lpm:\?dir=/ })
+    await assert.rejects(locks.lock([ "a", 2 ]), { code: "ERR_INVALID_ARG_TYPE", message: /not an array that contains number/ })
+})

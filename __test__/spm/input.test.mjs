@@ -112,7 +112,7 @@ test("a ttl that is meant to be in milliseconds leads to a warning", async () =>
         new Mutex("rpm+redis://h/orders?ttl=30000")
     })
     assert.deepEqual(warned, [ [ "IPC_MUTEX_LONG_TTL",
-        "the ttl of a mutex URL is in seconds: after a crash of its holder, lock \"orders\" may stay locked for 30000 s" ] ])
+        "the ttl of a mutex URL is in seconds: after a crash of its holder, a lock may stay locked for 30000 s" ] ])
 })
 
 test("a URL object is as good as text", () => {

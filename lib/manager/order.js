@@ -28,7 +28,7 @@ function inOrder (names, place) {
     const locks = new Map()
     for (const name of new Set(names)) {
         if (typeof name !== "string")
-            throw wrongType("name", "a string or an array of strings", name)
+            throw wrongType("name", "a string or an array of strings", name, `an array that contains ${name === null ? "null" : typeof name}`)
         const { id } = place.lockOf(name)
         const key = place.isPgsql ? pgsqlKey(id) : id
         if (locks.has(key))

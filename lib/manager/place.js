@@ -34,6 +34,8 @@ class Place {
         // Unless the path is a manager's, any "@" behind the host may be the end of a password.
         if (isRemote && (hasId || found[2] === undefined ? text.includes("@", before.length) : CUT_PASSWORD.test(found[3])))
             throw new MutexError("ERR_INVALID_URL", "invalid user or password in URL: write \"@\", \":\", \"/\", \"?\" and \"#\" percent-encoded")
+        if (found === null && typeof text === "string" && text.startsWith("lpm:/"))
+            throw new MutexError("ERR_INVALID_URL", "to choose the folder of a LockManager, write lpm:?dir=/path")
         if (found === null || hasId)
             // Says what is wrong, unless it is a mutex's.
             throw parse(text) && withId(text)

@@ -24,7 +24,7 @@ function parse (text) {
         warn(`"${ignored}" behind the id in a mutex URL is ignored: the lock is "${target.id}"; in a name, write "%2F" for "/" and "%23" for "#"`,
             "IGNORED_PATH")
     if (target.ttl >= LONG_TTL)
-        warn(`the ttl of a mutex URL is in seconds: after a crash of its holder, lock "${target.id}" may stay locked for ${target.ttl / 1000} s`, "LONG_TTL")
+        warn(`the ttl of a mutex URL is in seconds: after a crash of its holder, a lock may stay locked for ${target.ttl / 1000} s`, "LONG_TTL")
     return target
 }
 
