@@ -30,8 +30,10 @@ struct Asking<'a> {
     ask: &'a Rc<Ask>,
     slot: Slot,
     sight: &'a Rc<Sight>,
-    /// The lock, if it need not be read.
+    /// The lock, if it need not be read. A transaction that goes by a wrong one is refused, or shows the truth.
     known: Option<View>,
+    /// Its first read tells whether the next ask may do without one.
+    is_sample: bool,
     /// A reader's turn to go in, and since when it has waited for that.
     turn: Option<(SemaphorePermit<'a>, Mark)>,
     /// How often it has waited for a change.
@@ -63,12 +65,17 @@ impl Consul {
         // Memory does not show what an earlier call for this ask has left.
         let is_new = !self.traces.borrow().contains_key(&trace_key(ask));
         let sight = self.sights.of(&ask.id, &self.link);
+        let remembered = self.unlocked.borrow_mut().take(&ask.id).filter(|_| is_new);
+        // A thief has to know whom it dismisses.
+        let may_guess = remembered.is_none() && ask.attempt != Attempt::Steal && !self.has_traces(&ask.id);
+        let guessed = (may_guess && self.expects_unused.get()).then(View::default);
         let mut asking = Asking {
             consul: self,
             ask,
             slot: self.slots.take(ask),
             sight: &sight,
-            known: self.unlocked.borrow_mut().take(&ask.id).filter(|_| is_new),
+            known: remembered.or(guessed),
+            is_sample: may_guess,
             turn: None,
             looks: 0,
             in_vain: 0,
@@ -104,7 +111,13 @@ impl<'a> Asking<'a> {
         let since = since.unwrap_or(sight.now());
         let (view, is_stolen) = match self.known.take() {
             Some(known) => (Rc::new(known), false),
-            None => sight.look(&ask.owner, since, true).await?,
+            None => {
+                let (view, is_stolen) = sight.look(&ask.owner, since, true).await?;
+                if std::mem::take(&mut self.is_sample) {
+                    consul.expects_unused.set(view.leader.is_none());
+                }
+                (view, is_stolen)
+            }
         };
         // Their holds were ended then, and this one would be dated by the next sessions.
         if sessions.ended.get() {
@@ -129,7 +142,7 @@ impl<'a> Asking<'a> {
                 }));
                 return Ok(None);
             }
-            Role::Stray { .. } | Role::Twice { .. } => return self.begin_anew().await,
+            Role::Stray { .. } | Role::Premature | Role::Twice { .. } => return self.begin_anew().await,
             Role::Waiter { place } => {
                 ask.waited.set(true);
                 Some(place)
@@ -211,6 +224,7 @@ impl<'a> Asking<'a> {
         } else if place.is_none() && !(*step == Step::Join && self.sight.is_crowded(view)) {
             // Shows who else came. A reader that has just read the queue may do without.
             ops.push(Op::Tree(keys::queue(&ask.id)));
+            ops.extend(view.leader.is_none().then(|| Op::Tree(keys::readers(&ask.id))));
         }
         let outcome = self.attempt(round, ops).await?;
         drop(turn);

@@ -16,6 +16,7 @@ use crate::url::Server;
 use futures_util::future::OptionFuture;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::ops::Range;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,6 +34,11 @@ type TraceKey = (Arc<str>, Owner);
 
 pub fn trace_key(ask: &Ask) -> TraceKey {
     (ask.id.clone(), ask.owner.clone())
+}
+
+/// The keys of all asks for one lock.
+pub fn traces_of(id: &Arc<str>) -> Range<TraceKey> {
+    (id.clone(), Owner("".into()))..(id.clone(), Owner("~".into()))
 }
 
 /// One Consul server, for all mutexes of this process.
@@ -54,6 +60,9 @@ pub struct Consul {
     /// The sessions of other processes that lock leader keys for readers here, and from when they count: their last renewal that is proven, or the look that found them there.
     pub groups: RefCell<HashMap<String, Moment>>,
     pub unlocked: RefCell<Unlocked>,
+    /// The last lock that was new to this process had no leader key, as is usual with one lock per record. Then the next one is taken without a read.
+    /// Where locks are in use, reading first is cheaper: a transaction that is refused still goes into Consul's log.
+    pub expects_unused: Cell<bool>,
     pub sights: Sights,
     /// Processes that somebody here waits for, by their keys.
     pub suspects: RefCell<HashMap<String, Rc<Suspect>>>,
@@ -143,6 +152,7 @@ impl Consul {
             slots: Slots::default(),
             groups: RefCell::default(),
             unlocked: RefCell::default(),
+            expects_unused: Cell::new(false),
             sights: Sights::default(),
             suspects: RefCell::default(),
             upset: Notify::new(),
@@ -227,6 +237,11 @@ impl Consul {
 
     pub fn trace(&self, ask: &Ask) -> Rc<Trace> {
         self.traces.borrow_mut().entry(trace_key(ask)).or_default().clone()
+    }
+
+    /// Whether this process has asked for the lock, and not given it back.
+    pub fn has_traces(&self, id: &Arc<str>) -> bool {
+        self.traces.borrow().range(traces_of(id)).next().is_some()
     }
 
     /// Nothing of this ask is at the server.

@@ -6,11 +6,11 @@ use super::http::txn::{self, Objection, Op, Outcome};
 use super::keys::{self, Occupant};
 use super::legacy;
 use super::liveness;
-use super::process::{Consul, Trace, Write};
+use super::process::{Consul, Trace, Write, traces_of};
 use super::session::{self, Sessions};
 use super::view::{Leader, Role, View};
 use crate::backend::slots::Slot;
-use crate::backend::{Ask, Owner, Released, Stage};
+use crate::backend::{Ask, Released, Stage};
 use crate::clock;
 use crate::error::Result;
 use std::rc::Rc;
@@ -119,10 +119,9 @@ impl Consul {
     /// The `most` latest other readers of this lock in this process: of those that stay, or of those that are on their way out.
     fn other_readers(&self, ask: &Ask, are_leaving: bool, most: usize) -> Vec<Rc<Trace>> {
         let traces = self.traces.borrow();
-        let [first, last] = ["", "~"].map(|owner| (ask.id.clone(), Owner(owner.into())));
         let reads = |trace: &Trace| trace.hold.borrow().as_ref().is_some_and(|hold| hold.group.is_some());
         let others = traces
-            .range(first..last)
+            .range(traces_of(&ask.id))
             .rev()
             .filter(|((_, owner), trace)| trace.leaving.get() == are_leaving && reads(trace) && *owner != ask.owner);
         others.take(most).map(|(_, trace)| trace.clone()).collect()
@@ -153,6 +152,8 @@ impl Consul {
                 ops.extend([leader, Op::Tree(keys::readers(&ask.id))]);
                 (ops, true)
             }
+            // Not handed on: the next one has to wait for the readers too.
+            Role::Premature => ([view.unlock(&ask.id, b""), vec![all]].concat(), false),
             Role::Stray { index } => ([reader(index), vec![all]].concat(), true),
             Role::Waiter { place } | Role::Twice { place } => {
                 ([view.queue[place].delete().into(), vec![leader]].concat(), false)

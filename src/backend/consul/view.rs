@@ -41,6 +41,9 @@ pub enum Role {
     Stray {
         index: u64,
     },
+    /// It has locked a leader key that was deleted by hand, beside readers who may still believe in their holds. A transaction can show those, but not
+    /// check that there are none.
+    Premature,
     Waiter {
         place: usize,
     },
@@ -94,6 +97,9 @@ impl View {
             && session == leads
             && matches!(&leader.occupant, Occupant::One(record) if *record.owner == *owner.0)
         {
+            if !self.readers.is_empty() {
+                return Role::Premature;
+            }
             return Role::Holder {
                 index: leader.index,
                 group: None,

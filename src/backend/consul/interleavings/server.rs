@@ -39,7 +39,7 @@ impl Server for Memory {
     type Backend = Consul;
     type Reply = Reply;
 
-    fn connect(_: usize, options: RemoteOptions, context: Context, calls: Calls<Reply>) -> Rc<Consul> {
+    fn connect(number: usize, options: RemoteOptions, context: Context, calls: Calls<Reply>) -> Rc<Consul> {
         let address = Address {
             host: "consul".into(),
             port: 1,
@@ -53,6 +53,8 @@ impl Server for Memory {
         };
         let consul = Consul::new(&target, context).unwrap();
         consul.link.simulate(calls);
+        // One begins with a transaction, the other with a read.
+        consul.expects_unused.set(number == 0);
         consul
     }
 
