@@ -48,15 +48,10 @@ export function webLocks () {
     return { under: (name, fn) => locks.request(name, fn) }
 }
 
-/** The same server for all of them. */
-export function oursOnRedis (target) {
-    return ours({ url: target.redis })
-}
-
 /** Mutexes that are open, taken in turn: what the first use of a name should not be slower than. One alone would always find its keys in the caches. */
-export async function openMutexes (target) {
+export async function openMutexes ({ url }) {
     const { Mutex } = require("../../index.js")
-    const mutexes = Array.from({ length: 100 }, (_, at) => new Mutex(`${target.redis}bench${at}`))
+    const mutexes = Array.from({ length: 100 }, (_, at) => new Mutex(`${url}bench${at}`))
     await Promise.all(mutexes.map((mutex) => mutex.open()))
     let last = 0
     return {

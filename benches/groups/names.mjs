@@ -1,8 +1,8 @@
-// One lock per record, within one process and on Redis.
+// One lock per record, within one process and on the servers.
 import { existsSync } from "node:fs"
 import { fileURLToPath } from "node:url"
-import { startRedis } from "../../__test__/support/servers.mjs"
 import { withAgents } from "../harness/agents.mjs"
+import { TITLES, onDemand } from "../harness/servers.mjs"
 
 /** Node.js 24, where there is one for this platform: it has `worker_threads.locks`. All contenders run in the same. */
 const NODE = fileURLToPath(new URL("../node_modules/node24/bin/node", import.meta.url))
@@ -16,34 +16,34 @@ const local = [
     contender("peer", "async-mutex", "asyncMutex"),
     ...has24 ? [ contender("peer", "worker_threads.locks", "webLocks") ] : []
 ]
-const onRedis = [
-    contender("ours", "LockManager", "oursOnRedis"),
-    contender("floor", "bare socket", "socket"),
-    contender("peer", "redlock 5", "redlock5"),
-    contender("peer", "redis-semaphore", "redisSemaphore")
-]
+const redisPeers = [ contender("peer", "redlock 5", "redlock5"), contender("peer", "redis-semaphore", "redisSemaphore") ]
+const onRedis = [ local[0], contender("floor", "bare socket", "socket"), ...redisPeers ]
 /** A name that is used for the first time is to cost what an open mutex costs. The two are level, so this leaves room for noise. */
-const firstUse = [ onRedis[0], contender("floor", "100 open Mutexes", "openMutexes"), ...onRedis.slice(2) ]
+const firstUse = [ local[0], contender("floor", "100 open Mutexes", "openMutexes") ]
 const metricsWith = (goals) => [ { key: "perSecond", title: "functions", unit: "/s", better: "higher", goals } ]
 const metrics = metricsWith({ peers: true })
 
-const rate = (names, quickly, fully, isRemote) => async (each, target, { quick }) => {
+const rate = (names, quickly, fully, where) => async (each, serverOf, { quick }) => {
+    const isRemote = where !== undefined
+    const server = isRemote ? await serverOf(where) : undefined
+    const target = isRemote ? { url: server.url(""), host: server.host, port: server.port } : { url: "spm:" }
     const { each: time } = await withAgents(1, each, target, (agent) => agent.call("records", { names, isRemote, count: quick ? quickly : fully }))
     return { perSecond: 1e9 / time }
 }
 
 export const group = {
     name: "names",
-    title: "One lock per record (spm, rpm+redis)",
-    async start () {
-        const server = await startRedis()
-        return { target: { url: "spm:", host: server.host, port: server.port, redis: server.url("") }, server, stop: () => server.close() }
-    },
+    title: "One lock per record (spm, servers)",
+    start: onDemand,
     scenarios: [
         { name: "hot", title: "100 names in turn", contenders: local, metrics, run: rate(100, 50_000, 300_000) },
         { name: "fresh", title: "A new name each time", contenders: local, metrics, run: rate(0, 50_000, 300_000) },
-        { name: "hotredis", title: "100 names in turn, on Redis", contenders: onRedis, metrics, run: rate(100, 3000, 10_000, true) },
-        { name: "freshredis", title: "A new name each time, on Redis", contenders: firstUse, run: rate(0, 3000, 10_000, true),
-            metrics: metricsWith({ floor: 0.95, peers: true }) }
+        { name: "hotredis", title: "100 names in turn, on Redis", contenders: onRedis, metrics, run: rate(100, 3000, 10_000, "redis") },
+        { name: "freshredis", title: "A new name each time, on Redis", contenders: [ ...firstUse, ...redisPeers ], run: rate(0, 3000, 10_000, "redis"),
+            metrics: metricsWith({ floor: 0.95, peers: true }) },
+        ...[ "pgsql", "etcd", "consul" ].map((name) => ({
+            name: `fresh${name}`, title: `A new name each time, on ${TITLES[name]}`, contenders: firstUse, run: rate(0, 500, 1000, name),
+            metrics: metricsWith({ floor: 0.95 })
+        }))
     ]
 }

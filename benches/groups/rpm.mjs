@@ -1,14 +1,11 @@
 // A thousand mutexes of one process on each server.
-import { startConsul, startEtcd, startPostgres, startRedis } from "../../__test__/support/servers.mjs"
 import { withAgents } from "../harness/agents.mjs"
+import { TITLES, onDemand } from "../harness/servers.mjs"
 
 const COUNT = 1000
-const SERVERS = { redis: startRedis, pgsql: startPostgres, etcd: startEtcd, consul: startConsul }
-const TITLES = { redis: "Redis", pgsql: "PostgreSQL", etcd: "etcd", consul: "Consul" }
 const contenders = [ { role: "ours", label: "ipc-mutex", file: "ours", name: "ours" } ]
 
-async function thousand (contender, servers, name) {
-    const server = servers[name] ??= await SERVERS[name]()
+async function thousand (contender, server) {
     return withAgents(1, contender, { url: server.url("{id}") }, async (agent) => {
         const measured = await agent.call("thousand", { count: COUNT })
         const connections = await server.connections()
@@ -20,11 +17,8 @@ async function thousand (contender, servers, name) {
 export const group = {
     name: "rpm",
     title: `${COUNT} mutexes of one process`,
-    async start () {
-        const servers = {}
-        return { target: servers, stop: () => Promise.all(Object.values(servers).map((server) => server.close())) }
-    },
-    scenarios: Object.keys(SERVERS).map((name) => ({
+    start: onDemand,
+    scenarios: Object.keys(TITLES).map((name) => ({
         name, title: `${TITLES[name]}: open, then all held`, contenders, rounds: 3,
         metrics: [
             { key: "connections", title: "connections", unit: "", better: "lower", goals: { limit: 3 }, draw: false },
@@ -32,6 +26,6 @@ export const group = {
             { key: "bytes", title: "memory of each, open", unit: "bytes", better: "lower", goals: { limit: 2048 } },
             { key: "heldBytes", title: "memory of each, held", unit: "bytes", better: "lower", draw: false }
         ],
-        run: (contender, servers) => thousand(contender, servers, name)
+        run: async (contender, serverOf) => thousand(contender, await serverOf(name))
     }))
 }
