@@ -47,7 +47,7 @@ test("a new name takes one request, and so does a try of a busy lock after the f
 for (const how of [ "tries", "waits", "waits and misses a reply", "waits behind another" ])
     test(`a writer that ${how} stays out until a reader has heard that its leader key was deleted`, async (t) => {
         const server = await consul(t, { params })
-        let away, comeBack, cuts = 0
+        let away = undefined, comeBack, cuts = 0
         const deaf = await opened(t, server.url("foo", {}, await startFront(t, server, () => away)))
         const locks = await expectingUnused(t, server, ({ url }) => !(url.startsWith("/v1/txn") && cuts-- > 0))
         const other = await opened(t, server.url("foo"))
