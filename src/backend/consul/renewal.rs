@@ -55,6 +55,10 @@ impl Consul {
     /// Renews the sessions of the process, and those of others that lock its shared locks or this `former` hold, and notes what is proven. `false` if one
     /// of its own has ended, and then every hold is lost.
     async fn renew_sessions(&self, sessions: &Rc<Sessions>, lane: Lane, former: Option<&Hold>) -> Result<bool, Fault> {
+        // A process that gets no answers cannot clear its keys away, so it must not keep them alive.
+        if clock::now().since(sessions.renewed_at.get()) >= sessions.ttl {
+            self.link.leader(lane).await?;
+        }
         for _ in 0..REPEATED {
             let leader = sessions.leader.borrow().clone();
             let begun = clock::now();
