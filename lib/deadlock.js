@@ -188,7 +188,7 @@ class Suspicion {
         if (this.behind.active > 0)
             return
         waiting.delete(this)
-        this.#asked.withdraw(new MutexError("ERR_DEADLOCK", `lock "${this.holder.id}" is held by the caller itself, which acquired it ` +
+        this.#asked.withdraw(new MutexError("ERR_DEADLOCK", `lock "${this.holder.name}" is held by the caller itself, which acquired it ` +
             `at ${place(this.holder)}; acquiring it again at ${place(flow)} would wait forever`))
     }
 }
@@ -324,8 +324,8 @@ class Detector {
     /** A request is about to be asked. */
     asked (request) {
         isAsking = true
-        const { session: { url, id }, shared } = request
-        request.flow = { url, id, shared, trace: asking?.flow.trace ?? traced(), isAsked: true, isHeld: false, active: 0, number: 0, suspicion: undefined }
+        const { session: { url, name }, shared } = request
+        request.flow = { url, name, shared, trace: asking?.flow.trace ?? traced(), isAsked: true, isHeld: false, active: 0, number: 0, suspicion: undefined }
         if (request.isPatient)
             request.flow.suspicion = suspect(request, new Set([ url ]), shared)
     }

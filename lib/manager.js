@@ -33,6 +33,7 @@ function load () {
 
 /** As in lib/lock.js. */
 const asyncDispose = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose")
+const NAMES = "a string or an array of strings"
 /** The id of the lock that keeps the connection. Nobody takes it through the anchor. */
 const ANCHOR = "anchor"
 /**
@@ -166,7 +167,7 @@ class LockManager extends EventEmitter {
             if (typeof name === "string")
                 return this.#send(name, kind, given)
             if (!Array.isArray(name))
-                throw settings.wrongType("name", "a string or an array of strings", name)
+                throw settings.wrongType("name", NAMES, name)
             load()
             const group = this.#detector?.group()
             const send = (its) => (each, rest) => this.#send(each, its, rest)
@@ -222,6 +223,9 @@ class LockManager extends EventEmitter {
             if (hold !== undefined)
                 return withLock(() => hold.handle, options)
         }
+        // Called like that of a mutex.
+        if (typeof name === "function")
+            return Promise.reject(settings.wrongType("name", NAMES, name))
         let rejectOnLoss
         try {
             [ options, fn, rejectOnLoss ] = settings.withFunction(options, fn)

@@ -98,7 +98,7 @@ function managerOptions (options) {
 /** @throws {TypeError} if somebody is to ask for credentials who does not */
 function checkCredentials ({ credentials }, model) {
     if (credentials !== undefined && model !== "rpm")
-        throw wrongType("options.credentials", "absent: only a server asks for credentials", credentials)
+        throw wrongType("options.credentials", "undefined for a lock without a server", credentials)
 }
 
 const DEFAULTS = Object.freeze({ shared: false, timeout: undefined, signal: undefined, steal: false })
@@ -156,6 +156,8 @@ function withFunction (options, fn) {
         return [ undefined, options ]
     if (typeof options === "function")
         throw wrongType("options", "an object before the function", options)
+    if (fn === undefined && options instanceof Promise)
+        throw wrongType("fn", "a function", options, "a promise: pass the function without calling it")
     if (typeof fn !== "function")
         throw wrongType("fn", "a function", fn)
     const rejectOnLoss = options?.rejectOnLoss

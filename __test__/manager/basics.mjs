@@ -154,9 +154,9 @@ export function basics (world) {
     test("detectDeadlocks finds a call that waits for its own caller, by name", async (t) => {
         const locks = manager(t, world, { detectDeadlocks: true })
         await locks.open()
-        const [ a, b ] = [ fresh(), fresh() ]
+        const [ a, b ] = [ `${fresh()} ä`, fresh() ]
         for (const again of [ () => locks.withLock(a, () => {}), () => locks.lock(a) ])
-            assert.equal((await rejection(locks.withLock(a, again))).code, "ERR_DEADLOCK", String(again))
+            await assert.rejects(locks.withLock(a, again), { code: "ERR_DEADLOCK", message: new RegExp(`^lock "${a}"`) }, String(again))
         assert.equal(await locks.withLock(a, () => locks.withLock(b, () => "another name")), "another name")
         await locks.close()
         const other = manager(t, world)

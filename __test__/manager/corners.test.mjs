@@ -96,8 +96,12 @@ test("close() reports a name that fails to close, and keeps nothing of it", asyn
     }
 })
 
-test("a folder in the place of an id, and numbers among names, are called what they are", async (t) => {
+test("mistakes in the URL and in the arguments are called what they are", async (t) => {
     const { locks } = await scripted(t)
-    assert.throws(() => new locks.constructor("lpm:/srv/locks"), { code: "ERR_INVALID_URL", message: /lpm:\?dir=/ })
+    for (const url of [ "lpm:/srv/locks", "lpm:foo?dir=/srv/locks" ])
+        assert.throws(() => new locks.constructor(url), { code: "ERR_INVALID_URL", message: /lpm:\?dir=/ })
+    assert.throws(() => new locks.constructor("spm://"), { code: "ERR_INVALID_URL", message: /write "spm:"/ })
+    await assert.rejects(locks.withLock(() => {}), { code: "ERR_INVALID_ARG_TYPE", message: /^"name" must be/ })
+    await assert.rejects(locks.withLock("a", Promise.resolve()), { code: "ERR_INVALID_ARG_TYPE", message: /not a promise/ })
     await assert.rejects(locks.lock([ "a", 2 ]), { code: "ERR_INVALID_ARG_TYPE", message: /not an array that contains number/ })
 })

@@ -82,7 +82,7 @@ test("a flow that takes and releases locks for ever keeps nothing of them for th
 
 // As cls-hooked, OpenTelemetry's AsyncHooksContextManager and node:domain do.
 for (const isObserved of [ false, true ])
-    test(`a context that async hooks keep until its resources are destroyed is freed, also if it refers to its lock (${isObserved ? "with" : "no"} listener)`, async (t) => {
+    test(`a context that async hooks keep is freed, also if it refers to its lock (${isObserved ? "with" : "no"} listener)`, async (t) => {
         const bytes = await grown(t, `
             const { createHook } = await import("node:async_hooks")
             const contexts = new Map()

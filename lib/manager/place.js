@@ -9,6 +9,7 @@ const LONGEST = 4096
 
 /** A URL of a manager: everything that names the coordinator, the empty place of an id, and the rest. */
 const LOCAL = /^((?:spm|mpm|lpm):)(\?[^#]*)?$/
+const LOCAL_SCHEME = /^(?:spm|mpm|lpm):/
 const REMOTE = /^(rpm\+[a-z]+:\/\/[^/?#]*)(\/[^?#]*)?([?#].*)?$/
 /** What may stand before an id. */
 const DATABASE = /^\/[^/]+\/$/
@@ -34,8 +35,8 @@ class Place {
         // Unless the path is a manager's, any "@" behind the host may be the end of a password.
         if (isRemote && (hasId || found[2] === undefined ? text.includes("@", before.length) : CUT_PASSWORD.test(found[3])))
             throw new MutexError("ERR_INVALID_URL", "invalid user or password in URL: write \"@\", \":\", \"/\", \"?\" and \"#\" percent-encoded")
-        if (found === null && typeof text === "string" && text.startsWith("lpm:/"))
-            throw new MutexError("ERR_INVALID_URL", "to choose the folder of a LockManager, write lpm:?dir=/path")
+        if (found === null && typeof text === "string" && LOCAL_SCHEME.test(text))
+            throw withId(text)
         if (found === null || hasId)
             // Says what is wrong, unless it is a mutex's.
             throw parse(text) && withId(text)
@@ -73,7 +74,11 @@ class Place {
 }
 
 /** The URLs of other clients end with the database. Whoever just deleted that would lock in another one. */
-const EXAMPLES = { "rpm+pgsql": "end the database with a slash, as in rpm+pgsql://host/app/", "rpm+redis": "write rpm+redis://host/, or rpm+redis://host/?db=1" }
+const EXAMPLES = {
+    "rpm+pgsql": "end the database with a slash, as in rpm+pgsql://host/app/",
+    "rpm+redis": "write rpm+redis://host/, or rpm+redis://host/?db=1",
+    lpm: "write \"lpm:\", or lpm:?dir=/path to choose the folder"
+}
 
 function withId (text) {
     const [ scheme ] = text.split(":")
