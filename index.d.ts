@@ -205,10 +205,10 @@ declare namespace Mutex {
      * The URL is that of a {@link Mutex} without the id: `spm:`, `mpm:`, `lpm:`, `rpm+redis://<host>/`, `rpm+pgsql://<host>/<database>/`
      * and so on, with the same query parameters. The first call connects, and rejects as {@link Mutex.open} would.
      *
-     * A name can be any string. The id of its lock is the name, with characters that a URL does not allow percent-encoded; a mutex with
-     * that id uses the same lock. Two names never share a lock, except on PostgreSQL, whose keys have 32 bits: two names have the same key
-     * with a probability of one in four billion. You neither create nor close a name, and it costs nothing while nobody uses it. Only Redis
-     * keeps the last token of each name for a day.
+     * A name can be any string. The lock's id is the percent-encoded name. A mutex with that id uses the same lock.
+     * Two names never share a lock, except on PostgreSQL, whose keys have 32 bits: two names have the same key
+     * with a probability of one in four billion. Names need no setup or cleanup. An unused name costs your process nothing.
+     * Redis keeps its last token for a day. Locks are not re-entrant.
      *
      * Methods do not throw; they reject, with a {@link MutexError} unless stated otherwise, and with `ERR_CLOSED` after
      * {@link LockManager.close}.
@@ -241,11 +241,12 @@ declare namespace Mutex {
 
         /** Acquires the lock with this name if it is free, like {@link Mutex.tryLock}. */
         tryLock (name: string, options?: TryOptions): Promise<Lock | null>
+        /** Acquires the locks with these names if all are free. Otherwise it holds none, and resolves to `null`. */
         tryLock (names: readonly string[], options?: TryOptions): Promise<LockSet | null>
         tryLock (names: string | readonly string[], options?: TryOptions): Promise<Lock | LockSet | null>
 
         /**
-         * Acquires the lock with this name, or the locks with these names, calls `fn`, and releases the lock, whether `fn` returns or throws. Resolves to
+         * Runs `fn` while holding the named lock or locks. Releases them when `fn` returns or throws. Resolves to
          * the result of `fn`. Rejects like {@link Mutex.withLock}.
          */
         withLock<T> (name: string, fn: (lock: Lock) => T | PromiseLike<T>): Promise<T>
@@ -321,12 +322,12 @@ declare namespace Mutex {
     export interface WithLockOptions extends LockOptions {
         /**
          * Reject as soon as the lock is lost (`ERR_LOCK_LOST`) or released by `close()` (`ERR_CLOSED`). The function keeps running, and its result or error
-         * is dropped. Of several locks, the others stay held until it ends. Default `false`.
+         * is dropped. If you locked several names, the remaining locks stay held until the function ends. Default `false`.
          */
         rejectOnLoss?: boolean
     }
 
-    /** The options of {@link LockManager.request}, as the Web Locks API has them. */
+    /** The options of {@link LockManager.request}, as defined by the Web Locks API. */
     export interface RequestOptions {
         /** Default `"exclusive"`. */
         mode?: "exclusive" | "shared"
@@ -378,7 +379,7 @@ declare namespace Mutex {
          * restarts, as long as the server keeps its data. Pass it to your store, which rejects tokens smaller than the largest it has seen.
          */
         readonly token: bigint
-        /** Aborts when the hold ends before `release()`: with `ERR_LOCK_LOST` if it was lost, with `ERR_CLOSED` if the mutex was closed. */
+        /** Aborts when the hold ends before `release()`: with `ERR_LOCK_LOST` if it was lost, with `ERR_CLOSED` if the mutex or manager was closed. */
         readonly signal: AbortSignal
         /** Releases the hold. A second call returns the same promise. Rejects with `ERR_LOCK_LOST` if the hold was lost. */
         release (): Promise<void>
