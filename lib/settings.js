@@ -133,6 +133,9 @@ function acquireOptions (options, known = ACQUIRE) {
         throw wrongType("options", "an object", options)
     onlyKnown(options, known)
     const { shared = false, timeout, signal, steal = false } = options
+    // It may be inherited, and a try must not steal.
+    if (steal)
+        onlyKnown({ steal }, known)
     if (typeof shared !== "boolean")
         throw wrongType("options.shared", "a boolean", shared)
     if (timeout !== undefined && typeof timeout !== "number")

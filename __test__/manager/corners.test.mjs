@@ -96,6 +96,14 @@ test("close() reports a name that fails to close, and keeps nothing of it", asyn
     }
 })
 
+test("a try does not steal, also if its options inherit that", async (t) => {
+    const { locks, addon } = await scripted(t)
+    const call = locks.tryLock("a", Object.create({ steal: true }))
+    call.catch(() => {})
+    assert.deepEqual(addon.asked, [])
+    await assert.rejects(call, { code: "ERR_INVALID_ARG_VALUE", message: /unknown option "steal"/ })
+})
+
 test("mistakes in the URL and in the arguments are called what they are", async (t) => {
     const { locks } = await scripted(t)
     for (const url of [ "lpm:/srv/locks", "lpm:foo?dir=/srv/locks" ])
