@@ -9,6 +9,7 @@ import { fresh, manager, rejection, watch } from "./world.mjs"
 const require = createRequire(import.meta.url)
 const native = require("../../lib/native.js")
 const { detector } = require("../../lib/deadlock.js")
+const { Member } = require("../../lib/members.js")
 const { Sessions } = require("../../lib/manager/sessions.js")
 const { Tries } = require("../../lib/manager/several.js")
 
@@ -112,4 +113,48 @@ test("mistakes in the URL and in the arguments are called what they are", async 
     await assert.rejects(locks.withLock(() => {}), { code: "ERR_INVALID_ARG_TYPE", message: /^"name" must be/ })
     await assert.rejects(locks.withLock("a", Promise.resolve()), { code: "ERR_INVALID_ARG_TYPE", message: /not a promise/ })
     await assert.rejects(locks.lock([ "a", 2 ]), { code: "ERR_INVALID_ARG_TYPE", message: /not an array that contains number/ })
+})
+
+test("several: on PostgreSQL, names with the same key are one request, and each is listed with its token", async (t) => {
+    const { addon } = await scripted(t)
+    const locks = manager(t, { url: () => "rpm+pgsql://other/" }), names = [ "n43560", "n59620" ]
+    await locks.open()
+    const call = locks.lock(names)
+    await addon.grant(names[0])
+    const set = await call
+    assert.deepEqual([ addon.asked, set.names, [ ...set.tokens.keys() ] ], [ [ names[0] ], names, names ])
+})
+
+test("several: a try ends although it gets a part in every round", async () => {
+    let rounds = 0
+    const lock = { release: async () => {} }
+    const attempt = async ([ name ]) => {
+        assert.ok(++rounds < 1000, "the try goes on forever")
+        return name === "a" ? null : lock
+    }
+    const forgetful = Object.assign(new Set(), { has: () => false })
+    assert.equal(await new Tries(forgetful).all([ [ "a" ], [ "b" ] ], attempt), null)
+})
+
+test("several: a try that fails rejects only when what it got is released", async (t) => {
+    const { locks, addon } = await scripted(t)
+    const call = watch(locks.tryLock([ "x", "y" ]))
+    await addon.grant("x")
+    await addon.fail("y", "ERR_AUTH")
+    assert.equal(call.settled, false)
+    await addon.confirm("x")
+    await assert.rejects(call.promise, { code: "ERR_AUTH" })
+})
+
+test("a name that is in use again is not closed, even if it was reported as idle", async () => {
+    const closed = []
+    let idle
+    const sessions = new Sessions((name, report) => {
+        idle = report
+        return Object.assign(new Member(), { name, isOpen: true, isIdle: name === "idle", close: () => void closed.push(name) })
+    }, 0, 0)
+    for (const session of [ sessions.of("used"), sessions.of("idle") ])
+        idle(session)
+    await turn()
+    assert.deepEqual(closed, [ "idle" ])
 })
