@@ -2,7 +2,9 @@
 
 const { hostname } = require("node:os")
 const native = require("./native.js")
+const { Context } = require("./notify.js")
 const { process } = require("./realm.js")
+const { nextTick } = require("./timing.js")
 const { isMainThread, threadId } = require("./thread.js")
 const { MutexError } = require("./errors.js")
 
@@ -135,6 +137,8 @@ let pending = 0
 let alive = false
 let checking = false
 const resolved = Promise.resolve()
+/** Of no caller: deadlock.js must not take the check for a step of a flow. */
+const outside = new Context()
 
 /** A call that waits for its answer keeps the process alive ... */
 function keepAlive () {
@@ -146,17 +150,15 @@ function keepAlive () {
 }
 
 /**
- * ... until it has been answered. A flow that has got its answer often makes the next call at once. So the addon is told behind
- * the flow's next step: two microtasks on, for the answer is not given yet.
+ * ... until it has been answered. A flow that has got its answer often makes the next call at once. So the addon is told when
+ * all microtasks have run.
  */
 function letGo () {
     if (--pending === 0 && !checking) {
         checking = true
-        resolved.then(soon)
+        outside.runInAsyncScope(nextTick, undefined, check)
     }
 }
-
-const soon = () => { resolved.then(check) }
 
 function check () {
     checking = false
