@@ -218,23 +218,33 @@ class LockManager extends EventEmitter {
     }
 
     withLock (name, options, fn) {
-        if (this.#direct !== undefined && fn === undefined && typeof options === "function" && typeof name === "string" && !trace.active()) {
-            const hold = this.#direct.take(name)
-            if (hold !== undefined)
-                return withLock(() => hold.handle, options)
-        }
         // Called like that of a mutex.
         if (typeof name === "function")
             return Promise.reject(settings.wrongType("name", NAMES, name))
-        let rejectOnLoss
+        if (fn === undefined && typeof options === "function")
+            return this.#withLock(name, undefined, options, false)
         try {
-            [ options, fn, rejectOnLoss ] = settings.withFunction(options, fn)
+            const [ given, call, rejectOnLoss ] = settings.withFunction(options, fn)
+            return this.#withLock(name, given, call, rejectOnLoss)
+        }
+        catch (error) {
+            return Promise.reject(error)
+        }
+    }
+
+    #withLock (name, given, fn, rejectOnLoss) {
+        // A timeout means nothing for a lock that is free.
+        const isPlain = given === undefined || !given.shared && given.steal === false && given.signal === undefined && !rejectOnLoss
+        const hold = this.#direct !== undefined && isPlain && typeof name === "string" && !trace.active() ? this.#direct.take(name) : undefined
+        if (hold !== undefined)
+            return withLock(() => hold.handle, fn)
+        try {
             load()
         }
         catch (error) {
             return Promise.reject(error)
         }
-        return withLock(() => this.lock(name, options), fn, rejectOnLoss, Array.isArray(name) ? several.check : undefined)
+        return withLock(() => this.lock(name, given), fn, rejectOnLoss, Array.isArray(name) ? several.check : undefined)
     }
 
     request (...args) {

@@ -1,6 +1,7 @@
 // withLock() of a name that nobody else wants: on `spm:` it changes shared memory and opens nothing. All else must be as for any other hold.
 import { test } from "node:test"
 import assert from "node:assert/strict"
+import { idOf } from "../../lib/manager/names.js"
 import native from "../../lib/native.js"
 import { watchLeaks } from "../support/leaks.mjs"
 import { aborted, fresh, manager, opened, rejection } from "./world.mjs"
@@ -8,11 +9,12 @@ import { aborted, fresh, manager, opened, rejection } from "./world.mjs"
 watchLeaks()
 const world = { url: (id) => `spm:${id}` }
 
-/** Names of all lengths around what a place has room for, and of all characters that stand in an id. */
+/** Names of all lengths around what a place has room for, and with all characters of ASCII. */
 const NAMES = [
-    ...Array.from({ length: 70 }, (_, length) => "x".repeat(length + 1)),
+    ...Array.from({ length: 130 }, (_, length) => "x".repeat(length + 1)),
     ...Array.from({ length: 300 }, (_, number) => `order:${number * 7919}`),
-    ..."!$&'()*+,-:;=@A[\\]_a|~", ".", "..", "...", ".a", "", "ä", "a/b", "%", "^"
+    ...Array.from({ length: 130 }, (_, code) => `a${String.fromCharCode(code)}`),
+    ".", "..", "...", ".a", "", "ä", "a/b", "%", "%25", "^", "\ud800", "/".repeat(41), "/".repeat(42)
 ]
 
 test("whoever asks for a name that is held is told so, by whatever way", async (t) => {
@@ -20,7 +22,7 @@ test("whoever asks for a name that is held is told so, by whatever way", async (
     await Promise.all([ one.open(), other.open() ])
     for (const name of NAMES)
         await one.withLock(name, async (lock) => {
-            assert.equal(lock.name, name)
+            assert.deepEqual([ lock.name, lock.id ], [ name, idOf(name) ])
             assert.equal(one.isHeld(name), true)
             assert.equal(other.isHeld(name), false)
             assert.equal(await other.tryLock(name), null, name)
@@ -28,6 +30,21 @@ test("whoever asks for a name that is held is told so, by whatever way", async (
     for (const name of NAMES)
         await other.withLock(name, async () => assert.deepEqual((await one.query()).held.map((info) => info.name), [ name ]))
     assert.deepEqual(await one.query(), { held: [], pending: [] })
+})
+
+test("a path, a digest or a timeout opens nothing either; other options are heeded", async (t) => {
+    const locks = manager(t, world)
+    await locks.open()
+    const open = t.mock.method(native, "localOpen")
+    for (const name of [ "/srv/data/größe.txt", `sha256:${"f".repeat(64)}` ])
+        await locks.withLock(name, { timeout: 1000 }, () => {})
+    assert.equal(open.mock.callCount(), 0)
+    assert.equal(await locks.withLock("a", { shared: true }, ({ mode }) => mode), "shared")
+    assert.notEqual(open.mock.callCount(), 0)
+    await assert.rejects(locks.withLock("b", { signal: AbortSignal.abort() }, () => {}), { name: "AbortError" })
+    await assert.rejects(locks.withLock("c", { steal: 1 }, () => {}), { code: "ERR_INVALID_ARG_TYPE" })
+    const hanging = locks.withLock("d", { rejectOnLoss: true }, () => locks.close().then(() => new Promise(() => {})))
+    await assert.rejects(hanging, { code: "ERR_CLOSED" })
 })
 
 test("a thousand names are held at once, each by one", async (t) => {

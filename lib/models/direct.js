@@ -3,6 +3,7 @@
 const native = require("../native.js")
 const { DONE } = require("../hold.js")
 const { lockOf } = require("../lock.js")
+const { idOf } = require("../manager/names.js")
 
 /*
  * Locks of this process that are taken by their names. While nobody else wants such a lock, that changes one word in memory that all threads share, and
@@ -10,15 +11,12 @@ const { lockOf } = require("../lock.js")
  */
 
 /** How many bytes a place has, and how many of them are before the name. */
-const PLACE = 64, BEFORE = 4
+const PLACE = 128, BEFORE = 4
 const LONGEST = PLACE - BEFORE
 
-/** The characters that stand in an id as they are; see lib/manager/names.js. */
-const PLAIN = new Uint8Array(128)
-for (const character of "!$&'()*+,-.0123456789:;=@ABCDEFGHIJKLMNOPQRSTUVWXYZ[\\]_abcdefghijklmnopqrstuvwxyz|~")
-    PLAIN[character.charCodeAt(0)] = 1
-
-const isPlain = (code) => code < 128 && PLAIN[code] === 1
+/** The ASCII characters that stand in an id as they are. Each of the others is "%" and two hexadecimal digits. */
+const PLAIN = Uint8Array.from({ length: 128 }, (_, code) => idOf(`a${String.fromCharCode(code)}`).length === 2)
+const PERCENT = 0x25, DIGITS = Buffer.from("0123456789ABCDEF")
 
 /** Where a name is written while it is held. */
 class Place {
@@ -28,6 +26,37 @@ class Place {
         this.number = first + index
         /** Who holds it. */
         this.hold   = undefined
+    }
+
+    /**
+     * Writes the id of a name, as far as there is room. The common ones without `idOf`, which takes longer than all the rest of a call.
+     * @returns {number} its length
+     */
+    write (name) {
+        const { bytes } = this
+        // The empty name and names of dots have ids of their own.
+        if (name.length === 0 || name.length < 3 && name[0] === ".")
+            return this.#copy(idOf(name))
+        let length = 0
+        for (let at = 0; at < name.length; at++) {
+            const code = name.charCodeAt(at)
+            if (code >= 128)
+                return this.#copy(idOf(name))
+            if (PLAIN[code] === 1)
+                bytes[length++] = code
+            else {
+                bytes[length++] = PERCENT
+                bytes[length++] = DIGITS[code >> 4]
+                bytes[length++] = DIGITS[code & 15]
+            }
+        }
+        return length
+    }
+
+    #copy (id) {
+        for (let at = 0; at < id.length; at++)
+            this.bytes[at] = id.charCodeAt(at)
+        return id.length
     }
 }
 
@@ -69,21 +98,16 @@ class Direct {
      * @returns {NameHold | undefined}
      */
     take (name) {
-        const { length } = name
-        // A name of dots is not its own id.
-        if (length === 0 || length > LONGEST || length < 3 && name[0] === "." || this.#free.length === 0 && !this.#extend())
+        if (name.length > LONGEST || this.#free.length === 0 && !this.#extend())
             return undefined
         const place = this.#free[this.#free.length - 1]
-        const { bytes } = place
-        let hash = 0x811c9dc5
-        for (let at = 0; at < length; at++) {
-            const code = name.charCodeAt(at)
-            if (!isPlain(code))
-                return undefined
-            bytes[at] = code
-            hash = Math.imul(hash ^ code, 0x01000193)
-        }
+        const { bytes } = place, length = place.write(name)
+        if (length > LONGEST)
+            return undefined
         place.words[0] = length
+        let hash = 0x811c9dc5
+        for (let at = 0; at < length; at++)
+            hash = Math.imul(hash ^ bytes[at], 0x01000193)
         const bucket = (hash ^ hash >>> 15) & this.#buckets.length - 1
         if (Atomics.compareExchange(this.#buckets, bucket, 0, place.number) !== 0)
             return undefined
@@ -154,7 +178,7 @@ class NameHold {
     }
 
     get id () {
-        return this.name
+        return idOf(this.name)
     }
 
     get mode () {

@@ -30,7 +30,7 @@ const BUCKETS: usize = 1;
 #[cfg(not(loom))]
 pub const PLACES: usize = 64;
 #[cfg(not(loom))]
-pub const PLACE: usize = 16;
+pub const PLACE: usize = 32;
 #[cfg(loom)]
 pub const PLACES: usize = 1;
 #[cfg(loom)]
