@@ -23,11 +23,11 @@ const firstUse = [ local[0], contender("floor", "100 open Mutexes", "openMutexes
 const metricsWith = (goals) => [ { key: "perSecond", title: "functions", unit: "/s", better: "higher", goals } ]
 const metrics = metricsWith({ peers: true })
 
-const rate = (names, quickly, fully, where) => async (each, serverOf, { quick }) => {
+const rate = (names, quickly, fully, { where, isAsync } = {}) => async (each, serverOf, { quick }) => {
     const isRemote = where !== undefined
     const server = isRemote ? await serverOf(where) : undefined
     const target = isRemote ? { url: server.url(""), host: server.host, port: server.port } : { url: "spm:" }
-    const { each: time } = await withAgents(1, each, target, (agent) => agent.call("records", { names, isRemote, count: quick ? quickly : fully }))
+    const { each: time } = await withAgents(1, each, target, (agent) => agent.call("records", { names, isRemote, isAsync, count: quick ? quickly : fully }))
     return { perSecond: 1e9 / time }
 }
 
@@ -37,12 +37,13 @@ export const group = {
     start: onDemand,
     scenarios: [
         { name: "hot", title: "100 names in turn", contenders: local, metrics, run: rate(100, 50_000, 300_000) },
+        { name: "hotasync", title: "100 names in turn, async function", contenders: local, metrics, run: rate(100, 50_000, 300_000, { isAsync: true }) },
         { name: "fresh", title: "A new name each time", contenders: local, metrics, run: rate(0, 50_000, 300_000) },
-        { name: "hotredis", title: "100 names in turn, on Redis", contenders: onRedis, metrics, run: rate(100, 3000, 10_000, "redis") },
-        { name: "freshredis", title: "A new name each time, on Redis", contenders: [ ...firstUse, ...redisPeers ], run: rate(0, 3000, 10_000, "redis"),
-            metrics: metricsWith({ floor: 0.95, peers: true }) },
+        { name: "hotredis", title: "100 names in turn, on Redis", contenders: onRedis, metrics, run: rate(100, 3000, 10_000, { where: "redis" }) },
+        { name: "freshredis", title: "A new name each time, on Redis", contenders: [ ...firstUse, ...redisPeers ],
+            run: rate(0, 3000, 10_000, { where: "redis" }), metrics: metricsWith({ floor: 0.95, peers: true }) },
         ...[ "pgsql", "etcd", "consul" ].map((name) => ({
-            name: `fresh${name}`, title: `A new name each time, on ${TITLES[name]}`, contenders: firstUse, run: rate(0, 500, 1000, name),
+            name: `fresh${name}`, title: `A new name each time, on ${TITLES[name]}`, contenders: firstUse, run: rate(0, 500, 1000, { where: name }),
             metrics: metricsWith({ floor: 0.95 })
         }))
     ]

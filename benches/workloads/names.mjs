@@ -8,10 +8,11 @@ const PART = 0.2
 
 /**
  * One caller, function after function, under so many names in turn; 0: a new name each time.
- * @param {{ isRemote?: boolean }} argument whether the time of a server is part of a function's
+ * @param {{ isRemote?: boolean, isAsync?: boolean }} argument whether the time of a server is part of a function's, and whether that returns a promise
  * @returns nanoseconds for each
  */
-export async function records ({ client, names, count, isRemote }) {
+export async function records ({ client, names, count, isRemote, isAsync }) {
+    const nothing = isAsync ? async () => {} : () => {}
     const time = isRemote ? () => performance.now() * 1e6 : spent
     let last = 0
     const name = names === 0 ? () => `order:${++last}` : () => `order:${++last % names}`
@@ -27,8 +28,6 @@ export async function records ({ client, names, count, isRemote }) {
         await prove(client)
     return { each }
 }
-
-const nothing = () => {}
 
 /** Fails if two are inside at once. */
 async function prove (client) {
