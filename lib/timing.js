@@ -7,7 +7,7 @@
 
 const timers = require("node:timers")
 
-const { nextTick } = require("./realm.js").process
+const realm = require("./realm.js")
 const uptime = process.uptime.bind(process)
 const resolved = Promise.resolve()
 
@@ -48,5 +48,8 @@ const now = () => 1000 * uptime()
 
 /** Calls `call` as a microtask. Cheaper than queueMicrotask(), which makes a resource each time; an error becomes an unhandled rejection. */
 const microtask = (call) => { resolved.then(call) }
+
+/** Sinon fakes this one too. */
+const nextTick = realm.process.nextTick.clock === undefined ? realm.process.nextTick : (call, argument) => microtask(() => call(argument))
 
 module.exports = { clearTimeout, microtask, nextTick, now, setImmediate, setTimeout }

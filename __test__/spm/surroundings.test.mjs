@@ -91,6 +91,19 @@ test("a package that was loaded under a fake setImmediate() does not wait for it
     assert.deepEqual(heard, [ "ERR_DEADLOCK", "ERR_DEADLOCK" ])
 })
 
+test("a package that was loaded under a fake nextTick() lets the process end", async (t) => {
+    const before = `
+        const { nextTick } = process
+        process.nextTick = Object.assign(() => {}, { clock: "as Sinon has it" })
+    `
+    const heard = await results(t, `
+        Object.assign(process, { nextTick })
+        results.push(await new Mutex.LockManager("spm:").withLock("a", async () => 42))
+        done()
+    `, undefined, before)
+    assert.deepEqual(heard, [ 42 ])
+})
+
 test("once all is closed, nothing looks as if it kept the process alive, which Jest's --detectOpenHandles would tell", async (t) => {
     const heard = await results(t, `
         const open = new Map()
