@@ -13,9 +13,6 @@ const debug = debuglog("ipc-mutex")
 /** What stands in for a hold that has no object. */
 const WORD = Object.freeze({ key: BY_WORD })
 
-/** When all has been told of a hold; see `Context`. */
-const dropContext = (hold) => { hold.context = undefined }
-
 /**
  * What a mutex has between `open()` and `close()`: its requests and its holds. A mutex that opens again has a new one, so nothing of before
  * is known there.
@@ -143,10 +140,6 @@ class Session extends Member {
             else if (state === RELEASED && reason === undefined)
                 this.#tell(hold, "release")
         }
-        if (this.#isObserved || hold.span !== undefined)
-            notify.later(undefined, dropContext, hold)
-        else
-            dropContext(hold)
         this.#rest()
     }
 

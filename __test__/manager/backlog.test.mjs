@@ -140,25 +140,31 @@ test("etcd: with a password, a reader whose view was out of date does not go to 
     assert.ok(sent < asked.length, `${sent} transactions until ten were in`)
 })
 
-test("consul: a release does not wait for the reads of new calls", async (t) => {
-    const server = await consul(t, { params: { ttl: 600, connect_timeout: 120 } })
-    let reads = 0, readsBefore, letThrough
-    const held = new Promise((resolve) => { letThrough = resolve })
-    const port = await startFront(t, server, () => {}, (body, url) => {
-        if (body.includes("/kept/") && body.includes("unlock"))
-            readsBefore ??= reads
-        return url.includes("/backlog") ? (reads++, held) : undefined
+/** After a lock that has a leader key, a process reads the next ones before it takes them. */
+const markAsUsed = (server, name) => server.admin.call("PUT", `/v1/kv/IPC-Mutex-RPM/${name}/leader`, "")
+
+for (const kind of [ "reads", "transactions" ])
+    test(`consul: a release does not wait for the ${kind} of new calls`, async (t) => {
+        const server = await consul(t, { params: { ttl: 600, connect_timeout: 120 } })
+        let sent = 0, sentBefore, letThrough
+        const held = new Promise((resolve) => { letThrough = resolve })
+        const port = await startFront(t, server, () => {}, (body, url) => {
+            if (body.includes("/kept/") && body.includes("unlock"))
+                sentBefore ??= sent
+            return (kind === "reads" ? url : body).includes("/backlog") ? (sent++, held) : undefined
+        })
+        const manager = new LockManager(server.url("", {}, port))
+        if (kind === "reads")
+            await markAsUsed(server, "kept")
+        const lock = await manager.lock("kept")
+        const calls = Array.from({ length: COUNT }, (_, at) => manager.withLock(`backlog${at}`, () => {}))
+        await waitFor(() => sent > 0, { what: "the first request" })
+        const released = lock.release()
+        letThrough()
+        await Promise.all([ released, ...calls ])
+        await manager.close()
+        assert.ok(sentBefore < COUNT / 2, `${sentBefore} ${kind} came first`)
     })
-    const manager = new LockManager(server.url("", {}, port))
-    const lock = await manager.lock("kept")
-    const calls = Array.from({ length: COUNT }, (_, at) => manager.withLock(`backlog${at}`, () => {}))
-    await waitFor(() => reads > 0, { what: "the first read" })
-    const released = lock.release()
-    letThrough()
-    await Promise.all([ released, ...calls ])
-    await manager.close()
-    assert.ok(readsBefore < COUNT / 2, `${readsBefore} reads came first`)
-})
 
 test("consul: waiters that give up while the server is silent do not each leave it a request, which it would count as a connection", async (t) => {
     const LIMIT = 3000, AT_A_TIME = 8
@@ -188,6 +194,7 @@ test("consul: a release does not wait for the read of a new call for the same lo
     let reads = 0, latency = 200
     const port = await startFront(t, server, () => {}, (_, url) => url.includes("/backlog") ? (reads++, setTimeout(latency)) : undefined)
     const manager = new LockManager(server.url("", {}, port))
+    await markAsUsed(server, "kept")
     const [ first, second ] = [ await manager.lock("kept", { shared: true }), await manager.lock("kept", { shared: true }) ]
     await first.release()
     const other = new LockManager(server.url("")), written = other.withLock("kept", () => {})
