@@ -156,9 +156,12 @@ function keepAlive () {
 function letGo () {
     if (--pending === 0 && !checking) {
         checking = true
-        outside.runInAsyncScope(nextTick, undefined, check)
+        resolved.then(checkSoon)
     }
 }
+
+/** Not in the caller's own step: some context managers drop the current context at the end of a scope. */
+const checkSoon = () => { outside.runInAsyncScope(nextTick, undefined, check) }
 
 function check () {
     checking = false

@@ -1,6 +1,7 @@
 // What a program or a test runner around the package may put in the place of things, and what must not matter.
 import { test } from "node:test"
 import assert from "node:assert/strict"
+import { createHook } from "node:async_hooks"
 import { readdirSync, readFileSync } from "node:fs"
 import { startChild } from "../support/children.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
@@ -102,6 +103,20 @@ test("a package that was loaded under a fake nextTick() lets the process end", a
         done()
     `, undefined, before)
     assert.deepEqual(heard, [ 42 ])
+})
+
+// OpenTelemetry's AsyncHooksContextManager drops the current context at the end of any scope.
+test("a release enters no other asynchronous scope in the step of its caller", async (t) => {
+    const mutex = new Mutex("spm:scopes")
+    await mutex.open()
+    t.after(() => mutex.close())
+    const lock = await mutex.lock(), next = mutex.lock()
+    let entered = 0
+    const hook = createHook({ before: () => { entered++ } }).enable()
+    lock.release()
+    hook.disable()
+    await (await next).release()
+    assert.equal(entered, 0)
 })
 
 test("once all is closed, nothing looks as if it kept the process alive, which Jest's --detectOpenHandles would tell", async (t) => {
