@@ -10,10 +10,7 @@ const { microtask, nextTick } = require("./timing.js")
  * state is whole, in the order in which it happened.
  */
 
-/**
- * An asynchronous context: that in which it is made, for what is called later. Async hooks hear of its end when it is garbage, and keep the program's
- * data until then. That data may refer to a `Lock`, so a hold that is over lets go of its context.
- */
+/** An asynchronous context: that in which it is made, for what is called later. Async hooks hear of its end when it is garbage. */
 class Context extends AsyncResource {
     constructor () {
         super("IPC_MUTEX")

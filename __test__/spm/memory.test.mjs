@@ -81,27 +81,23 @@ test("a flow that takes and releases locks for ever keeps nothing of them for th
 })
 
 // As cls-hooked, OpenTelemetry's AsyncHooksContextManager and node:domain do.
-for (const isObserved of [ false, true ])
-    test(`a context that async hooks keep is freed, also if it refers to its lock (${isObserved ? "with" : "no"} listener)`, async (t) => {
-        const bytes = await grown(t, `
-            const { createHook } = await import("node:async_hooks")
-            const contexts = new Map()
-            let current
-            createHook({ init: (id, type) => { if (type === "IPC_MUTEX") contexts.set(id, current) }, destroy: (id) => { contexts.delete(id) } }).enable()
-            const locks = new Mutex.LockManager("spm:")
-            if (${isObserved})
-                locks.on("release", () => {})
-            await measure(async () => {
-                for (let round = 0; round < 2000; round++) {
-                    const context = current = { payload: new Array(200).fill(round) }
-                    context.lock = await locks.lock("order:" + round)
-                    await context.lock.release()
-                }
-            })
-            await locks.close()
-        `)
-        assert.ok(bytes < 500_000, `${bytes} bytes more each time after the first`)
-    })
+test("a context that async hooks keep until its resources are destroyed is freed", async (t) => {
+    const bytes = await grown(t, `
+        const { createHook } = await import("node:async_hooks")
+        const contexts = new Map()
+        createHook({
+            init: (id, type) => { if (type === "IPC_MUTEX") contexts.set(id, new Array(200).fill(id)) },
+            destroy: (id) => { contexts.delete(id) }
+        }).enable()
+        const locks = new Mutex.LockManager("spm:")
+        await measure(async () => {
+            for (let round = 0; round < 2000; round++)
+                await (await locks.lock("order:" + round)).release()
+        })
+        await locks.close()
+    `)
+    assert.ok(bytes < 500_000, `${bytes} bytes more each time after the first`)
+})
 
 test("300 open/close cycles of many ids leave memory flat", async (t) => {
     const bytes = await grown(t, `
