@@ -75,3 +75,21 @@ for (const how of [ "tries", "waits", "waits and misses a reply", "waits behind 
         assert.deepEqual(await Promise.all(writers), writers.map(() => true))
         await Promise.all([ deaf, locks, other ].map((each) => each.close()))
     })
+
+test("a try that finds a waiter behind a deleted leader key leaves the key deleted, so that the waiter gives the holder time", async (t) => {
+    const server = await consul(t, { params })
+    let away = undefined, comeBack
+    const deaf = async () => opened(t, server.url("foo", {}, await startFront(t, server, () => away)))
+    const [ holder, waiter, other ] = [ await deaf(), await deaf(), await opened(t, server.url("foo")) ]
+    const locks = await expectingUnused(t, server)
+    await holder.lock()
+    const waiting = waiter.withLock(() => {})
+    await pending(other, 1)
+    away = new Promise((resolve) => { comeBack = resolve })
+    await server.admin.remove("IPC-Mutex-RPM/foo/leader")
+    const tried = await locks.tryLock("foo"), keys = await server.admin.keys()
+    comeBack()
+    await waiting
+    await Promise.all([ holder, waiter, other, locks ].map((each) => each.close()))
+    assert.deepEqual([ tried, keys.filter(({ key }) => key.endsWith("/foo/leader")) ], [ null, [] ])
+})

@@ -5,7 +5,7 @@ use super::http::txn::{Objection, Op};
 use super::keys;
 use super::legacy::STAND_BACK;
 use super::liveness;
-use super::process::{Consul, Hold, Suspect, Trace, trace_key};
+use super::process::{Consul, Hold, Suspect, Trace, Write, trace_key};
 use super::session::Sessions;
 use super::sight::{Mark, Sight};
 use super::steps::{dismiss, is_about};
@@ -14,6 +14,7 @@ use crate::backend::slots::Slot;
 use crate::backend::{Ask, Attempt, Refusal, Taken};
 use crate::clock;
 use crate::core::mode::Mode;
+use crate::error::Error;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::SemaphorePermit;
@@ -235,6 +236,15 @@ impl<'a> Asking<'a> {
         };
         // Somebody came between our look and our step, and was first.
         if place.is_none() && after.before(ask, None).is_some() {
+            // The key was deleted under a waiter, who must see that: see `VANISHED`.
+            if view.leader.is_none() {
+                round.trace.leaving.set(true);
+                let ops = [after.unlock(&ask.id, b""), vec![Op::Delete(keys::leader(&ask.id))]].concat();
+                consul
+                    .write(&round.trace, ops, Write::Leave)
+                    .await
+                    .map_err(Error::from)?;
+            }
             consul.leave(ask).await?;
             return if ask.attempt == Attempt::Try {
                 Err(Refusal::Busy)

@@ -213,11 +213,11 @@ impl View {
 
     /// Who holds the lock, as far as they say.
     pub fn holders(&self) -> impl Iterator<Item = &Record> {
-        let (one, readers) = match self.locked().map(|(leader, _)| &leader.occupant) {
-            Some(Occupant::One(record)) => (Some(&**record), &[][..]),
-            _ => (None, &*self.readers),
+        let one = match self.locked().map(|(leader, _)| &leader.occupant) {
+            Some(Occupant::One(record)) => Some(&**record),
+            _ => None,
         };
-        one.into_iter().chain(readers.iter().map(|reader| &reader.record))
+        one.into_iter().chain(self.readers.iter().map(|reader| &reader.record))
     }
 
     /// Gives the lock to `record`: its leader key, which is unlocked by then, to `session`, and to a reader a key of its own, locked by `own`.

@@ -180,6 +180,15 @@ fn a_writer_waits_for_readers_whose_leader_key_is_unlocked_or_gone() {
 }
 
 #[test]
+fn a_writer_beside_readers_is_no_holder_and_a_thief_tells_them_all() {
+    let slot = keys::reader("x", &Slot("r".into()));
+    let reader = pair(slot, &value("r", Mode::Shared), Some("own"), 4);
+    let view = View::new("x", &[leader(&value("me", Mode::Exclusive), Some("leads")), reader]);
+    assert_eq!(view.role(&Owner("me".into()), ["own", "leads"]), Role::Premature);
+    assert_eq!(Vec::from_iter(view.holders().map(|holder| &holder.owner)), ["me", "r"]);
+}
+
+#[test]
 fn each_waiter_depends_on_those_before_it_and_on_the_holder() {
     let holder = leader(&value("h", Mode::Exclusive), Some("leads"));
     let waiter = |owner: &str, index| place(owner, Mode::Exclusive, index);
