@@ -235,7 +235,9 @@ class LockManager extends EventEmitter {
     #withLock (name, given, fn, rejectOnLoss) {
         // A timeout means nothing for a lock that is free.
         const isPlain = given === undefined || !given.shared && given.steal === false && given.signal === undefined && !rejectOnLoss
-        const hold = this.#direct !== undefined && isPlain && typeof name === "string" && !trace.active() ? this.#direct.take(name) : undefined
+        // A subclass's lock() may change the name.
+        const isDirect = isPlain && this.lock === ownLock && this.#direct !== undefined && typeof name === "string" && !trace.active()
+        const hold = isDirect ? this.#direct.take(name) : undefined
         if (hold !== undefined)
             return withLock(() => hold.handle, fn)
         try {
@@ -335,5 +337,7 @@ class LockManager extends EventEmitter {
             session.observe()
     }
 }
+
+const ownLock = LockManager.prototype.lock
 
 module.exports = { LockManager }

@@ -4,7 +4,7 @@ import assert from "node:assert/strict"
 import { idOf } from "../../lib/manager/names.js"
 import native from "../../lib/native.js"
 import { watchLeaks } from "../support/leaks.mjs"
-import { aborted, fresh, manager, opened, rejection } from "./world.mjs"
+import { LockManager, aborted, fresh, manager, opened, rejection } from "./world.mjs"
 
 watchLeaks()
 const world = { url: (id) => `spm:${id}` }
@@ -45,6 +45,17 @@ test("a path, a digest or a timeout opens nothing either; other options are heed
     await assert.rejects(locks.withLock("c", { steal: 1 }, () => {}), { code: "ERR_INVALID_ARG_TYPE" })
     const hanging = locks.withLock("d", { rejectOnLoss: true }, () => locks.close().then(() => new Promise(() => {})))
     await assert.rejects(hanging, { code: "ERR_CLOSED" })
+})
+
+test("withLock() always goes through the lock() of a subclass", async (t) => {
+    const locks = new (class extends LockManager {
+        lock (name, options) {
+            return super.lock(`shop:${name}`, options)
+        }
+    })("spm:")
+    t.after(() => locks.close())
+    await locks.open()
+    assert.equal(await locks.withLock("a", ({ name }) => name), "shop:a")
 })
 
 test("a thousand names are held at once, each by one", async (t) => {
