@@ -1,4 +1,4 @@
-//! Going in: read, decide, and write under checks that what was read still holds.
+//! Going in: read, decide, and write under checks that what was read still holds. A lock that is remembered, or expected to be unused, is not read.
 
 use super::http::Lane;
 use super::http::txn::{Objection, Op};

@@ -9,6 +9,7 @@
 //! **Unlocked leader keys** are deleted, but never under the eyes of a 1.1.2 process. It reads the leader key after it was refused it, and its
 //! `acquire()` rejects when there is no such key. It is refused only while the key is locked, so a while after the key was unlocked none of
 //! them is reading it any more: they wait half a second and try to lock it, which makes it anew where need be.
+//! There is one exception: a request that has made the key and then finds a waiter deletes it again at once, see [`super::acquire`].
 
 use super::http::txn::Op;
 use super::http::{Lane, Link};

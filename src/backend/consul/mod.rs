@@ -15,7 +15,7 @@
 //! 3. *The end.* Nobody is declared dead before it has stopped to believe: a renewal counts only after the process has answered the ping of
 //!    whoever asks, so a ping without an answer for one `ttl` proves that it did not renew ([`liveness`]). A session that Consul ends early keeps
 //!    its leader keys closed for as long ([`session`]).
-//! 4. *No late message.* Nothing is written but in a transaction that checks what its author read. One that makes a place or a hold
+//! 4. *No late message.* Nothing is written but in a transaction that checks what its author read or expects. One that makes a place or a hold
 //!    also checks that the process's own key is as it was, the fence, so it is refused after its author gave up ([`http::txn`], [`session`]).
 //!    An ask that has begun to leave finishes that before it asks again ([`acquire`]). So the next ask can have the same key names ([`super::slots`]).
 //!    This takes each request to be sent once. A balancer that repeats one can deliver the first copy after the second was answered: users must turn that off.
