@@ -43,7 +43,8 @@ const phases = [
         [
             { name: "servers for the tests", run: () => beside(node, "__test__/support/install.mjs") },
             { name: "javascript: lint", run: () => beside(...tool("eslint/bin/eslint.js"), "--max-warnings", "0", ".") },
-            { name: "typescript: typings", run: () => beside(...tool("typescript/bin/tsc"), "--project", "__test__/types/tsconfig.json") }
+            { name: "typescript: typings", run: () => beside(...tool("typescript/bin/tsc"), "--project", "__test__/types/tsconfig.json") },
+            { name: "typescript: checked JavaScript", run: () => beside(...tool("typescript/bin/tsc"), "--project", "jsconfig.json") }
         ]
     ],
     [
