@@ -176,7 +176,7 @@ test("adapters and commands stand on the package's public surface only", () => {
             else if (path.startsWith("lib/adapters/"))
                 assert.match(name, /^(index\.js|package\.json|lib\/adapters\/.*)$/, `${path} requires ${name}`)
             // To start a command in a process group of its own, and to die of a signal, takes more than Node.js can.
-            else if ([ "lib/native.js", "lib/settings.js" ].includes(name) && NATIVE_COMMANDS.includes(path))
+            else if ([ "lib/addon/native.js", "lib/settings.js" ].includes(name) && NATIVE_COMMANDS.includes(path))
                 continue
             else if (path.startsWith("lib/cli/"))
                 assert.match(name, /^(index\.js|package\.json|lib\/adapters\/[^/]+\/index\.js|lib\/cli\/.*)$/, `${path} requires ${name}`)

@@ -8,10 +8,10 @@
 const { createHash } = require("node:crypto")
 const fs = require("node:fs")
 const path = require("node:path")
-const native = require("./native.js")
-const port = require("./port.js")
-const { MachineLock } = require("./machine.js")
-const { clearTimeout, now, setImmediate, setTimeout } = require("./timing.js")
+const native = require("./addon/native.js")
+const port = require("./addon/port.js")
+const { MachineLock } = require("./models/machine/machine.js")
+const { clearTimeout, now, setImmediate, setTimeout } = require("./host/timing.js")
 
 const hashOf = (text) => createHash("sha256").update(text).digest("hex")
 

@@ -71,7 +71,7 @@ function check (lock) {
         throw lock.signal.reason
 }
 
-/** @param {import("./hold.js").Hold} hold */
+/** @param {import("./core/hold.js").Hold} hold */
 const lockOf = (hold) => new Lock(KEY, hold)
 
 module.exports = { asyncDispose, check, holdOf, lockOf }

@@ -5,7 +5,7 @@ const { debuglog, inspect } = require("node:util")
 const errors = require("./errors.js")
 const settings = require("./settings.js")
 const { createModel } = require("./models/index.js")
-const { now } = require("./timing.js")
+const { now } = require("./host/timing.js")
 
 const debug = debuglog("ipc-mutex")
 
@@ -20,14 +20,14 @@ function load () {
     if (Sessions !== undefined)
         return
     inOrder  = require("./manager/order.js").inOrder
-    notify   = require("./notify.js")
-    request  = require("./request.js")
+    notify   = require("./core/notify.js")
+    request  = require("./core/request.js")
     several  = require("./manager/several.js")
-    trace    = require("./trace.js")
+    trace    = require("./core/trace.js")
     webLocks = require("./manager/web-locks.js")
-    withLock = require("./with-lock.js").withLock
+    withLock = require("./core/with-lock.js").withLock
     Patience = require("./manager/patience.js").Patience
-    Session  = require("./session.js").Session
+    Session  = require("./core/session.js").Session
     Sessions = require("./manager/sessions.js").Sessions
 }
 
@@ -69,7 +69,7 @@ class LockManager extends EventEmitter {
         Place ??= require("./manager/place.js").Place
         this.#place = new Place(text)
         settings.checkCredentials(this.#options, this.#place.model)
-        this.#detector = this.#options.detectDeadlocks ? require("./deadlock.js").detector() : undefined
+        this.#detector = this.#options.detectDeadlocks ? require("./core/deadlock.js").detector() : undefined
     }
 
     async open () {

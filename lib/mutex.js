@@ -6,20 +6,20 @@ const errors = require("./errors.js")
 const settings = require("./settings.js")
 const { createModel, parse } = require("./models/index.js")
 // Takes the timers before a test can put others in their place.
-require("./timing.js")
+require("./host/timing.js")
 // Finds out what this process is to a cluster, and serves its workers.
-require("./cluster/role.js")
+require("./models/cluster/role.js")
 
 /* What opens and uses mutexes is loaded with the first one that opens: a program that only loads the package waits less. */
 let notify, request, trace, withLock, Opening, Session
 
 function load () {
-    notify   = require("./notify.js")
-    request  = require("./request.js")
-    trace    = require("./trace.js")
-    withLock = require("./with-lock.js").withLock
+    notify   = require("./core/notify.js")
+    request  = require("./core/request.js")
+    trace    = require("./core/trace.js")
+    withLock = require("./core/with-lock.js").withLock
     Opening  = require("./models/opening.js").Opening
-    Session  = require("./session.js").Session
+    Session  = require("./core/session.js").Session
 }
 
 // Deno runs the program's microtasks when it first loads a built-in module. Within a call, they could make another one that finds half a state.
@@ -60,7 +60,7 @@ class Mutex extends EventEmitter {
         this.#target = parse(text)
         this.#url = text
         settings.checkCredentials(this.#options, this.#target.model)
-        this.#detector = this.#options.detectDeadlocks ? require("./deadlock.js").detector() : undefined
+        this.#detector = this.#options.detectDeadlocks ? require("./core/deadlock.js").detector() : undefined
     }
 
     get id () {

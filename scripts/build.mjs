@@ -1,4 +1,4 @@
-// Builds the addon and puts it where lib/native.js looks for it:
+// Builds the addon and puts it where lib/addon/native.js looks for it:
 //   node scripts/build.mjs [--release | --dev] [--target <triple>] [--zig] [--if-needed]
 // --release (default) optimises across all crates and takes minutes; --dev takes seconds once the dependencies are built.
 // --target is a rustc target from scripts/platforms.mjs, by default this machine's. --zig builds a Linux
@@ -13,7 +13,7 @@ import { parseArgs } from "node:util"
 import { cargoEnvironment, root } from "./cargo.mjs"
 import { binaryName, packageFolder, platforms } from "./platforms.mjs"
 
-const { platformId } = createRequire(import.meta.url)("../lib/platform.js")
+const { platformId } = createRequire(import.meta.url)("../lib/addon/platform.js")
 
 const { values: options } = parseArgs({
     options: {

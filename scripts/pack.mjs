@@ -12,7 +12,7 @@ import { root } from "./cargo.mjs"
 import { notices } from "./notices.mjs"
 import { LICENCES, binaryName, packageFolder, platforms } from "./platforms.mjs"
 
-const { platformId } = createRequire(import.meta.url)("../lib/platform.js")
+const { platformId } = createRequire(import.meta.url)("../lib/addon/platform.js")
 
 /** Packs both into `folder`, with the binary that is built now. Returns the paths of the two tarballs. */
 export function pack (folder) {

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { root } from "./cargo.mjs"
 
-const { platformId } = createRequire(import.meta.url)("../lib/platform.js")
+const { platformId } = createRequire(import.meta.url)("../lib/addon/platform.js")
 const JAVASCRIPT = [ "lib", "__test__", "scripts", "index.js", "index.mjs", "package.json" ]
 const RUST = [ "src", "tests", "benches", "build.rs", "Cargo.toml", "Cargo.lock" ]
 

@@ -9,7 +9,7 @@ import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 import { root } from "./cargo.mjs"
 
-/** Every platform with a prebuilt binary: `id` as in lib/platform.js, `target` as rustc calls it. */
+/** Every platform with a prebuilt binary: `id` as in lib/addon/platform.js, `target` as rustc calls it. */
 export const platforms = [
     { id: "linux-x64-gnu", target: "x86_64-unknown-linux-gnu", os: "linux", cpu: "x64", libc: "glibc" },
     { id: "linux-x64-musl", target: "x86_64-unknown-linux-musl", os: "linux", cpu: "x64", libc: "musl" },

@@ -16,7 +16,7 @@ function run (script, ...args) {
 
 function built () {
     try {
-        createRequire(import.meta.url)("../lib/native.js")
+        createRequire(import.meta.url)("../lib/addon/native.js")
         return true
     }
     catch {

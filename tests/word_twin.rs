@@ -1,4 +1,4 @@
-//! `lib/word.js` and its twin in `tests/words/mod.rs`, which all other tests of such memory use, make the same accesses in the same order,
+//! `lib/models/machine/word.js` and its twin in `tests/words/mod.rs`, which all other tests of such memory use, make the same accesses in the same order,
 //! whatever others do to the memory between any two of them. Needs `node`.
 
 mod words;
@@ -193,7 +193,7 @@ fn differences(class: &Path, histories: &[History]) -> usize {
 }
 
 fn class() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("lib/word.js")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("lib/models/machine/word.js")
 }
 
 #[test]

@@ -23,7 +23,7 @@ const require = createRequire(import.meta.url)
 const OURS = "ipc-mutex/proper-lockfile", ORIGINAL = "proper-lockfile"
 const original = require(ORIGINAL)
 const { FolderLock, keepFresh } = require("../../lib/lock-file.js")
-const { MachineLock } = require("../../lib/machine.js")
+const { MachineLock } = require("../../lib/models/machine/machine.js")
 const HOUR = 3_600_000
 const onLinux = { skip: process.platform !== "linux" && "the table of the machine exists on Linux only" }
 
@@ -581,7 +581,7 @@ describe("what the original cannot do", () => {
         mkdirSync(folder)
         utimesSync(folder, 0, 0)
         // As without descriptors.
-        const clears = t.mock.method(require("../../lib/native.js"), "lockFileClear", () => true)
+        const clears = t.mock.method(require("../../lib/addon/native.js"), "lockFileClear", () => true)
         const first = lockfile.lock(file, { retries: { forever: true, minTimeout: 50, factor: 1 } })
         await waitFor(() => clears.mock.callCount() > 0)
         const next = await holder(t, OURS, file, { retries: { forever: true, minTimeout: 50, factor: 1 } })
@@ -606,7 +606,7 @@ describe("what the original cannot do", () => {
         const isKept = new Promise((resolve) => {
             t.mock.method(fs, "mkdirSync", (path) => {
                 mkdirSync(path)
-                queueMicrotask(() => resolve(require("../../lib/native.js").lockFileIsKept(folder)))
+                queueMicrotask(() => resolve(require("../../lib/addon/native.js").lockFileIsKept(folder)))
             }, { times: 1 })
         })
         await (await lockfile.lock(file))()

@@ -249,7 +249,7 @@ test("a mutex does not move to the table of another user when its own is deleted
         const become = (user) => { process.seteuid(0); process.seteuid(user) }
         const remove = (user) => { become(user); fs.rmSync("/dev/shm/ipc-mutex-" + user, { recursive: true, force: true }) }
         const mutex = new Mutex("lpm:job")
-        require("./lib/models/lpm.js"), require("./lib/session.js"), require("./lib/with-lock.js")
+        require("./lib/models/machine/lpm.js"), require("./lib/core/session.js"), require("./lib/core/with-lock.js")
         become(${first})
         mutex.open().then(async () => {
             remove(${first})

@@ -7,9 +7,9 @@ import { scripted, turn } from "./scripted.mjs"
 import { fresh, manager, rejection, watch } from "./world.mjs"
 
 const require = createRequire(import.meta.url)
-const native = require("../../lib/native.js")
-const { detector } = require("../../lib/deadlock.js")
-const { Member } = require("../../lib/members.js")
+const native = require("../../lib/addon/native.js")
+const { detector } = require("../../lib/core/deadlock.js")
+const { Member } = require("../../lib/host/members.js")
 const { Sessions } = require("../../lib/manager/sessions.js")
 const { Tries } = require("../../lib/manager/several.js")
 

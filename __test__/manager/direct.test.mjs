@@ -2,7 +2,7 @@
 import { test } from "node:test"
 import assert from "node:assert/strict"
 import { idOf } from "../../lib/manager/names.js"
-import native from "../../lib/native.js"
+import native from "../../lib/addon/native.js"
 import { watchLeaks } from "../support/leaks.mjs"
 import { LockManager, aborted, fresh, manager, opened, rejection } from "./world.mjs"
 

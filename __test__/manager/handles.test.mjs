@@ -3,7 +3,7 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import { inspect } from "node:util"
 import { asyncDispose } from "../../lib/lock.js"
-import native from "../../lib/native.js"
+import native from "../../lib/addon/native.js"
 import { watchLeaks } from "../support/leaks.mjs"
 import { LockManager, fresh, manager, rejection } from "./world.mjs"
 

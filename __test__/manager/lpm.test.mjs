@@ -61,7 +61,7 @@ test("a deleted folder ends the holds of a manager, which then goes on with a ne
 test("names that nobody uses any more leave the table to others, however many threads have used some", async (t) => {
     const locks = manager(t, world)
     await locks.open()
-    const native = createRequire(import.meta.url)("../../lib/native.js")
+    const native = createRequire(import.meta.url)("../../lib/addon/native.js")
     const [ opened, closed ] = [ "machineOpen", "machineClose" ].map((name) => t.mock.method(native, name).mock)
     for (let number = 0; number < 300; number++)
         await locks.withLock(`once:${number}`, () => {})

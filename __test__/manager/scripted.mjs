@@ -2,10 +2,10 @@
 import { createRequire } from "node:module"
 
 const require = createRequire(import.meta.url)
-const path = require.resolve("../../lib/native.js")
+const path = require.resolve("../../lib/addon/native.js")
 const native = { ...require(path) }
 require.cache[path].exports = native
-const { answer } = require("../../lib/port.js")
+const { answer } = require("../../lib/addon/port.js")
 const { LockManager } = require("../../index.js")
 
 /** As in `src/binding/event.rs`. */

@@ -4,7 +4,7 @@ import { createRequire } from "node:module"
 import { Reference } from "./reference.mjs"
 
 const require = createRequire(import.meta.url)
-const path = require.resolve("../../lib/native.js")
+const path = require.resolve("../../lib/addon/native.js")
 const real = require(path)
 
 /** As in `src/binding/event.rs`. */

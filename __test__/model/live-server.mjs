@@ -2,7 +2,7 @@
 import { createRequire } from "node:module"
 import { History } from "../support/history.mjs"
 
-const { Request } = createRequire(import.meta.url)("../../lib/request.js")
+const { Request } = createRequire(import.meta.url)("../../lib/core/request.js")
 
 export class LiveServer {
     onrequest = () => undefined

@@ -4,10 +4,10 @@ import assert from "node:assert/strict"
 import { createRequire } from "node:module"
 
 const require = createRequire(import.meta.url)
-require("../../lib/port.js").attach()
-const { LOCK, TRY_LOCK, Request } = require("../../lib/request.js")
-const { DONE, Hold } = require("../../lib/hold.js")
-const { Session } = require("../../lib/session.js")
+require("../../lib/addon/port.js").attach()
+const { LOCK, TRY_LOCK, Request } = require("../../lib/core/request.js")
+const { DONE, Hold } = require("../../lib/core/hold.js")
+const { Session } = require("../../lib/core/session.js")
 
 /** A session over a model that does nothing by itself, and notes what it is asked. */
 function begin () {

@@ -4,9 +4,9 @@ import assert from "node:assert/strict"
 import { createRequire } from "node:module"
 
 const require = createRequire(import.meta.url)
-const { Client } = require("../../lib/cluster/client.js")
-const { Outbox } = require("../../lib/cluster/outbox.js")
-const { ANSWER, ASK } = require("../../lib/cluster/frames.js")
+const { Client } = require("../../lib/models/cluster/client.js")
+const { Outbox } = require("../../lib/models/cluster/outbox.js")
+const { ANSWER, ASK } = require("../../lib/models/cluster/frames.js")
 
 test("forty thousand mutexes whose open() waits for the primary are introduced to it, beside what else is said in that turn", async () => {
     const frames = []

@@ -93,7 +93,7 @@ describe("a shared table", { skip: process.platform !== "linux" && "no table is 
     })
 
     test("if it has no room for a lock, open() says so", async (t) => {
-        const native = createRequire(import.meta.url)("../../lib/native.js")
+        const native = createRequire(import.meta.url)("../../lib/addon/native.js")
         t.mock.method(native, "machineOpen", () => ({ code: "ERR_SERVER", message: `lock table ${native.machinePrivate()}/table is full` }))
         await assert.rejects(new Mutex("mpm:one-too-many").open(), { code: "ERR_SERVER", message: "lock table [private]/table is full" })
     })

@@ -2,7 +2,7 @@
 //   node lying-primary.mjs [<seed>]
 import cluster from "node:cluster"
 import { randomness } from "../model/reference.mjs"
-import frames from "../../lib/cluster/frames.js"
+import frames from "../../lib/models/cluster/frames.js"
 
 const { ASK, ANSWER, VERSION, decode, encode, isFenced } = frames
 

@@ -110,7 +110,7 @@ test("a reader sees the theft of its hold before it hears of it", { skip: proces
 /** A lock of somebody else whose calls come between two steps of this thread: copies of these modules are another thread to the lock table. */
 function somebodyElse (place, id) {
     const require = createRequire(import.meta.url)
-    const files = [ "../../lib/port.js", "../../lib/machine.js" ].map((file) => require.resolve(file))
+    const files = [ "../../lib/addon/port.js", "../../lib/models/machine/machine.js" ].map((file) => require.resolve(file))
     const own = files.map((file) => require(file) && require.cache[file])
     files.forEach((file) => delete require.cache[file])
     const { MachineLock } = require(files[1])
@@ -122,7 +122,7 @@ function somebodyElse (place, id) {
 
 test("a hold that is stolen before it is in the books, while an older theft is heard, is lost",
     { skip: process.platform !== "linux" && "no table is shared here" }, async (t) => {
-        const native = createRequire(import.meta.url)("../../lib/native.js")
+        const native = createRequire(import.meta.url)("../../lib/addon/native.js")
         const mutex = new Mutex("mpm:stolen-twice")
         await mutex.open()
         const thief = somebodyElse(native.machinePrivate(), mutex.id)

@@ -13,7 +13,7 @@ import { npm, npmPack, pack } from "../../scripts/pack.mjs"
 import { platforms } from "../../scripts/platforms.mjs"
 
 const require = createRequire(import.meta.url)
-const { PLATFORMS, platformId, platformInWords } = require("../../lib/platform.js")
+const { PLATFORMS, platformId, platformInWords } = require("../../lib/addon/platform.js")
 const { version } = require("../../package.json")
 const platformPackage = `ipc-mutex-${platformId()}`
 
@@ -167,7 +167,7 @@ describe("the main package alone", () => {
 
     it("knows the platforms that have a package", () => {
         assert.deepEqual(PLATFORMS, platforms.map(({ id }) => id))
-        const named = readFileSync(join(root, "lib/native.js"), "utf8").match(/(?<=require\.resolve\(`\$\{name\}-)[^`]+/g)
+        const named = readFileSync(join(root, "lib/addon/native.js"), "utf8").match(/(?<=require\.resolve\(`\$\{name\}-)[^`]+/g)
         assert.deepEqual(named, PLATFORMS.flatMap((id) => [ id, `${id}/package.json` ]))
     })
 

@@ -3,7 +3,7 @@ import assert from "node:assert/strict"
 import { createRequire } from "node:module"
 import { waitFor } from "../support/waiting.mjs"
 
-const native = createRequire(import.meta.url)("../../lib/native.js")
+const native = createRequire(import.meta.url)("../../lib/addon/native.js")
 
 /** What is younger than this (milliseconds) stays in the lane, with a ttl of 8 s or more; what is older the runtime may take over. */
 export const PATIENCE = 500

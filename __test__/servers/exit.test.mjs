@@ -40,5 +40,5 @@ test("Node.js stops its worker threads first, so their locks are released too", 
 
 // So do Bun and Deno end, and Node.js on Windows.
 test("a thread that still runs keeps its locks", { skip: process.platform === "win32" }, async (t) => {
-    assert.deepEqual(await left(t, `require("./lib/native.js").exitNow(0)`), [ "worker" ])
+    assert.deepEqual(await left(t, `require("./lib/addon/native.js").exitNow(0)`), [ "worker" ])
 })

@@ -13,31 +13,31 @@ const OVERLAP = /was granted while/, IDLE = /was held by nobody/
 /** Faults of the JavaScript layer: file and changes. */
 const JAVASCRIPT = [
     {
-        name: "no fence", file: "lib/hold.js", changes: [ [ "this.token   = token\n", "this.token   = token === undefined ? undefined : 1n\n" ] ],
+        name: "no fence", file: "lib/core/hold.js", changes: [ [ "this.token   = token\n", "this.token   = token === undefined ? undefined : 1n\n" ] ],
         target: "spm", only: CALM, minutes: 0.1, says: /was granted with token 1 after/
     },
     {
-        name: "lost wake-up", file: "lib/models/rpm.js",
+        name: "lost wake-up", file: "lib/models/server/rpm.js",
         changes: [ [ "granted (token) {\n", "granted (token) {\n        if (Math.random() < 0.05)\n            return\n" ] ],
         target: "redis", only: CALM, minutes: 0.5, says: IDLE
     },
     {
-        name: "lost wake-up between threads", file: "lib/models/spm.js",
+        name: "lost wake-up between threads", file: "lib/models/process/spm.js",
         changes: [ [ "port.onLocalGrant(grant)", "port.onLocalGrant((...told) => Math.random() < 0.1 ? undefined : grant(...told))" ] ],
         target: "spm", only: CALM, minutes: 0.5, says: IDLE
     },
     {
-        name: "close without withdrawal", file: "lib/models/rpm.js",
+        name: "close without withdrawal", file: "lib/models/server/rpm.js",
         changes: [ [ "await port.call((number) => native.remoteClose(port.attach(), number, this.mutex))", "await undefined" ] ],
         target: "redis", only: CALM, minutes: 0.5, says: IDLE
     },
     {
-        name: "the clock of the lease is not asked", file: "lib/models/rpm.js",
+        name: "the clock of the lease is not asked", file: "lib/models/server/rpm.js",
         changes: [ [ "if (native.remoteBelieved(port.attach(), hold.key))", "if (true)" ] ],
         target: "redis", only: "a client stands still", minutes: 0.75, says: OVERLAP
     },
     {
-        name: "a worker that was cut off does not know", file: "lib/machine.js",
+        name: "a worker that was cut off does not know", file: "lib/models/machine/machine.js",
         changes: [ [ "    refused.set(place, why)\n", "    return\n" ] ],
         target: "mpm", only: "workers alone", minutes: 3, says: OVERLAP
     }

@@ -4,7 +4,7 @@ const net = require("node:net")
 const os = require("node:os")
 const { isatty } = require("node:tty")
 const util = require("node:util")
-const native = require("../native.js")
+const native = require("../addon/native.js")
 const settings = require("../settings.js")
 const inherited = require("./inherited.js")
 

@@ -2,7 +2,7 @@
 
 const { spawn } = require("node:child_process")
 const { setTimeout: sleep } = require("node:timers/promises")
-const native = require("../native.js")
+const native = require("../addon/native.js")
 
 // The other side of src/binding/job.rs.
 

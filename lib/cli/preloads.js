@@ -38,7 +38,7 @@ function shedPreloads () {
         Object.assign(env, { [KEPT]: env.NODE_OPTIONS, NODE_OPTIONS: rest.join(" ") })
         try {
             const start = [ process.execPath, ...process.execArgv, script ]
-            require("../native.js").startOver?.(start.join("\0"), args.join("\0"), Int32Array.from(inherited.descriptors()))
+            require("../addon/native.js").startOver?.(start.join("\0"), args.join("\0"), Int32Array.from(inherited.descriptors()))
         }
         catch {
             // Whoever needs the addon says that it is missing.

@@ -49,7 +49,7 @@ function leave (error, speaker) {
         speaker.say(message)
     speaker.finish()
     try {
-        const native = require("../native.js")
+        const native = require("../addon/native.js")
         // What is still open at a server is given back first.
         process.once("exit", () => {
             // Nothing ends the first process of a system or container by default.
@@ -73,7 +73,7 @@ function isWritable (descriptor) {
     if (addon === undefined) {
         addon = {}
         try {
-            addon = require("../native.js")
+            addon = require("../addon/native.js")
         }
         catch {
             // Whoever needs it says that it is missing.

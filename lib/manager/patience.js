@@ -1,9 +1,9 @@
 "use strict"
 
-const aborts = require("../aborts.js")
+const aborts = require("../core/aborts.js")
 const errors = require("../errors.js")
-const { Context } = require("../notify.js")
-const { clearTimeout, setTimeout } = require("../timing.js")
+const { Context } = require("../core/notify.js")
+const { clearTimeout, setTimeout } = require("../host/timing.js")
 
 /** The calls that came while their manager opens. They go on in their order, and before whoever comes behind the opening. */
 class Patience {

@@ -1,10 +1,10 @@
 "use strict"
 
-const { Members } = require("../members.js")
-const realm = require("../realm.js")
-const { microtask } = require("../timing.js")
+const { Members } = require("../host/members.js")
+const realm = require("../host/realm.js")
+const { microtask } = require("../host/timing.js")
 
-/** @typedef {import("../session.js").Session} Session */
+/** @typedef {import("../core/session.js").Session} Session */
 
 /**
  * The sessions of a manager's names. There is one for each name that is used, and for the last ones that were; opening and closing them costs the

@@ -1,12 +1,12 @@
 "use strict"
 
 const { inspect } = require("node:util")
-const aborts = require("../aborts.js")
+const aborts = require("../core/aborts.js")
 const errors = require("../errors.js")
 const { asyncDispose, holdOf } = require("../lock.js")
-const notify = require("../notify.js")
-const realm = require("../realm.js")
-const { clearTimeout, now, setTimeout } = require("../timing.js")
+const notify = require("../core/notify.js")
+const realm = require("../host/realm.js")
+const { clearTimeout, now, setTimeout } = require("../host/timing.js")
 
 const ignore = () => {}
 

@@ -5,9 +5,9 @@
  * checked, and what the promise of a request says.
  */
 
-const aborts = require("../aborts.js")
+const aborts = require("../core/aborts.js")
 const settings = require("../settings.js")
-const { untilLost } = require("../with-lock.js")
+const { untilLost } = require("../core/with-lock.js")
 const { nameOf } = require("./names.js")
 
 const MODES = [ "exclusive", "shared" ]

@@ -1,6 +1,6 @@
 "use strict"
 
-const native = require("../native.js")
+const native = require("../addon/native.js")
 const { MutexError } = require("../errors.js")
 
 /** A time to live that is rather meant to be in milliseconds: 1000 seconds. Holds are renewed, so nobody needs such a long one. */
@@ -47,16 +47,16 @@ let spm, mpm, lpm, rpm
  * - `take()`, `taker` and `free()`, optional: for `acquire()` without options and its release, as long as nothing but the lock's word changes;
  *   and `join()`, to wait for this object's own hold
  *
- * @param {import("../session.js").Session} session
+ * @param {import("../core/session.js").Session} session
  * @param {{ label?: string, credentials?: Function }} options of the mutex
  */
 function createModel (session, { label, credentials }) {
     const { model } = session.target
     switch (model) {
-        case "spm": return new (spm ??= require("./spm.js").SpmModel)(session, label)
-        case "mpm": return (mpm ??= require("../cluster/index.js").model)(session, label)
-        case "lpm": return new (lpm ??= require("./lpm.js").LpmModel)(session, label)
-        default:    return new (rpm ??= require("./rpm.js").RpmModel)(session, label, credentials)
+        case "spm": return new (spm ??= require("./process/spm.js").SpmModel)(session, label)
+        case "mpm": return (mpm ??= require("./cluster/index.js").model)(session, label)
+        case "lpm": return new (lpm ??= require("./machine/lpm.js").LpmModel)(session, label)
+        default:    return new (rpm ??= require("./server/rpm.js").RpmModel)(session, label, credentials)
     }
 }
 

@@ -6,7 +6,7 @@
 //! their inboxes.
 //!
 //! In a worker process there is nothing to ask: its main thread talks to the primary, and passes on what the other threads
-//! of the process want ([`relay_send`]). What they say to each other is opaque here; see `lib/cluster/frames.js`.
+//! of the process want ([`relay_send`]). What they say to each other is opaque here; see `lib/models/cluster/frames.js`.
 
 use super::environment::{self, find};
 use super::event::{Event, snapshot_json};
@@ -60,7 +60,7 @@ static TABLE: LazyLock<LocalTable> =
 /// Which environment speaks for an owner.
 static SERVING: LazyLock<RwLock<HashMap<OwnerId, EnvId>>> = LazyLock::new(RwLock::default);
 
-/// What the main thread has found out about the process: a number of `lib/cluster/role.js`, 0 as long as it has not.
+/// What the main thread has found out about the process: a number of `lib/models/cluster/role.js`, 0 as long as it has not.
 static ROLE: AtomicU32 = AtomicU32::new(0);
 
 /// The environment that relays for the other threads of a worker process; 0 for none.
@@ -296,7 +296,7 @@ entry! {
 }
 
 entry! {
-    /// `clusterSnapshot(id)`: the text that `lib/snapshot.js` reads.
+    /// `clusterSnapshot(id)`: the text that `lib/addon/snapshot.js` reads.
     snapshot(1) |js, args| {
         let seen = TABLE.snapshot(&js.string(args[0]).unwrap_or_default());
         js.text(&snapshot_json(&shown(seen)))

@@ -1,4 +1,4 @@
-//! What a JavaScript environment is told, and in which form. The numbers are those of `lib/port.js`.
+//! What a JavaScript environment is told, and in which form. The numbers are those of `lib/addon/port.js`.
 
 use super::raw::{Js, Value};
 use crate::error::Error;
@@ -110,7 +110,7 @@ impl Event {
     }
 }
 
-/// The text that `lib/snapshot.js` reads. Tokens are decimal text, because JSON has no 64-bit numbers; `null` is what cannot be known.
+/// The text that `lib/addon/snapshot.js` reads. Tokens are decimal text, because JSON has no 64-bit numbers; `null` is what cannot be known.
 pub fn snapshot_json(snapshot: &Snapshot) -> String {
     let list = |infos: &[Info]| infos.iter().map(info_json).collect::<Vec<_>>();
     json!({ "held": list(&snapshot.held), "pending": list(&snapshot.pending) }).to_string()

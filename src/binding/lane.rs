@@ -15,7 +15,7 @@ pub const FUNCTIONS: &[Function] = &[
     ("laneClosed", closed),
 ];
 
-/// What an answer means in `answers`, the numbers of `lib/port.js`.
+/// What an answer means in `answers`, the numbers of `lib/addon/port.js`.
 const GRANTED: f64 = 0.0;
 const BUSY: f64 = 1.0;
 const DONE: f64 = 2.0;

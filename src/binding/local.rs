@@ -259,7 +259,7 @@ entry! {
 }
 
 entry! {
-    /// `localSnapshot(id)`: the text that `lib/snapshot.js` reads.
+    /// `localSnapshot(id)`: the text that `lib/addon/snapshot.js` reads.
     snapshot(1) |js, args| {
         let seen = TABLE.snapshot(&js.string(args[0]).unwrap_or_default());
         js.text(&snapshot_json(&shown(seen)))

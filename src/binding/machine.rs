@@ -172,7 +172,7 @@ entry! {
 }
 
 entry! {
-    /// `machineOpen(session, id, label)`: `{ handle, word, sign, owner }`, as `lib/word.js` takes them, or an error as an object.
+    /// `machineOpen(session, id, label)`: `{ handle, word, sign, owner }`, as `lib/models/machine/word.js` takes them, or an error as an object.
     open(3) |js, args| {
         let opened = find_session(js, args[0]).and_then(|joined| {
             let id = js.string(args[1]).unwrap_or_default();
@@ -279,7 +279,7 @@ entry! {
 }
 
 entry! {
-    /// `machineSnapshot(session, handle)`: the text that `lib/snapshot.js` reads, or an error as an object.
+    /// `machineSnapshot(session, handle)`: the text that `lib/addon/snapshot.js` reads, or an error as an object.
     snapshot(2) |js, args| {
         match find_session(js, args[0]).and_then(|joined| joined.session.snapshot(Handle(js.u32(args[1])))) {
             Ok(seen) => js.text(&snapshot_json(&shown(seen))),

@@ -13,7 +13,7 @@ use crate::secret::Secret;
 use crate::url::{self, Target};
 use std::ptr;
 
-/// Which way a call went, for `lib/models/rpm.js`: nothing for the runtime, text for the express lane to be written at once, or this.
+/// Which way a call went, for `lib/models/server/rpm.js`: nothing for the runtime, text for the express lane to be written at once, or this.
 const TOGETHER: i32 = 0;
 const NO_LINE: i32 = 1;
 /// How much a request insists; anything else is a try.

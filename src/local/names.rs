@@ -69,7 +69,7 @@ fn zeros(length: usize) -> Chunk {
     (0..length).map(|_| AtomicU32::new(0)).collect()
 }
 
-/// The bucket of a name; `lib/models/direct.js` computes the same.
+/// The bucket of a name; `lib/models/process/direct.js` computes the same.
 pub fn bucket_of(name: &[u8]) -> usize {
     let hash = name.iter().fold(0x811C_9DC5, |hash: u32, byte| {
         (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193)

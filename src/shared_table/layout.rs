@@ -58,7 +58,7 @@ pub const FIXED_WORDS: usize = 64 * 1024;
 pub const PLACES: usize = FIXED_WORDS;
 pub const PLACE_COUNT: u32 = 64 * 1024;
 pub const PLACE_WORDS: usize = 16;
-/// What JavaScript changes itself, see [`super::words`]. `lib/word.js` knows that the time is behind it.
+/// What JavaScript changes itself, see [`super::words`]. `lib/models/machine/word.js` knows that the time is behind it.
 pub const PLACE_WORD: usize = 0;
 pub const PLACE_SINCE: usize = 1;
 /// The next one in the bucket, or in the list of free ones.

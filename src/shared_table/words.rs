@@ -1,4 +1,4 @@
-//! The word of each lock, which JavaScript changes itself as long as nobody else wants the lock; see `lib/word.js`.
+//! The word of each lock, which JavaScript changes itself as long as nobody else wants the lock; see `lib/models/machine/word.js`.
 //!
 //! | word | meaning |
 //! |---|---|

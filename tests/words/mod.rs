@@ -8,17 +8,17 @@ use crate::local::names::{PLACE, Place, bucket_of};
 use crate::local::words::{AtomicU32, Chunk};
 use std::sync::atomic::Ordering::SeqCst;
 
-/// `lib/models/spm.js` takes a free lock. False: ask the table.
+/// `lib/models/process/spm.js` takes a free lock. False: ask the table.
 pub fn take(word: &AtomicU32, handle: Handle) -> bool {
     word.compare_exchange(0, handle.0, SeqCst, SeqCst).is_ok()
 }
 
-/// `lib/models/spm.js` frees a lock that it took. False: the hold was moved into the table, to be ended by `release_fast`.
+/// `lib/models/process/spm.js` frees a lock that it took. False: the hold was moved into the table, to be ended by `release_fast`.
 pub fn free(word: &AtomicU32, handle: Handle) -> bool {
     word.compare_exchange(handle.0, 0, SeqCst, SeqCst).is_ok()
 }
 
-/// A place and the buckets, as `lib/models/direct.js` has them.
+/// A place and the buckets, as `lib/models/process/direct.js` has them.
 pub struct Direct {
     pub place: Place,
     pub words: Chunk,
@@ -55,7 +55,7 @@ pub trait Memory {
     fn now(&self) -> u64;
 }
 
-/// The twin of the class in `lib/word.js`; `tests/word_twin.rs` makes sure of that.
+/// The twin of the class in `lib/models/machine/word.js`; `tests/word_twin.rs` makes sure of that.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Word {
     /// Where the lock's word is.

@@ -1,4 +1,4 @@
-// Runs lib/word.js, or what is to stand for it, over histories:
+// Runs lib/models/machine/word.js, or what is to stand for it, over histories:
 //   node tests/words/word.mjs <file of the class> <file of histories>
 // Prints for each history what it did to the memory, access by access; see tests/word_twin.rs.
 import { readFileSync } from "node:fs"

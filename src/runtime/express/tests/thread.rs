@@ -1,4 +1,4 @@
-//! JavaScript's half of the lane, as `lib/models/lane.js` and `rpm.js` have it: which mutexes a thread has open, and on which connections.
+//! JavaScript's half of the lane, as `lib/models/server/lane.js` and `rpm.js` have it: which mutexes a thread has open, and on which connections.
 //!
 //! What the addon tells (that a mutex is closed, that a connection was cut) a thread hears some time later.
 

@@ -1,0 +1,124 @@
+"use strict"
+
+const { channel } = require("node:diagnostics_channel")
+const notify = require("./notify.js")
+const { now } = require("../host/timing.js")
+
+/*
+ * Two tracing channels in the sense of node:diagnostics_channel: "ipc-mutex:acquire" spans the wait, "ipc-mutex:hold" the
+ * hold. Made of plain channels, because Node.js has no tracingChannel() before 18.19; the names are the ones that it would use.
+ */
+
+const PARTS = [ "start", "end", "asyncStart", "asyncEnd", "error" ]
+const named = (name) => Object.fromEntries(PARTS.map((part) => [ part, channel(`tracing:${name}:${part}`) ]))
+const ACQUIRE = named("ipc-mutex:acquire")
+const HOLD = named("ipc-mutex:hold")
+const heard = ({ start, end, asyncStart, asyncEnd, error }) => start.hasSubscribers || end.hasSubscribers ||
+    asyncStart.hasSubscribers || asyncEnd.hasSubscribers || error.hasSubscribers
+
+/** Whether anybody listens. */
+function active () {
+    return heard(ACQUIRE) || heard(HOLD)
+}
+
+/*
+ * Node.js 18 throws from `publish()` and `runStores()` when the last subscriber unsubscribes while it is called. Nobody is left to be told then.
+ * No other error is hidden here: Node.js reports what a subscriber throws as an uncaught exception.
+ */
+
+function tell (part, message) {
+    try {
+        part.publish(message)
+    }
+    catch (error) {
+        if (part.hasSubscribers)
+            throw error
+    }
+}
+
+/** Publishes the start of a span, and calls `call` with what subscribers have bound to it (`bindStore`, since Node.js 18.19). */
+function within (start, message, call) {
+    if (typeof start.runStores !== "function") {
+        tell(start, message)
+        return call()
+    }
+    let isCalled = false
+    try {
+        return start.runStores(message, () => {
+            isCalled = true
+            return call()
+        })
+    }
+    catch (error) {
+        if (isCalled || start.hasSubscribers)
+            throw error
+        return call()
+    }
+}
+
+/** Sends a request, as the beginning of its span. @template T @param {() => T} send @returns {T} */
+function asking (request, send) {
+    const { target: { id, model } } = request.session
+    const message = { id, model, mode: request.shared ? "shared" : "exclusive" }
+    request.span = { message, begun: now() }
+    return within(ACQUIRE.start, message, () => {
+        try {
+            return send()
+        }
+        finally {
+            tell(ACQUIRE.end, message)
+        }
+    })
+}
+
+/** The request was granted: its span ends, and that of the hold begins. */
+function granted (request, hold) {
+    const waitTime = refused(request)
+    if (waitTime === undefined)
+        return
+    const { id, model } = request.session.target
+    const message = { id, model, mode: hold.mode, waitTime }
+    if (hold.token !== undefined)
+        message.token = hold.token
+    hold.span = { message, begun: now() }
+    notify.later(hold, begin, hold, message)
+}
+
+function begin (hold, message) {
+    within(HOLD.start, message, () => {
+        hold.context = new notify.Context()
+        tell(HOLD.end, message)
+    })
+}
+
+/** The request is over without the lock. @returns {number | undefined} how long it took, if somebody listened */
+function refused (request, error) {
+    return finish(ACQUIRE, request, "waitTime", error)
+}
+
+/** The hold is over. */
+function ended (hold, error) {
+    finish(HOLD, hold, "holdTime", error)
+}
+
+function finish (channels, of, duration, error) {
+    const { span } = of
+    if (span === undefined)
+        return undefined
+    const time = now() - span.begun
+    notify.later(of, publish, channels, { message: span.message, error, duration, time })
+    return time
+}
+
+function publish (channels, { message, error, duration, time }) {
+    // A subscriber may have frozen it.
+    Reflect.set(message, duration, time)
+    if (error !== undefined) {
+        Reflect.set(message, "error", error)
+        tell(channels.error, message)
+    }
+    tell(channels.asyncStart, message)
+    tell(channels.asyncEnd, message)
+}
+
+module.exports = { active, asking, ended, granted, refused }

@@ -1,0 +1,98 @@
+"use strict"
+
+const lock = require("../lock.js")
+const port = require("../addon/port.js")
+const settings = require("../settings.js")
+const { DONE } = require("./hold.js")
+
+/** Whether it may be a promise, or like one. */
+const isObject = (value) => typeof value === "object" && value !== null || typeof value === "function"
+
+/**
+ * Runs a function under a lock, and releases that in every case.
+ * @template T
+ * @param {() => Promise<import("../lock.js").Lock>} acquire
+ * @param {(lock: object) => T | PromiseLike<T>} fn
+ * @param {boolean} [rejectOnLoss] whether to reject without waiting for the function
+ * @param {(lock: object) => void} [check] throws why the lock that was acquired is over
+ * @returns {Promise<T>}
+ */
+async function withLock (acquire, fn, rejectOnLoss = false, check = lock.check) {
+    const handle = await acquire()
+    if (rejectOnLoss)
+        return untilLost(handle, fn)
+    let result
+    let isPending = false
+    try {
+        // Several locks are over when one of them is: the others are still to be released.
+        check(handle)
+        result = fn(handle)
+        if (isObject(result)) {
+            // The call is pending until the lock is released: it keeps the process alive, whatever the function waits for.
+            isPending = true
+            port.keepAlive()
+            result = await result
+        }
+    }
+    catch (error) {
+        try {
+            await handle.release()
+        }
+        catch (releaseError) {
+            settings.attach(error, "releaseError", releaseError)
+        }
+        throw error
+    }
+    finally {
+        if (isPending)
+            port.letGo()
+    }
+    const released = handle.release()
+    if (released !== DONE)
+        await released
+    return result
+}
+
+/**
+ * Runs a function under a lock that is held, and releases that afterwards. Rejects as soon as the hold is over, even if the function runs on.
+ * @param {(error: Error) => Error} [translate] the errors of the hold and its release
+ */
+function untilLost (held, fn, translate = (error) => error) {
+    return new Promise((resolve, reject) => {
+        const { signal } = held
+        // Of several locks, only one may be over.
+        const releaseRest = () => held.release().catch(() => {})
+        if (signal.aborted) {
+            releaseRest()
+            return reject(translate(signal.reason))
+        }
+        const lost = () => {
+            port.letGo()
+            reject(translate(signal.reason))
+        }
+        signal.addEventListener("abort", lost, { once: true })
+        port.keepAlive()
+        const over = async (settle, value) => {
+            if (signal.aborted)
+                return releaseRest()
+            signal.removeEventListener("abort", lost)
+            try {
+                await held.release()
+            }
+            catch (error) {
+                if (settle === resolve)
+                    [ settle, value ] = [ reject, translate(error) ]
+                else
+                    // An error of the function says more.
+                    settings.attach(value, "releaseError", error)
+            }
+            port.letGo()
+            settle(value)
+        }
+        // Awaited in the function's own step, which shows deadlock.js that the flow waits for it.
+        const run = async () => await fn(held)
+        run().then((value) => over(resolve, value), (error) => over(reject, error))
+    })
+}
+
+module.exports = { untilLost, withLock }

@@ -1,0 +1,25 @@
+"use strict"
+
+const native = require("../../addon/native.js")
+const { LpmModel } = require("../machine/lpm.js")
+const { PRIMARY, role } = require("./role.js")
+
+/*
+ * A lock of a cluster's primary and all its workers is in a table that they share, where the system has such memory: then it is an `LpmModel`. Else
+ * the primary has a table of its own, and the workers send it messages: then it is an `MpmModel`. The primary decides this once, and tells its workers.
+ */
+
+/* As in lib/models/index.js. */
+let connector, MpmModel
+
+function model (session, label) {
+    const shared = (place) => new LpmModel(session, label, place)
+    let place = native.conflict === undefined && role() === PRIMARY ? native.machinePrivate() : undefined
+    if (place !== undefined)
+        return shared(place)
+    connector ??= require("./connect.js")
+    place = connector.place()
+    return place === undefined ? new (MpmModel ??= require("./model.js").MpmModel)(connector.connect, session, label, shared) : shared(place)
+}
+
+module.exports = { model }

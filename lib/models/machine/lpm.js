@@ -1,0 +1,114 @@
+"use strict"
+
+const errors = require("../../errors.js")
+const { BY_WORD, DONE } = require("../../core/hold.js")
+const { MachineLock } = require("./machine.js")
+
+/** A lock of all processes of the machine that use the same folder, or of a cluster. */
+class LpmModel extends MachineLock {
+    /**
+     * @param {import("../../core/session.js").Session} session
+     * @param {string} [place] as in `join` of lib/models/machine/machine.js
+     */
+    constructor (session, label, place = session.url) {
+        super(place, session.id, label, session.name)
+        this.session = session
+        /** True while a hold of `acquire()` stands in the word and has no other trace. */
+        this.taker = undefined
+    }
+
+    async open () {
+        this.openNow()
+    }
+
+    /** Takes the lock if nobody has it and nobody waits. */
+    take () {
+        return this.#takeWord() && (this.taker = true)
+    }
+
+    /** What this object has itself may have been stolen, which it has not heard: the table knows. */
+    #takeWord () {
+        return this.taker === undefined && !this.session.hasHolds && this.word.take()
+    }
+
+    /** Gives back what `take` took. */
+    free () {
+        this.taker = undefined
+        return this.word.free() ? DONE : this.#end(() => { this.finishWord() })
+    }
+
+    ask (request) {
+        if (!request.shared && !request.fenced && !request.steal && this.#takeWord())
+            return request.granted(BY_WORD)
+        // Else its end might be heard between the next grant and its entry in the books, together with the theft of that.
+        this.session.enterWord()
+        const granted = (ticket) => request.granted(ticket, request.fenced ? this.token(ticket) : undefined)
+        let ticket
+        try {
+            ticket = request.steal ? this.steal() : this.request({ granted, failed: (error) => request.failed(error) }, request.shared, request.wait)
+        }
+        catch (error) {
+            return request.failed(error)
+        }
+        request.ticket = Math.abs(ticket)
+        if (ticket > 0)
+            granted(ticket)
+        else if (ticket === 0)
+            request.busy()
+    }
+
+    cancel (request) {
+        this.#end(() => { this.finish(request.ticket) }).catch(() => {})
+    }
+
+    release (hold) {
+        // Told before the grants that follow from it.
+        const released = () => { hold.released() }
+        return this.#end(() => hold.key === BY_WORD ? this.finishWord(released) : this.finish(hold.key, released), hold)
+    }
+
+    #end (end, hold) {
+        try {
+            end()
+            return DONE
+        }
+        catch (error) {
+            return Promise.reject(hold?.reason ?? (error.code === "ERR_PRIMARY" ? this.#lost(error) : error))
+        }
+    }
+
+    /** Ends the hold if it was stolen or the table deleted, whether or not that has been heard. */
+    verify (_hold) {
+        this.hear()
+    }
+
+    stolen (ticket) {
+        this.session.lose(ticket === 0 ? BY_WORD : ticket, errors.stolen(this.session.name))
+    }
+
+    ended (why) {
+        super.ended(why)
+        this.session.lost(this.#lost(why))
+    }
+
+    #lost (why) {
+        return new errors.MutexError("ERR_LOCK_LOST", `lock "${this.session.name}" was lost: ${why.message}`)
+    }
+
+    async query () {
+        return super.query()
+    }
+
+    /** All locks of the folder, also those of other processes. */
+    async queryAll () {
+        return super.queryAll()
+    }
+
+    async close (holds) {
+        for (const hold of holds)
+            this.release(hold).catch(() => {})
+        this.closeNow()
+    }
+}
+
+module.exports = { LpmModel }

@@ -1,0 +1,314 @@
+"use strict"
+
+const native = require("../../addon/native.js")
+const port = require("../../addon/port.js")
+const snapshot = require("../../addon/snapshot.js")
+const errors = require("../../errors.js")
+const { NONE, Word } = require("./word.js")
+
+/** Why a worker of a cluster has nothing any more. */
+const CUT = "the connection to the cluster primary was closed, which ends all its locks"
+
+const isNode = process.versions.bun === undefined && process.versions.deno === undefined
+
+/** What this thread has with the lock tables of the machine, by the addon's numbers. */
+const tables = new Map()
+/** The places of those that it must not use any more, and why. */
+const refused = new Map()
+
+/** The table of one folder, until it is deleted. */
+class Table {
+    #words = null
+
+    constructor (number, place) {
+        this.place   = place
+        this.number  = number
+        /** Who waits, by ticket. */
+        this.waiters = new Map()
+        /** The open locks, by handle. */
+        this.locks   = new Map()
+    }
+
+    /** Made when first needed: V8 counts their megabytes, and collects all garbage after every few of them. */
+    get words () {
+        if (this.#words === null) {
+            const memory = native.machineWords(this.number)
+            this.#words = memory === undefined ? undefined : new Int32Array(memory)
+        }
+        return this.#words
+    }
+
+    /** @throws {MutexError} what the addon answered, if that is an error */
+    checked (answer) {
+        if (answer?.code === undefined)
+            return answer
+        if (answer.code === "ERR_LOCK_LOST")
+            this.end()
+        else if (answer.code === "ERR_PRIMARY")
+            leave(this.place, failure(this.place, answer))
+        throw failure(this.place, answer)
+    }
+
+    /** Tells the news, as `src/binding/machine.rs` has them. */
+    tell (news = []) {
+        for (let at = 0; at < news.length; at++) {
+            const handle = news[at] < 0 ? -news[at++] : 0
+            const ticket = news[at]
+            // What was granted and stolen since this thread last heard is news once.
+            const waiter = this.waiters.get(ticket)
+            this.waiters.delete(ticket)
+            waiter?.granted(ticket)
+            if (handle !== 0)
+                this.locks.get(handle)?.stolen(ticket)
+        }
+    }
+
+    /** @throws {MutexError} ERR_LOCK_LOST if the table was deleted, which has been told then */
+    hear (isRung) {
+        this.tell(this.checked(native.machineHear(this.number, isRung)))
+    }
+
+    /** Ends all that this thread has there. @param {MutexError} [why] by default it was deleted */
+    end (why = new errors.MutexError("ERR_SERVER", told(this.place, `lock table ${native.machinePath(this.number)} was deleted or could not be written`))) {
+        if (!tables.delete(this.number))
+            return
+        const waiters = [ ...this.waiters.values() ]
+        this.waiters.clear()
+        for (const lock of this.locks.values())
+            lock.ended(why)
+        for (const waiter of waiters)
+            waiter.failed(why)
+        native.machineLeave(this.number)
+    }
+}
+
+// The addon forgets this thread with all that it has.
+port.onDetach(() => { tables.clear() })
+
+/** Whether it is the path of a cluster's own folder, and no URL. */
+const isPrivate = (place) => place.startsWith("/")
+
+/** That path is for nobody else to read. */
+const told = (place, text) => text.replaceAll(place, "[private]")
+
+const failure = (place, { code, message, cause }) => new errors.MutexError(code, told(place, message), cause)
+
+/** Ends all that this thread has in the table of a place, and refuses what it asks there from now on. */
+function leave (place, why) {
+    refused.set(place, why)
+    for (const table of tables.values())
+        if (table.place === place)
+            table.end(why)
+}
+
+/**
+ * @param {string} place the URL of a lock, or the path of a cluster's own folder
+ * @throws {MutexError}
+ */
+function join (place) {
+    if (refused.has(place))
+        throw errors.copy(refused.get(place))
+    const hear = () => {
+        try {
+            tables.get(number)?.hear(true)
+        }
+        catch {
+            // Those who wait have been told, or go on waiting.
+        }
+    }
+    const number = native.machineJoin(port.attach(), place, hear, isNode)
+    if (typeof number !== "number") {
+        const error = failure(place, number)
+        // Nobody can choose a cluster's folder.
+        throw isPrivate(place) ? new errors.MutexError("ERR_PRIMARY", "this process cannot use the lock table of its cluster primary", error) : error
+    }
+    if (!tables.has(number))
+        tables.set(number, new Table(number, place))
+    return tables.get(number)
+}
+
+/**
+ * A lock of the machine, open in this thread. Its calls are answered at once. A request that waits is told to its waiter: `granted(ticket)`, or
+ * `failed(error)` if the table is deleted.
+ */
+class MachineLock {
+    #place
+    #id
+    #label
+    /** What its users call it. */
+    #name
+    #table
+    /** The newest table that this lock, or one opened from it, uses. */
+    #latest
+    #handle
+    #word = NONE
+    /** What the word is made with. */
+    #spot
+    /** The effective user at `openNow()`. */
+    #user
+
+    constructor (place, id, label, name = id) {
+        this.#place = place
+        this.#id    = id
+        this.#label = label
+        this.#name  = name
+    }
+
+    /** The lock's word. Only `acquire()` needs it, and with it the table's memory. */
+    get word () {
+        return this.#word ??= this.#table.words === undefined ? NONE : new Word(this.#table.words, ...this.#spot)
+    }
+
+    /** @throws {MutexError} */
+    openNow () {
+        this.#open(() => join(this.#place))
+        this.#user = process.geteuid?.()
+    }
+
+    #open (findTable) {
+        port.enter()
+        try {
+            this.#enter(findTable())
+        }
+        catch (error) {
+            port.leave()
+            throw error
+        }
+    }
+
+    /** The same for another lock of the folder. @param {MachineLock} other is open */
+    openWith (other) {
+        this.#place = other.#place
+        // Another user has another table.
+        this.#user = other.#user
+        const isBound = this.#user !== process.geteuid?.() && tables.has(other.#latest.number)
+        this.#open(() => isBound ? other.#latest : this.#rejoin())
+        other.#latest = this.#table
+    }
+
+    /** The present table of the folder in which this lock was opened. */
+    #rejoin () {
+        if (this.#user !== process.geteuid?.() && !isPrivate(this.#place) && !/[?&]dir=/.test(this.#place))
+            throw new errors.MutexError("ERR_SERVER", "the lock table was deleted, and this process has changed its user since: restart it, or set ?dir=")
+        return join(this.#place)
+    }
+
+    #enter (table) {
+        const { handle, word, sign, owner } = table.checked(native.machineOpen(table.number, this.#id, this.#label))
+        this.#table  = this.#latest = table
+        this.#handle = handle
+        this.#spot   = [ word, handle, sign, owner ]
+        this.#word   = undefined
+        table.locks.set(handle, this)
+    }
+
+    /** All holds are over. @param {MutexError} _why */
+    ended (_why) {
+        this.#word = NONE
+    }
+
+    /** Another request has stolen a hold. @param {number} _ticket 0: that by the word */
+    stolen (_ticket) {}
+
+    /** Tells now what was to be told later. */
+    hear () {
+        try {
+            // The primary evicts whoever is cut off, unless it has died.
+            if (isPrivate(this.#place) && native.clusterIsCut())
+                leave(this.#place, new errors.MutexError("ERR_PRIMARY", CUT))
+            this.#table.hear(false)
+        }
+        catch {
+            // Told as well.
+        }
+    }
+
+    /** Where the table is. */
+    get path () {
+        return native.machinePath(this.#table.number)
+    }
+
+    /** Makes a call; if the table was deleted, at the next one. */
+    #call (call) {
+        let answer = call(this.#table.number, this.#handle)
+        if (answer.code === "ERR_LOCK_LOST") {
+            this.#table.end()
+            this.#enter(this.#rejoin())
+            answer = call(this.#table.number, this.#handle)
+        }
+        return this.#table.checked(answer)
+    }
+
+    /**
+     * @returns {number} the ticket if it is granted, minus the ticket if it waits, 0 if neither
+     * @throws {MutexError}
+     */
+    request (waiter, shared, wait) {
+        const answer = this.#call((table, handle) => native.machineRequest(table, handle, shared, wait))
+        if (answer < 0)
+            this.#table.waiters.set(-answer, waiter)
+        return answer
+    }
+
+    /** Takes the lock from all who hold it. @returns {number} the ticket */
+    steal () {
+        const [ ticket, news ] = this.#call(native.machineSteal)
+        this.#table.tell(news)
+        return ticket
+    }
+
+    token (ticket) {
+        return native.machineToken(this.#table.number, ticket)
+    }
+
+    /**
+     * Ends a request, held or not.
+     * @param {() => void} [ended] called before others are told that this grants their requests
+     * @throws {MutexError} ERR_LOCK_LOST if there is none any more
+     */
+    finish (ticket, ended) {
+        this.#table.waiters.delete(ticket)
+        this.#ended(native.machineFinish(this.#table.number, ticket), ended)
+    }
+
+    /** The same for a hold that was taken by the word. */
+    finishWord (ended) {
+        if (this.word.free())
+            ended?.()
+        else
+            this.#ended(native.machineReleaseFast(this.#table.number, this.#handle), ended)
+    }
+
+    #ended (answer, ended) {
+        const news = this.#table.checked(answer)
+        if (news === false)
+            throw errors.stolen(this.#name)
+        ended?.()
+        this.#table.tell(news)
+    }
+
+    /** Whether a living process holds it by a request. Unlike `query()`, this takes no longer with many waiters. */
+    isTaken () {
+        return this.#call(native.machineIsTaken)
+    }
+
+    /** Holders and waiters. */
+    query () {
+        return snapshot.parse(this.#call(native.machineSnapshot))
+    }
+
+    /** The same of all locks of the folder. */
+    queryAll () {
+        return snapshot.parseAll(this.#call(native.machineSnapshots))
+    }
+
+    /** All that it has has ended, but for what it took by the word. */
+    closeNow () {
+        this.#word = NONE
+        this.#table.locks.delete(this.#handle)
+        this.#table.tell(native.machineClose(this.#table.number, this.#handle))
+        port.leave()
+    }
+}
+
+module.exports = { CUT, MachineLock, leave }

@@ -1,0 +1,234 @@
+"use strict"
+
+const native = require("../../addon/native.js")
+const { DONE } = require("../../core/hold.js")
+const { lockOf } = require("../../lock.js")
+const { idOf } = require("../../manager/names.js")
+
+/*
+ * Locks of this process that are taken by their names. While nobody else wants such a lock, that changes one word in memory that all threads share, and
+ * nothing has to be opened; `src/local/names.rs` has the rules.
+ */
+
+/** How many bytes a place has, and how many of them are before the name. */
+const PLACE = 128, BEFORE = 4
+const LONGEST = PLACE - BEFORE
+
+/** The ASCII characters that stand in an id as they are. Each of the others is "%" and two hexadecimal digits. */
+const PLAIN = Uint8Array.from({ length: 128 }, (_, code) => idOf(`a${String.fromCharCode(code)}`).length === 2)
+const PERCENT = 0x25, DIGITS = Buffer.from("0123456789ABCDEF")
+
+/** Where a name is written while it is held. */
+class Place {
+    constructor (memory, index, first) {
+        this.words  = new Int32Array(memory, index * PLACE, 1)
+        this.bytes  = new Uint8Array(memory, index * PLACE + BEFORE, LONGEST)
+        this.number = first + index
+        /** Who holds it. */
+        this.hold   = undefined
+    }
+
+    /**
+     * Writes the id of a name, as far as there is room. The common ones without `idOf`, which takes longer than all the rest of a call.
+     * @returns {number} its length
+     */
+    write (name) {
+        const { bytes } = this
+        // The empty name and names of dots have ids of their own.
+        if (name.length === 0 || name.length < 3 && name[0] === ".")
+            return this.#copy(idOf(name))
+        let length = 0
+        for (let at = 0; at < name.length; at++) {
+            const code = name.charCodeAt(at)
+            if (code >= 128)
+                return this.#copy(idOf(name))
+            if (PLAIN[code] === 1)
+                bytes[length++] = code
+            else {
+                bytes[length++] = PERCENT
+                bytes[length++] = DIGITS[code >> 4]
+                bytes[length++] = DIGITS[code & 15]
+            }
+        }
+        return length
+    }
+
+    #copy (id) {
+        for (let at = 0; at < id.length; at++)
+            this.bytes[at] = id.charCodeAt(at)
+        return id.length
+    }
+}
+
+/** The names that one manager takes. */
+class Direct {
+    #handle
+    #sessionOf
+    #buckets
+    #tokens
+    #places = []
+    #free = []
+
+    /**
+     * @param {number} handle of a mutex that is open as long as this is used
+     * @param {(name: string) => import("../../core/session.js").Session} sessionOf opens a session of a name
+     */
+    constructor (handle, sessionOf) {
+        this.#handle    = handle
+        this.#sessionOf = sessionOf
+        this.#extend()
+    }
+
+    /** @returns {boolean} whether there are more places now */
+    #extend () {
+        const lent = native.localPlaces(this.#handle)
+        if (lent === undefined)
+            return false
+        this.#buckets ??= new Int32Array(lent.buckets)
+        this.#tokens  ??= new BigUint64Array(lent.tokens)
+        for (let index = 0; index < lent.places.byteLength / PLACE; index++)
+            this.#free.push(new Place(lent.places, index, lent.first))
+        this.#places.push(...this.#free)
+        return true
+    }
+
+    /**
+     * Takes a lock if nobody has it and nobody waits.
+     * @param {string} name
+     * @returns {NameHold | undefined}
+     */
+    take (name) {
+        if (name.length > LONGEST || this.#free.length === 0 && !this.#extend())
+            return undefined
+        const place = this.#free[this.#free.length - 1]
+        const { bytes } = place, length = place.write(name)
+        if (length > LONGEST)
+            return undefined
+        place.words[0] = length
+        let hash = 0x811c9dc5
+        for (let at = 0; at < length; at++)
+            hash = Math.imul(hash ^ bytes[at], 0x01000193)
+        const bucket = (hash ^ hash >>> 15) & this.#buckets.length - 1
+        if (Atomics.compareExchange(this.#buckets, bucket, 0, place.number) !== 0)
+            return undefined
+        this.#free.pop()
+        return place.hold = new NameHold(this, place, name, bucket, Atomics.add(this.#tokens, 0, 1n))
+    }
+
+    /** @returns {boolean} whether the lock of this bucket is free now; false: the lock table decides about it */
+    free (place, bucket) {
+        if (Atomics.compareExchange(this.#buckets, bucket, place.number, 0) !== place.number)
+            return false
+        this.#rest(place)
+        return true
+    }
+
+    #rest (place) {
+        place.hold = undefined
+        this.#free.push(place)
+    }
+
+    isTaken (place, bucket) {
+        return Atomics.load(this.#buckets, bucket) === place.number
+    }
+
+    /** @returns {import("../../core/hold.js").Hold} what was taken, as one of a session */
+    convert (place, name, token) {
+        const session = this.#sessionOf(name)
+        const ticket = native.localConvertName(place.number, session.model.handle)
+        this.#rest(place)
+        return session.model.convert(ticket, token)
+    }
+
+    /** Whether the name is held here. A hold of it that was stolen may still have its place. */
+    holds (name) {
+        return this.#places.some(({ hold }) => hold?.name === name && hold.isHeld)
+    }
+
+    /** Makes everything that is held one of a session. */
+    end () {
+        for (const { hold } of this.#places)
+            hold?.converted()
+    }
+}
+
+/**
+ * A hold that was taken by name. It is one of a session from when on somebody wants to know more of it than its name, or others want the lock.
+ */
+class NameHold {
+    #direct
+    #place
+    #bucket
+    /** The last token before its own. */
+    #before
+    #hold
+    #isReleased = false
+    #unused
+
+    constructor (direct, place, name, bucket, before) {
+        this.name    = name
+        this.#direct = direct
+        this.#place  = place
+        this.#bucket = bucket
+        this.#before = before
+    }
+
+    get handle () {
+        return lockOf(this)
+    }
+
+    get id () {
+        return idOf(this.name)
+    }
+
+    get mode () {
+        return "exclusive"
+    }
+
+    /** @returns {import("../../core/hold.js").Hold} */
+    converted () {
+        return this.#hold ??= this.#direct.convert(this.#place, this.name, this.#own)
+    }
+
+    get #own () {
+        return this.#before + 1n
+    }
+
+    get state () {
+        return this.#isReleased ? "released" : this.#hold?.state ?? "held"
+    }
+
+    get token () {
+        return this.#isReleased ? this.#own : this.converted().token
+    }
+
+    get signal () {
+        return this.#isReleased ? (this.#unused ??= new AbortController()).signal : this.converted().signal
+    }
+
+    /** Whether nobody has taken notice of it. */
+    get #isAlone () {
+        return this.#hold === undefined && this.#direct.isTaken(this.#place, this.#bucket)
+    }
+
+    get isHeld () {
+        return !this.#isReleased && (this.#isAlone || this.converted().reason === undefined && this.#hold.isHeld)
+    }
+
+    /** @throws {Error} why the holder must not begin with its work */
+    check () {
+        if (!this.#isAlone)
+            this.converted().check()
+    }
+
+    release () {
+        if (this.#isReleased)
+            return DONE
+        if (this.#hold !== undefined || !this.#direct.free(this.#place, this.#bucket))
+            return this.converted().release()
+        this.#isReleased = true
+        return DONE
+    }
+}
+
+module.exports = { Direct }

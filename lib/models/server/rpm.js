@@ -1,0 +1,251 @@
+"use strict"
+
+const native = require("../../addon/native.js")
+const port = require("../../addon/port.js")
+const credentials = require("./credentials.js")
+const { MutexError } = require("../../errors.js")
+const lanes = require("./lane.js")
+const { Place, Sequence } = require("./sequence.js")
+const snapshot = require("../../addon/snapshot.js")
+
+/** How much a request insists; the numbers are those of src/binding/remote.rs. */
+const TRY = 0, WAIT = 1, STEAL = 2
+
+const VARIABLES = [ "PGUSER", "PGPASSWORD", "PGSSLMODE", "PGSSLROOTCERT", "PGSSLCERT", "PGSSLKEY" ]
+
+/** As src/url/environment.rs takes them. */
+const variablesFor = (url) => url.startsWith("rpm+pgsql:") ? VARIABLES.map((name) => `${name}=${process.env[name] ?? ""}`).join("\0") : ""
+
+/** Small container images have no CA certificates; programs there rely on those of Node.js. */
+function completeRoots (url) {
+    if ((/[?&](tls|crt)=/i.test(url) || process.env.PGSSLMODE) && native.remoteRoots(undefined))
+        native.remoteRoots(require("node:tls").rootCertificates.join("\n"))
+}
+
+const answered = (key) => port.call((number) => native.remoteAnswered(port.attach(), number, key))
+
+port.onCredentials(credentials.asked)
+
+/**
+ * A lock on a server: the addon's own thread does the work, this only passes calls and answers. What goes by the express lane
+ * (lane.js) instead is answered in the same words.
+ */
+class RpmModel {
+    /** @param {import("../../core/session.js").Session} session */
+    constructor (session, label, provide) {
+        this.session = session
+        this.label   = label
+        this.provide = provide
+        /** The addon's number of the function that says user and password. */
+        this.number  = 0
+        this.mutex   = 0
+        this.lane    = undefined
+        /** The id of the lock, if the mutex of that number is another model's. */
+        this.id      = undefined
+        /** Shared by the models of a manager's names. */
+        this.order   = undefined
+    }
+
+    disconnected () {
+        this.session.tell("disconnect")
+    }
+
+    reconnected () {
+        this.session.tell("reconnect")
+    }
+
+    async open () {
+        completeRoots(this.session.url)
+        port.enter()
+        this.number = credentials.enter(this.provide)
+        try {
+            await port.call((number) => {
+                this.mutex = native.remoteOpen(port.attach(), number, this.session.url, this.label, this.number, variablesFor(this.session.url))
+                port.mutexes.set(this.mutex, this)
+            })
+        }
+        catch (error) {
+            port.mutexes.delete(this.mutex)
+            credentials.leave(this.number)
+            port.leave()
+            throw error
+        }
+        this.lane = lanes.enter(native.laneOf(this.mutex))
+    }
+
+    /** @param {RpmModel} other is open at the same server, and asks for the locks of both: so a name that is used once costs the server nothing */
+    openWith (other) {
+        this.mutex = other.mutex
+        this.lane  = other.lane
+        this.id    = this.session.id
+        this.order = other.order ??= new Sequence(answered)
+    }
+
+    ask (request) {
+        request.key = port.listen(request.inOrder ? new AskingInOrder(request, this.order) : new Asking(request))
+        if (request.inOrder)
+            request.ticket = new Place(request.key)
+        const attempt = request.steal ? STEAL : request.wait ? WAIT : TRY
+        const step = native.remoteRequest(port.attach(), request.key, this.mutex, request.shared, attempt, request.fenced,
+            this.lane?.line ?? 0, this.id)
+        if (step !== undefined)
+            this.lane?.go(step)
+        // Last, as it may run the program's async hooks.
+        if (request.inOrder)
+            this.order.enter(request.ticket, request.wait && !request.steal && !request.shared && this.session.hasHolds)
+    }
+
+    /**
+     * A mutex that closes withdraws everything of it at once.
+     * @returns {Promise<void> | undefined} when the server has no trace of the request any more, or a second has passed
+     */
+    cancel (request, isClosing) {
+        port.forget(request.key)
+        if (request.inOrder)
+            this.order.leave(request.ticket)
+        if (!isClosing)
+            return port.call((number) => native.remoteCancel(port.attach(), number, request.key))
+    }
+
+    release (hold) {
+        return new Promise((resolve, reject) => {
+            port.listen(new Releasing(hold.key, resolve, reject), hold.key)
+            port.keepAlive()
+            const step = native.remoteRelease(port.attach(), hold.key, this.lane?.line ?? 0)
+            if (step !== undefined)
+                this.lane?.go(step)
+        })
+    }
+
+    /** Ends the hold if its lease is over by the clock, whether or not the addon's word of that has been heard yet. */
+    verify (hold) {
+        if (native.remoteBelieved(port.attach(), hold.key))
+            return
+        port.forget(hold.key)
+        hold.lose(new MutexError("ERR_LOCK_LOST", `lock "${this.session.name}" was lost: it was not renewed in time, was stolen, or reached max_hold`))
+    }
+
+    /** @param {string} [id] of another lock of the server */
+    async query (id) {
+        return snapshot.parse(await port.call((number) => native.remoteQuery(port.attach(), number, this.mutex, id)))
+    }
+
+    /**
+     * Of all locks of the server.
+     * @param {string[]} ids of locks that it may not know by their names
+     */
+    async queryAll (ids) {
+        return snapshot.parseAll(await port.call((number) => native.remoteList(port.attach(), number, this.mutex, ids.join(" "))))
+    }
+
+    close (holds) {
+        for (const hold of holds)
+            port.forget(hold.key)
+        // The other model's close() withdraws and releases all.
+        return this.id === undefined ? this.#close() : undefined
+    }
+
+    async #close () {
+        try {
+            await port.call((number) => native.remoteClose(port.attach(), number, this.mutex))
+        }
+        finally {
+            port.mutexes.delete(this.mutex)
+            credentials.leave(this.number)
+            this.lane?.leave()
+            this.lane = undefined
+            port.leave()
+        }
+    }
+}
+
+/* Who hears the addon's answers under the number of a request, one after the other. An answer that does not belong to the phase is nobody's. */
+
+class Asking {
+    constructor (request) {
+        this.request = request
+    }
+
+    granted (token) {
+        const { request } = this
+        if (request.granted(request.key, token))
+            port.listen(new Holding(request.hold), request.key)
+    }
+
+    busy () {
+        port.forget(this.request.key)
+        this.request.busy()
+    }
+
+    failed (error) {
+        port.forget(this.request.key)
+        this.request.failed(error)
+    }
+}
+
+/** To the request, it is as if the answer had been longer on its way. */
+class AskingInOrder extends Asking {
+    constructor (request, order) {
+        super(request)
+        this.order = order
+    }
+
+    granted (token) {
+        this.order.answer(this.request.ticket, () => super.granted(token))
+    }
+
+    busy () {
+        this.order.answer(this.request.ticket, () => super.busy())
+    }
+
+    failed (error) {
+        this.order.leave(this.request.ticket)
+        super.failed(error)
+    }
+
+    /** The grant was still held back. */
+    lose (error) {
+        this.failed(error)
+    }
+}
+
+class Holding {
+    constructor (hold) {
+        this.hold = hold
+    }
+
+    /** What was granted is lost; a release that comes now says so itself. */
+    lose (error) {
+        port.forget(this.hold.key)
+        this.hold.lose(error)
+    }
+}
+
+class Releasing {
+    constructor (number, resolve, reject) {
+        this.number  = number
+        this.resolve = resolve
+        this.reject  = reject
+    }
+
+    done () {
+        this.#over()
+        this.resolve()
+    }
+
+    failed (error) {
+        this.#over()
+        this.reject(error)
+    }
+
+    lose (error) {
+        this.failed(error)
+    }
+
+    #over () {
+        port.forget(this.number)
+        port.letGo()
+    }
+}
+
+module.exports = { RpmModel }
