@@ -36,10 +36,10 @@ delete MutexError.codeOf
 
 Object.defineProperty(MutexError.prototype, "name", { value: "MutexError", configurable: true, writable: true })
 
-/* Programs written for 1.x match on the words before the colon. */
-const notOpen     = (id) => new MutexError("ERR_NOT_OPEN", `still not opened: call open() of mutex "${id}" first`)
-const alreadyOpen = (id) => new MutexError("ERR_ALREADY_OPEN", `already opened: mutex "${id}" must be closed before it can be opened again`)
-const notAcquired = (id) => new MutexError("ERR_NOT_ACQUIRED", `still not acquired: mutex "${id}" has no hold from acquire()`)
+/* Programs written for 1.x compare these three messages, so the advice is the cause. */
+const notOpen     = (id) => new MutexError("ERR_NOT_OPEN", "still not opened", `call open() of mutex "${id}" first`)
+const alreadyOpen = (id) => new MutexError("ERR_ALREADY_OPEN", "already opened", `mutex "${id}" must be closed before it can be opened again`)
+const notAcquired = (id) => new MutexError("ERR_NOT_ACQUIRED", "still not acquired", `mutex "${id}" has no hold from acquire()`)
 const closed      = (id) => new MutexError("ERR_CLOSED", `mutex "${id}" was closed`)
 const managerClosed = () => new MutexError("ERR_CLOSED", "the lock manager was closed")
 const stolen      = (id) => new MutexError("ERR_LOCK_LOST", `lock "${id}" was lost: another request has stolen it`)

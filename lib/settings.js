@@ -45,18 +45,44 @@ function url (value) {
     return before + (after.startsWith("/") ? pathname : "") + search + hash
 }
 
+/** The error for an argument of the right type that cannot be used. @param {string} message */
+const wrongValue = (message) => Object.assign(new TypeError(message), { code: "ERR_INVALID_ARG_VALUE" })
+
+/** The error for a number outside its range. @param {string} message */
+const outOfRange = (message) => Object.assign(new RangeError(message), { code: "ERR_OUT_OF_RANGE" })
+
+const quotedOption = (name) => JSON.stringify(name.slice(0, 64))
+const unknownOption = (name, known) => wrongValue(`unknown option ${quotedOption(name)}, expected ${known.join(", ")}`)
+
+/** Options of other clients that ask for encryption or authentication. Ignoring one would leave a connection unprotected. */
+const PROTECTION = /^(tls|ssl|auth$|password|credential)/i
+
+/** The warnings given so far. Bounded, because a program may pass an object whose keys are data. */
+const warned = new Set()
+const MAX_WARNINGS = 100
+
+function warnOnce (message) {
+    if (warned.has(message) || warned.size >= MAX_WARNINGS)
+        return
+    warned.add(message)
+    process.emitWarning(message, { type: "MutexWarning", code: "IPC_MUTEX_UNKNOWN_OPTION" })
+}
+
 /**
- * Refuses what would be ignored: a mistyped `timeout` is a wait without end.
+ * Reports the options that a call does not take: a mistyped `timeout` is a wait without end.
  * @param {object} options
  * @param {readonly string[]} known
  */
-function onlyKnown (options, known) {
-    for (const name of Object.keys(options))
-        if (!known.includes(name) && options[name] !== undefined) {
-            const error = new TypeError(`unknown option "${name}", expected ${known.join(", ")}`)
-            error.code = "ERR_INVALID_ARG_VALUE"
-            throw error
-        }
+function checkNames (options, known) {
+    for (const name of Object.keys(options)) {
+        if (known.includes(name) || options[name] === undefined)
+            continue
+        if (known === MANAGER || known === MUTEX && PROTECTION.test(name) && options[name])
+            throw unknownOption(name, known)
+        warnOnce(known === TRY && ACQUIRE.includes(name)
+            ? `option "${name}" does not make tryLock() or tryAcquire() wait for the lock; use lock() or acquire() to wait`
+            : `unknown option ${quotedOption(name)} is ignored, expected ${known.join(", ")}`)
+    }
 }
 
 /* The options that there are. */
@@ -70,7 +96,7 @@ function mutexOptions (options, known = MUTEX) {
         return NONE
     if (options === null || typeof options !== "object")
         throw wrongType("options", "an object", options)
-    onlyKnown(options, known)
+    checkNames(options, known)
     const { label, detectDeadlocks = false, credentials } = options
     if (label !== undefined && typeof label !== "string")
         throw wrongType("options.label", "a string", label)
@@ -87,11 +113,8 @@ function managerOptions (options) {
     const { maxPending = Infinity } = options ?? {}
     if (typeof maxPending !== "number")
         throw wrongType("options.maxPending", "a number", maxPending)
-    if (!(maxPending >= 1)) {
-        const error = new RangeError(`"options.maxPending" must be 1 or more, not ${maxPending}`)
-        error.code = "ERR_OUT_OF_RANGE"
-        throw error
-    }
+    if (!(maxPending >= 1))
+        throw outOfRange(`"options.maxPending" must be 1 or more, not ${maxPending}`)
     return { ...given, maxPending }
 }
 
@@ -117,11 +140,8 @@ function lockOptions (options) {
         return given
     if (typeof given.steal !== "boolean")
         throw wrongType("options.steal", "a boolean", given.steal)
-    if (given.shared) {
-        const error = new TypeError("\"options.steal\" cannot be combined with \"options.shared\"")
-        error.code = "ERR_INVALID_ARG_VALUE"
-        throw error
-    }
+    if (given.shared)
+        throw wrongValue("\"options.steal\" cannot be combined with \"options.shared\"")
     return given
 }
 
@@ -131,20 +151,17 @@ function acquireOptions (options, known = ACQUIRE) {
         return DEFAULTS
     if (options === null || typeof options !== "object")
         throw wrongType("options", "an object", options)
-    onlyKnown(options, known)
     const { shared = false, timeout, signal, steal = false } = options
-    // It may be inherited, and a try must not steal.
-    if (steal)
-        onlyKnown({ steal }, known)
+    // A try must not steal, and a caller who means to steal must not wait.
+    if (steal && !known.includes("steal"))
+        throw unknownOption("steal", known)
+    checkNames(options, known)
     if (typeof shared !== "boolean")
         throw wrongType("options.shared", "a boolean", shared)
     if (timeout !== undefined && typeof timeout !== "number")
         throw wrongType("options.timeout", "a number of milliseconds", timeout)
-    if (timeout !== undefined && !(timeout >= 0)) {
-        const error = new RangeError(`"options.timeout" must be zero or more milliseconds, not ${timeout}`)
-        error.code = "ERR_OUT_OF_RANGE"
-        throw error
-    }
+    if (timeout !== undefined && !(timeout >= 0))
+        throw outOfRange(`"options.timeout" must be zero or more milliseconds, not ${timeout}`)
     if (signal !== undefined && !isSignal(signal))
         throw wrongType("options.signal", "an AbortSignal", signal)
     return { shared, timeout: timeout > LONGEST ? undefined : timeout, signal, steal }
@@ -179,4 +196,6 @@ function attach (error, name, other) {
     }
 }
 
-module.exports = { url, mutexOptions, managerOptions, checkCredentials, acquireOptions, lockOptions, tryOptions, withFunction, isSignal, wrongType, attach }
+module.exports = {
+    url, mutexOptions, managerOptions, checkCredentials, acquireOptions, lockOptions, tryOptions, withFunction, isSignal, wrongType, wrongValue, attach
+}

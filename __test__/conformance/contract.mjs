@@ -23,7 +23,8 @@ export function contract (world) {
             for (const [ name, call ] of Object.entries(calls)) {
                 const error = await rejection(call())
                 assert.ok(error instanceof MutexError, name)
-                assert.deepEqual([ error.message, error.code ], [ `still not opened: call open() of mutex "${mutex.id}" first`, "ERR_NOT_OPEN" ], name)
+                assert.deepEqual([ error.message, error.code ], [ "still not opened", "ERR_NOT_OPEN" ], name)
+                assert.equal(error.cause.message, `call open() of mutex "${mutex.id}" first`, name)
             }
         }
         await check()
@@ -36,7 +37,9 @@ export function contract (world) {
         const mutex = new Mutex(world.url(freshId()))
         const first = mutex.open()
         t.after(() => mutex.close())
-        assert.match((await rejection(mutex.open())).message, /^already opened: mutex ".+" must be closed/)
+        const { message, cause } = await rejection(mutex.open())
+        assert.equal(message, "already opened")
+        assert.match(cause.message, /^mutex ".+" must be closed/)
         await first
         assert.equal((await rejection(mutex.open())).code, "ERR_ALREADY_OPEN")
     })
@@ -46,7 +49,8 @@ export function contract (world) {
         await other.acquire()
         for (const attempt of [ 1, 2 ]) {
             const error = await rejection(one.release())
-            assert.equal(error.message, `still not acquired: mutex "${one.id}" has no hold from acquire()`, `attempt ${attempt}`)
+            assert.equal(error.message, "still not acquired")
+            assert.equal(error.cause.message, `mutex "${one.id}" has no hold from acquire()`, `attempt ${attempt}`)
             assert.equal(error.code, "ERR_NOT_ACQUIRED")
         }
         assert.equal(await one.tryAcquire(), false, "the other's hold is untouched")

@@ -147,7 +147,7 @@ export function basics (world) {
             () => locks.lock("a", { shared: 1 }), () => locks.lock("a", 5) ])
             assert.equal((await rejection(call())).code, "ERR_INVALID_ARG_TYPE", String(call))
         assert.equal((await rejection(locks.lock("a", { timeout: -1 }))).code, "ERR_OUT_OF_RANGE")
-        assert.equal((await rejection(locks.tryLock("a", { timeout: 1 }))).code, "ERR_INVALID_ARG_VALUE")
+        assert.equal((await rejection(locks.tryLock("a", { steal: true }))).code, "ERR_INVALID_ARG_VALUE")
         assert.equal((await rejection(locks.lock("ä".repeat(4000)))).code, "ERR_INVALID_URL")
     })
 

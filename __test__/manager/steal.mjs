@@ -87,7 +87,7 @@ export function steal (world) {
         const mutex = await opened(t, world.url(fresh()))
         assert.equal(await mutex.withLock({ rejectOnLoss: true, shared: true }, ({ mode }) => mode), "shared")
         await assert.rejects(mutex.withLock({ rejectOnLoss: 1 }, () => {}), { code: "ERR_INVALID_ARG_TYPE" })
-        await assert.rejects(mutex.withLock({ rejectOnLoss: true, timeuot: 1 }, () => {}), { code: "ERR_INVALID_ARG_VALUE" })
+        await assert.rejects(mutex.withLock({ rejectOnLoss: true, timeout: -1 }, () => {}), { code: "ERR_OUT_OF_RANGE" })
         let closed
         await assert.rejects(mutex.withLock({ rejectOnLoss: true }, () => new Promise(() => { closed = mutex.close() })), { code: "ERR_CLOSED" })
         await closed

@@ -50,18 +50,26 @@ test("options of the wrong kind are refused", () => {
         assert.throws(() => new Mutex("spm:x", options), { code: "ERR_INVALID_ARG_TYPE" })
 })
 
-test("options that nobody knows are refused, as are those of a wait in a try", async (t) => {
-    assert.throws(() => new Mutex("spm:x", { labl: "a" }),
-        { code: "ERR_INVALID_ARG_VALUE", message: "unknown option \"labl\", expected label, detectDeadlocks, credentials" })
-    const mutex = new Mutex("spm:x", { label: undefined })
-    await mutex.open()
-    t.after(() => mutex.close())
-    for (const method of [ "acquire", "lock" ])
-        await assert.rejects(mutex[method]({ timeot: 5 }), { code: "ERR_INVALID_ARG_VALUE", message: /unknown option "timeot", expected shared, timeout, signal/ })
-    await assert.rejects(mutex.withLock({ timeot: 5 }, () => assert.fail("not protected")), { code: "ERR_INVALID_ARG_VALUE" })
-    for (const method of [ "tryAcquire", "tryLock" ])
-        await assert.rejects(mutex[method]({ timeout: 5 }), { code: "ERR_INVALID_ARG_VALUE", message: /unknown option "timeout", expected shared/ })
-    assert.equal(await mutex.tryAcquire({ shared: false, signal: undefined }), true)
+test("an unknown or needless option warns once, and the call works", async (t) => {
+    const { mock } = t.mock.method(process, "emitWarning", () => {})
+    for (let round = 0; round < 2; round++) {
+        const mutex = new Mutex("spm:x", { labl: "a", other: undefined })
+        await mutex.open()
+        await mutex.acquire({ shared: true, timeot: 5 })
+        assert.equal(await mutex.withLock({ shared: true, retries: 5 }, ({ mode }) => mode), "shared")
+        assert.equal((await mutex.tryLock({ shared: true, timeout: 60_000 })).mode, "shared")
+        assert.equal(await mutex.tryAcquire({ timeout: 60_000 }), false)
+        await assert.rejects(mutex.tryLock({ signal: AbortSignal.abort() }), { name: "AbortError" })
+        await mutex.close()
+    }
+    assert.deepEqual(mock.calls.map(({ arguments: [ message, { code } ] }) => [ message.split("\"")[1], code ]),
+        [ "labl", "timeot", "retries", "timeout", "signal" ].map((name) => [ name, "IPC_MUTEX_UNKNOWN_OPTION" ]))
+})
+
+test("an unknown option that asks for encryption or authentication is refused", () => {
+    for (const name of [ "tls", "sslmode", "password", "credential" ])
+        assert.throws(() => new Mutex("rpm+redis://127.0.0.1/x", { [name]: "hunter2" }),
+            ({ code, message }) => code === "ERR_INVALID_ARG_VALUE" && message.includes(`"${name}"`) && !message.includes("hunter2"))
 })
 
 test("an id is what the URL parser makes of it, for text and URL objects alike", () => {

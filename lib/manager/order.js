@@ -1,7 +1,7 @@
 "use strict"
 
 const { createHash } = require("node:crypto")
-const { wrongType } = require("../settings.js")
+const { wrongType, wrongValue } = require("../settings.js")
 
 /** The namespace of URLs for UUIDs. */
 const NAMESPACE = Buffer.from("6ba7b8119dad11d180b400c04fd430c8", "hex")
@@ -36,11 +36,8 @@ function inOrder (names, place) {
         else
             locks.set(key, [ name ])
     }
-    if (locks.size === 0) {
-        const error = new TypeError("an array of names must not be empty")
-        error.code = "ERR_INVALID_ARG_VALUE"
-        throw error
-    }
+    if (locks.size === 0)
+        throw wrongValue("an array of names must not be empty")
     // Ids are ASCII, so this is the order of their bytes.
     return [ ...locks ].sort(([ one ], [ other ]) => one < other ? -1 : 1).map(([ , same ]) => same)
 }
