@@ -1,4 +1,4 @@
-// A cron job on three machines that runs once. Each machine's crontab has the same line:
+// A cron job that one of three machines runs. Each machine's crontab has the same line:
 //
 //     0 3 * * *  IPC_MUTEX_URL=rpm+redis://x:secret@db.example/nightly-report node cron.mjs
 //
@@ -7,7 +7,7 @@
 //
 // The same without a program of one's own, `sleep` being that while:
 //
-//     0 3 * * *  ipc-mutex exec -n -E 0 -- sh -c './nightly-report; sleep 60'
+//     0 3 * * *  ipc-mutex exec -n -E 0 -- sh -c './nightly-report; s=$?; sleep 60; exit $s'
 import Mutex from "ipc-mutex"
 import { hostname } from "node:os"
 import { setTimeout as sleep } from "node:timers/promises"
@@ -22,9 +22,14 @@ if (lock === null)
     console.log("another machine does it")
 else {
     const begun = performance.now()
-    await report(lock)
-    await sleep(Math.max(0, keep * 1000 - (performance.now() - begun)))
-    await lock.release()
+    try {
+        await report(lock)
+    }
+    finally {
+        // A job that fails keeps the lock too. Its error then ends the process with exit code 1.
+        await sleep(Math.max(0, keep * 1000 - (performance.now() - begun)))
+        await lock.release()
+    }
 }
 await mutex.close()
 
