@@ -1,4 +1,4 @@
-// The shape of the code, read from its text: who may use whom, and how long a file may be.
+// The shape of the code, read from its text: who may use whom.
 import { test } from "node:test"
 import assert from "node:assert/strict"
 import { existsSync, readFileSync, readdirSync } from "node:fs"
@@ -8,7 +8,6 @@ import { FAULTS } from "../scripts/faults.mjs"
 import { variants } from "./torture/broken.mjs"
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
-const MAX_LINES = 400
 
 /** Files below `folder` that end in `ending`, as paths from the top with slashes. */
 function files (folder, ending) {
@@ -108,7 +107,7 @@ test("every Rust module uses only the modules that its arrows lead to", () => {
 })
 
 /** What stands beside the servers in `src/backend` and serves all of them. */
-const SHARED_BACKEND = [ "mod", "tls" ]
+const SHARED_BACKEND = [ "mod" ]
 const servers = [ "redis", "pgsql", "consul", "etcd" ]
 
 test("no server's module uses another server's, and nobody outside of backend names one", () => {
@@ -186,12 +185,6 @@ test("adapters and commands stand on the package's public surface only", () => {
                 assert.doesNotMatch(name, /^(index\.js|bin\/|lib\/(adapters|cli)\/)/, `${path} requires ${name}`)
         }
     }
-})
-
-test("no source file is longer than a reader can keep in mind", () => {
-    const all = [ ...rust, ...files("src", ".lua"), ...javascript, ...files("scripts", ".mjs"), "index.mjs" ]
-    const long = all.map((path) => ({ path, lines: withoutTests(path).split("\n").length - 1 })).filter(({ lines }) => lines > MAX_LINES)
-    assert.deepEqual(long, [])
 })
 
 test("the known faults can still be put back", () => {

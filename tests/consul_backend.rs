@@ -7,7 +7,7 @@ mod stall;
 mod support;
 
 use ipc_mutex::backend::consul::connect;
-use ipc_mutex::backend::{Ask, Attempt, Event, Owner, Released};
+use ipc_mutex::backend::{Attempt, Event, LockRequest, Owner, Released};
 use ipc_mutex::clock;
 use ipc_mutex::core::mode::Mode;
 use ipc_mutex::error::{Error, Kind};
@@ -160,7 +160,7 @@ impl Private {
 
 /// Whatever the environment says of proxies.
 fn client() -> reqwest::Client {
-    #[expect(deprecated, reason = "as in src/backend/tls.rs")]
+    #[expect(deprecated, reason = "as in src/backend/net/tls.rs")]
     let _ = rustls::crypto::ring::default_provider().install_default();
     reqwest::Client::builder().no_proxy().build().unwrap()
 }
@@ -220,7 +220,7 @@ async fn pending(process: &Process, count: usize) {
 }
 
 /// Renews once. A short time to live leaves an answer a second or so; the runtime, too, tries again then.
-async fn lives_on(process: &Process, ask: &Rc<Ask>) {
+async fn lives_on(process: &Process, ask: &Rc<LockRequest>) {
     match process.backend.renew(vec![ask.clone()]).await {
         Ok(lost) => assert_eq!(lost, vec![]),
         Err(error) => assert!(error.kind == Kind::Connect, "{error:?}"),
@@ -448,9 +448,9 @@ fn a_renewal_proves_every_hold_by_itself() {
         .await;
         let _ = p1.backend.renew(asks.to_vec()).await.unwrap();
         assert_eq!(p2.backend.renew(vec![guest.clone()]).await.unwrap(), vec![]);
-        assert!(asks[0].lease.proven_at().unwrap() < before);
+        assert!(asks[0].lease.confirmed_at().unwrap() < before);
         for ask in [&asks[1], &asks[2], &guest] {
-            let proven = ask.lease.proven_at().unwrap();
+            let proven = ask.lease.confirmed_at().unwrap();
             assert!(proven >= before && proven <= clock::now());
         }
         assert_eq!(free(&p1, &asks[0]).await, Released::NotHeld);

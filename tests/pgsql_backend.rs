@@ -3,7 +3,7 @@
 mod support;
 
 use ipc_mutex::backend::pgsql::connect;
-use ipc_mutex::backend::{Attempt, Event, Refusal, Released};
+use ipc_mutex::backend::{AcquireError, Attempt, Event, Released};
 use ipc_mutex::clock;
 use ipc_mutex::core::mode::Mode;
 use ipc_mutex::error::{Error, Kind};
@@ -578,7 +578,7 @@ async fn lost_together(a: &mut Process, b: &Process, plain: &Client) {
     plain.execute(&format!("{end} AND NOT granted"), &[]).await.unwrap();
     for waiter in waiters {
         let outcome = tokio::time::timeout(LIMIT, waiter).await.unwrap().unwrap();
-        assert!(matches!(outcome, Err(Refusal::Away(_))));
+        assert!(matches!(outcome, Err(AcquireError::Unavailable(_))));
     }
     let waiters: Vec<_> = readers.iter().map(|ask| begin(a, ask)).collect();
     becomes(plain, WAITING, 1).await;
@@ -694,7 +694,7 @@ fn a_cut_connection_is_a_lost_hold_and_the_next_call_reconnects() {
         becomes(&plain, WAITING, 1).await;
         server.crash();
         let error = waiter.await.unwrap().unwrap_err();
-        assert!(matches!(error, Refusal::Away(_)), "{error:?}");
+        assert!(matches!(error, AcquireError::Unavailable(_)), "{error:?}");
         let plain = server.plain().await;
         assert!(take(&b, &waiting).await.token > token);
         assert_eq!(free(&a, &held).await, Released::NotHeld);
@@ -714,7 +714,10 @@ fn only_what_was_sent_needs_the_server_to_be_released() {
         server.daemon.end("-QUIT");
         let event = tokio::time::timeout(LIMIT, a.events.recv()).await.unwrap().unwrap();
         assert!(matches!(event, Event::Lost { .. }), "{event:?}");
-        assert!(matches!(a.backend.acquire(unsent.clone()).await, Err(Refusal::Away(_))));
+        assert!(matches!(
+            a.backend.acquire(unsent.clone()).await,
+            Err(AcquireError::Unavailable(_))
+        ));
         assert_eq!(a.backend.release(unsent).await, Ok(Released::NotHeld));
         assert_eq!(a.backend.release(held).await.unwrap_err().kind, Kind::Connect);
         a.backend.close().await;

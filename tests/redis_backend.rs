@@ -5,7 +5,7 @@ mod stall;
 mod support;
 
 use ipc_mutex::backend::redis::connect;
-use ipc_mutex::backend::{Attempt, Event, Refusal, Released};
+use ipc_mutex::backend::{AcquireError, Attempt, Event, Released};
 use ipc_mutex::clock;
 use ipc_mutex::core::mode::Mode;
 use ipc_mutex::error::{Error, Kind};
@@ -449,7 +449,7 @@ fn what_cannot_work_is_a_clear_error_without_secrets() {
 
         let full = Private::start(&["--maxmemory", "1"]);
         let a = process(&full.server(TTL), "a").await;
-        let Err(Refusal::Failed(error)) = a.backend.acquire(exclusive("a1")).await else {
+        let Err(AcquireError::Fatal(error)) = a.backend.acquire(exclusive("a1")).await else {
             panic!("granted")
         };
         assert_eq!(error.kind, Kind::Server, "{error:?}");
@@ -687,7 +687,7 @@ fn a_primary_that_has_become_a_replica_is_waited_for_and_the_connection_replaced
         replicate(&mut plain, "127.0.0.1", "1").await;
         let other = support::ask_for("other", "a2", Mode::Exclusive, Attempt::Wait, true);
         for _ in 0..2 {
-            let Err(Refusal::Away(error)) = a.backend.acquire(other.clone()).await else {
+            let Err(AcquireError::Unavailable(error)) = a.backend.acquire(other.clone()).await else {
                 panic!("final, or granted")
             };
             assert_eq!(error.kind, Kind::Server);
@@ -718,7 +718,7 @@ fn a_server_without_another_connection_renews_on_the_one_that_is_open() {
         let held = exclusive("a1");
         let taken = take(&a, &held).await;
         assert_eq!(a.backend.renew(vec![held.clone()]).await.unwrap(), []);
-        assert!(held.lease.proven_at().unwrap() > taken.leased_at);
+        assert!(held.lease.confirmed_at().unwrap() > taken.leased_at);
         free(&a, &held).await;
     });
 }

@@ -55,9 +55,9 @@ const RUST = [
     },
     {
         // It shows where a hold outlasts its last renewal, so holds are long.
-        name: "lease dated from the answer", file: "src/backend/ask.rs",
-        changes: [ [ "        self.lease.prove(sent,", `        let sent = if ${broken("lease dated from the answer")} { crate::clock::now() } else { sent };
-        self.lease.prove(sent,` ] ],
+        name: "lease dated from the answer", file: "src/backend/request.rs",
+        changes: [ [ "        self.lease.confirm(sent,", `        let sent = if ${broken("lease dated from the answer")} { crate::clock::now() } else { sent };
+        self.lease.confirm(sent,` ] ],
         target: "redis", only: "and then loses requests", long: 0.5, minutes: 1, says: OVERLAP
     },
     {

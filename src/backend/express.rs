@@ -3,7 +3,7 @@
 //! The lane itself, and what it is for, is in `runtime/express`. It carries questions for an exclusive lock and for its release, over a
 //! connection that somebody else owns, and hears there when a lock that was waited for is handed over.
 
-use super::{Ask, Owner};
+use super::{LockRequest, Owner};
 
 /// A connection of the lane, by which the server's own view of it can be found.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,13 +70,13 @@ pub trait Wire: Send {
 
     /// Takes the lock if it is free; for an exclusive ask. Else it waits at the server if `may_queue`, or takes nothing. `Backend::acquire` and
     /// `Backend::release` of the same owner must find what this has taken.
-    fn ask(&mut self, ask: &Ask, may_queue: bool, out: &mut Vec<u8>);
+    fn ask(&mut self, ask: &LockRequest, may_queue: bool, out: &mut Vec<u8>);
 
     /// Frees the lock, if there is nothing else to do with that; else does nothing.
-    fn release(&mut self, ask: &Ask, out: &mut Vec<u8>);
+    fn release(&mut self, ask: &LockRequest, out: &mut Vec<u8>);
 
     /// Frees the lock, or hands it to whoever waits for it.
-    fn hand_over(&mut self, ask: &Ask, out: &mut Vec<u8>);
+    fn hand_over(&mut self, ask: &LockRequest, out: &mut Vec<u8>);
 
     /// What came in; in pieces of any size.
     fn feed(&mut self, bytes: &[u8]);

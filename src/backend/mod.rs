@@ -2,7 +2,7 @@
 //!
 //! A backend speaks a server's protocol and nothing else. It runs on the addon's own thread (a current-thread tokio
 //! runtime, so nothing here is `Send`), owns the connections of one process to one server, and keeps the server's side
-//! of each [`Ask`]. The runtime does the rest: the queue inside the process, retries with growing pauses, renewal times,
+//! of each [`LockRequest`]. The runtime does the rest: the queue inside the process, retries with growing pauses, renewal times,
 //! the lease rule, cancellation, and telling JavaScript.
 //!
 //! The order of calls for one ask: `acquire` until it grants, refuses or is dropped; while it waits or holds, `renew` may
@@ -13,24 +13,20 @@
 //! the same ask, which must recognise what the first one left (the owner is the same) and keep its place in
 //! the queue where the server still has it.
 
-mod ask;
-mod background;
-mod bounded;
 pub mod consul;
-mod contained;
-mod dial;
 pub mod etcd;
 pub mod express;
 #[cfg(test)]
 mod interleavings;
-mod latch;
+pub mod net;
 pub mod pgsql;
 pub mod redis;
+mod request;
 mod slots;
-pub mod tls;
+mod task;
 
 pub use crate::core::attempt::Attempt;
-use crate::core::lease::Terms;
+use crate::core::lease::LeaseConfig;
 use crate::core::mode::Mode;
 use crate::core::time::Moment;
 use crate::error::{Error, Kind, Result};
@@ -43,14 +39,14 @@ use std::rc::Rc;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
-pub use ask::{Ask, Owner, Stage};
-pub use background::{Background, SingleFlight};
-pub use contained::contained;
-pub use latch::Latch;
+pub use request::{LockRequest, Owner, Stage};
+pub use task::background::{Background, SingleFlight};
+pub use task::catch_panic::catch_panic;
+pub use task::latch::Latch;
 
 /// A grant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Taken {
+pub struct Grant {
     /// From the server's own order; `None` only if the ask did not want one, and the server has none for nothing.
     pub token: Option<u64>,
     /// When the message was sent from which the server counts this hold's (or its session's) lease: the lease rule
@@ -61,22 +57,22 @@ pub struct Taken {
 /// Why there is no grant: the answer to "may the caller go on waiting?", which is not the same question as whether another address,
 /// connection or token is worth a try (that is the backend's own business), or whether clearing away may stop (it may not).
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Refusal {
+pub enum AcquireError {
     /// For a try: somebody else has it, or is before us. For a thief: an earlier message has taken the lock, and that hold is over already.
     Busy,
     /// The server cannot be asked at present. An ask that waits is asked again, with growing pauses; a try fails with this.
-    Away(Error),
+    Unavailable(Error),
     /// Final for the caller: it will not get the lock before somebody changes something. Whoever changes it may be at it: an ask that has
-    /// [waited](Ask::waited) outlives wrong rights for one `ttl`.
-    Failed(Error),
+    /// [waited](LockRequest::has_waited) outlives wrong rights for one `ttl`.
+    Fatal(Error),
 }
 
 /// What most failures mean. A backend that knows better says so itself.
-impl From<Error> for Refusal {
+impl From<Error> for AcquireError {
     fn from(error: Error) -> Self {
         match error.kind {
-            Kind::Connect => Refusal::Away(error),
-            _ => Refusal::Failed(error),
+            Kind::Connect => AcquireError::Unavailable(error),
+            _ => AcquireError::Fatal(error),
         }
     }
 }
@@ -87,7 +83,7 @@ pub enum Released {
     /// The server had this ask as a holder, and no longer does.
     Freed,
     /// The server did not have it as a holder: it was waiting, or unknown, or its hold had ended on the server's side. If a thief or the end of
-    /// a session explains that, the backend has ended its [lease](Ask::lease); else an earlier release may have ended it, whose answer was lost.
+    /// a session explains that, the backend has ended its [lease](LockRequest::lease); else an earlier release may have ended it, whose answer was lost.
     NotHeld,
 }
 
@@ -117,7 +113,7 @@ enum ModeName {
 
 impl Info {
     /// What is said of an ask of this process.
-    pub fn of(ask: &Ask, identity: &Identity) -> Self {
+    pub fn of(ask: &LockRequest, identity: &Identity) -> Self {
         Self {
             mode: ask.mode,
             token: None,
@@ -157,7 +153,7 @@ pub enum Event {
     /// harm.
     Disconnected,
     /// The connection was gone and is back. The runtime renews everything at once, since the server may have lost its data, and asks again for
-    /// whatever waits if its `acquire` failed. It also looks by itself, by `check`, whether the server is back.
+    /// whatever waits if its `acquire` failed. It also looks by itself, by `ping`, whether the server is back.
     Reconnected,
 }
 
@@ -197,7 +193,7 @@ impl Context {
     }
 
     /// Tells that the hold of `ask` is gone from the server.
-    pub fn lose(&self, ask: &Ask, why: &str, cause: Option<String>) {
+    pub fn lose(&self, ask: &LockRequest, why: &str, cause: Option<String>) {
         let message = format!("lock \"{}\" was lost: {why}", ask.name());
         let error = Error::new(Kind::LockLost, message);
         self.tell(Event::Lost {
@@ -211,35 +207,45 @@ impl Context {
 #[async_trait(?Send)]
 pub trait Backend {
     /// On which terms the server keeps holds alive. Read once after connecting.
-    fn terms(&self) -> Terms;
+    fn terms(&self) -> LeaseConfig;
 
-    /// Resolves when the server answers, with at most one quick exchange, and at once if it did so a moment ago. After a
-    /// cut connection this reconnects. Bounded by `connect_timeout`.
-    async fn check(&self) -> Result<()>;
+    /// Resolves when the server answers one quick exchange. After a cut connection this reconnects. Bounded by `connect_timeout`.
+    async fn ping(&self) -> Result<()>;
+
+    /// Whether the server answered so recently, on a connection that still lives, that a ping would add nothing.
+    fn answered_recently(&self) -> bool;
+
+    /// [`Backend::ping`], unless the server answered recently.
+    async fn check(&self) -> Result<()> {
+        match self.answered_recently() {
+            true => Ok(()),
+            false => self.ping().await,
+        }
+    }
 
     /// Takes the lock, waits for it or steals it. Recognises an ask that is already queued or granted, and dates a grant anew then: a grant
     /// that came when its lease was over is asked for again. Must be safe to drop.
     /// [`Attempt::Try`] and every exchange that the server should answer at once are bounded by `connect_timeout`; so is [`Attempt::Steal`], unless
     /// the server leaves it to the holder to let go. Time in a queue of this process need not count.
-    async fn acquire(&self, ask: Rc<Ask>) -> Result<Taken, Refusal>;
+    async fn acquire(&self, ask: Rc<LockRequest>) -> Result<Grant, AcquireError>;
 
     /// Frees the lock, or withdraws the ask from the queue: afterwards the server has no trace of it, and the next waiter
     /// has been woken. Idempotent, also after a lost reply.
     ///
     /// Whatever the error, the runtime asks again until the answer is `Ok` or the last mutex of the server is closed: no error says
     /// that the server has nothing of the ask. So one that was never sent is released without the server: an outage must not pile them up.
-    async fn release(&self, ask: Rc<Ask>) -> Result<Released>;
+    async fn release(&self, ask: Rc<LockRequest>) -> Result<Released>;
 
     /// Forgets an ask that never held and whose release has failed, if what it may have left ends by itself, as after a crash. `false`: it does not, or not yet.
-    fn abandon(&self, _ask: &Ask) -> bool {
+    fn abandon(&self, _ask: &LockRequest) -> bool {
         false
     }
 
-    /// Keeps `asks` (held and waiting ones, see [`Ask::stage`]) alive, in as few exchanges as possible, on a connection
+    /// Keeps `asks` (held and waiting ones, see [`LockRequest::stage`]) alive, in as few exchanges as possible, on a connection
     /// that slow foreground traffic does not hold up. Called every `renew_every` while there are asks, and while a session is to be
     /// kept.
     ///
-    /// Answers per ask. Each hold that is proven is told by [`Ask::prove`], as soon as that is known, with the moment at which the
+    /// Answers per ask. Each hold that is proven is told by [`LockRequest::confirmed`], as soon as that is known, with the moment at which the
     /// message that proved it was really sent. Gives the owners of the held ones that the server no longer has; one whose
     /// loss has more to say goes by [`Event::Lost`] instead. An ask of which neither is known is in neither. `Err` means "ask
     /// again soon", and takes nothing back that was proven.
@@ -248,7 +254,7 @@ pub trait Backend {
     /// give it at some later moment. A server that may have been replaced meanwhile (a leader that was stopped and goes on) is not: it
     /// answers from what it remembers. Only a look that such a server could not pass, made after the renewal was answered, shows
     /// that it counted. Proof of one ask says nothing about another, unless both live under one session.
-    async fn renew(&self, asks: Vec<Rc<Ask>>) -> Result<Vec<Owner>>;
+    async fn renew(&self, asks: Vec<Rc<LockRequest>>) -> Result<Vec<Owner>>;
 
     /// Who holds and who waits for lock `id`, in order.
     async fn query(&self, id: Arc<str>) -> Result<Snapshot>;
@@ -260,7 +266,7 @@ pub trait Backend {
 
     /// Takes over an ask that was granted on the express lane, where the question for it was sent at `sent`: from now on it is
     /// looked after like any hold.
-    fn adopt(&self, _ask: Rc<Ask>, _sent: Moment) {}
+    fn adopt(&self, _ask: Rc<LockRequest>, _sent: Moment) {}
 
     /// Sees to it that nothing more arrives at the server by a connection of the express lane which may still carry something.
     async fn cut(&self, _line: &express::Name) -> Result<()> {
@@ -281,7 +287,7 @@ pub trait Backend {
 /// # Errors
 /// `Connect`, `Auth`, `Tls` or `Server`, naming host and port.
 pub async fn connect(server: &Server, context: Context) -> Result<Rc<dyn Backend>> {
-    contained(async {
+    catch_panic(async {
         match server.scheme {
             Scheme::Redis => redis::connect(server, context).await,
             Scheme::Pgsql => pgsql::connect(server, context).await,

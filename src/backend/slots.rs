@@ -5,7 +5,7 @@
 //!
 //! An ask has one slot for all its life. It passes that on only if the server has no key of it, and nothing can arrive that writes or deletes one.
 
-use super::{Ask, Owner};
+use super::{LockRequest, Owner};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -17,14 +17,14 @@ pub struct Slot(pub Arc<str>);
 #[derive(Default)]
 pub struct Slots {
     first: OnceCell<Owner>,
-    taken: RefCell<HashMap<Owner, Taken>>,
+    taken: RefCell<HashMap<Owner, Grant>>,
     /// Of the locks that have asks.
     locks: RefCell<HashMap<Arc<str>, Numbers>>,
     /// No lock uses a lower number again, so none has to remember which were spoiled.
     floor: Cell<u64>,
 }
 
-struct Taken {
+struct Grant {
     id: Arc<str>,
     number: u64,
     slot: Slot,
@@ -52,12 +52,12 @@ impl Numbers {
 
 impl Slots {
     /// That of this ask, from now until it has [left](Self::leave) for good.
-    pub fn take(&self, Ask { id, owner, .. }: &Ask) -> Slot {
+    pub fn take(&self, LockRequest { id, owner, .. }: &LockRequest) -> Slot {
         let new = || {
             let mut locks = self.locks.borrow_mut();
             let number = locks.entry(id.clone()).or_default().take(self.floor.get());
             let first = self.first.get_or_init(|| owner.clone());
-            Taken {
+            Grant {
                 id: id.clone(),
                 number,
                 slot: Slot(format!("{}-{number:04x}", first.0).into()),
@@ -97,7 +97,7 @@ impl Slots {
     /// The ask is over, and will not ask again.
     pub fn leave(&self, owner: &Owner) {
         let mut locks = self.locks.borrow_mut();
-        if let Some(Taken { id, number, .. }) = self.taken.borrow_mut().remove(owner)
+        if let Some(Grant { id, number, .. }) = self.taken.borrow_mut().remove(owner)
             && let Some(numbers) = locks.get_mut(&id)
         {
             numbers.free.insert(number);
@@ -112,18 +112,18 @@ impl Slots {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::backend::{Attempt, Mode, Terms};
+    use crate::backend::{Attempt, LeaseConfig, Mode};
     use std::time::Duration;
 
-    fn ask(id: &str, owner: impl ToString) -> Ask {
+    fn ask(id: &str, owner: impl ToString) -> LockRequest {
         let (ttl, renew_every) = (Duration::from_secs(2), Duration::from_secs(1));
         let owner = Owner(owner.to_string().into());
-        Ask::new(
+        LockRequest::new(
             id.into(),
             owner,
             Mode::Shared,
             Attempt::Wait,
-            Terms { ttl, renew_every },
+            LeaseConfig { ttl, renew_every },
         )
     }
 

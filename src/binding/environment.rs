@@ -149,8 +149,8 @@ unsafe extern "C" {
 }
 
 /// Whether the remote hold that JavaScript named so may still be believed in. Once it may not, it never may again.
-pub fn is_believed(env: EnvId, cookie: u32, now: Moment) -> bool {
-    find(env).is_some_and(|environment| environment.leases.lock().is_believed(cookie, now))
+pub fn is_valid(env: EnvId, cookie: u32, now: Moment) -> bool {
+    find(env).is_some_and(|environment| environment.leases.lock().is_valid(cookie, now))
 }
 
 /// Passes the runtime's notices on to the environments.

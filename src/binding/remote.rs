@@ -170,7 +170,7 @@ fn forget(request: Call) {
 
 entry! {
     /// `remoteBelieved(env, request)`: whether the lease of the hold is not over yet, now.
-    believed(2) |js, args| js.flag(environment::is_believed(js.u32(args[0]), js.u32(args[1]), clock::now()))
+    believed(2) |js, args| js.flag(environment::is_valid(js.u32(args[0]), js.u32(args[1]), clock::now()))
 }
 
 entry! {

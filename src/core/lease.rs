@@ -9,20 +9,20 @@ use std::time::Duration;
 
 /// The terms on which a server keeps a hold alive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Terms {
+pub struct LeaseConfig {
     /// The server ends a hold no earlier than this after it received the last renewal.
     pub ttl: Duration,
     /// How often to renew, at least: a third of the ttl, for Consul half.
     pub renew_every: Duration,
 }
 
-impl Terms {
+impl LeaseConfig {
     /// When a holder whose last successful grant or renewal was sent at `sent` stops believing in its hold.
     ///
     /// The server received that message no earlier than `sent`, so its own expiry comes no earlier than `sent + ttl` on
     /// its clock. The margin covers two clocks that run at different rates: a hundredth of the ttl, at least 50 ms, and
     /// never more than half the ttl.
-    pub fn believed_until(&self, sent: Moment) -> Moment {
+    pub fn valid_until(&self, sent: Moment) -> Moment {
         sent + (self.ttl - self.margin())
     }
 
@@ -38,7 +38,7 @@ impl Terms {
 /// thread was told is over is over for all.
 #[derive(Debug, Clone)]
 pub struct Lease {
-    pub terms: Terms,
+    pub terms: LeaseConfig,
     /// A [`State`].
     state: Arc<AtomicU64>,
 }
@@ -70,7 +70,7 @@ impl State {
 
 impl Lease {
     /// A lease of which nothing is proven yet.
-    pub fn new(terms: Terms) -> Self {
+    pub fn new(terms: LeaseConfig) -> Self {
         Self {
             terms,
             state: Arc::new(AtomicU64::new(State::Unproven.word())),
@@ -85,14 +85,14 @@ impl Lease {
             State::Proven(before) => Some(State::Proven(before.max(sent.min(now)))),
             State::Over => None,
         });
-        self.is_believed(now)
+        self.is_valid(now)
     }
 
-    /// The server has proven that the hold lasts: belief moves to [`Terms::believed_until`] of `sent`, or of `now` if `sent` lies in
+    /// The server has proven that the hold lasts: belief moves to [`LeaseConfig::valid_until`] of `sent`, or of `now` if `sent` lies in
     /// the future. Never backwards; and nothing happens before the grant, or after belief has ended.
-    pub fn prove(&self, sent: Moment, now: Moment) {
+    pub fn confirm(&self, sent: Moment, now: Moment) {
         self.change(|state| match state {
-            State::Proven(before) if now < self.terms.believed_until(before) => {
+            State::Proven(before) if now < self.terms.valid_until(before) => {
                 Some(State::Proven(before.max(sent.min(now))))
             }
             _ => None,
@@ -107,24 +107,24 @@ impl Lease {
     /// Ends belief if its time has passed. Returns whether it is over.
     pub fn expire(&self, now: Moment) -> bool {
         self.change(|state| match state {
-            State::Proven(at) if now >= self.terms.believed_until(at) => Some(State::Over),
+            State::Proven(at) if now >= self.terms.valid_until(at) => Some(State::Over),
             _ => None,
         });
         self.state() == State::Over
     }
 
     /// Whether the hold may be believed in.
-    pub fn is_believed(&self, now: Moment) -> bool {
-        self.believed_until().is_some_and(|until| now < until)
+    pub fn is_valid(&self, now: Moment) -> bool {
+        self.valid_until().is_some_and(|until| now < until)
     }
 
     /// Until when the hold may be believed in; `None` before the grant and after the end.
-    pub fn believed_until(&self) -> Option<Moment> {
-        self.proven_at().map(|at| self.terms.believed_until(at))
+    pub fn valid_until(&self) -> Option<Moment> {
+        self.confirmed_at().map(|at| self.terms.valid_until(at))
     }
 
     /// When the message was sent that has proven the hold last; `None` before the grant and after the end.
-    pub fn proven_at(&self) -> Option<Moment> {
+    pub fn confirmed_at(&self) -> Option<Moment> {
         match self.state() {
             State::Proven(at) => Some(at),
             State::Unproven | State::Over => None,
@@ -165,7 +165,7 @@ impl Leases {
     }
 
     /// Whether the hold may still be believed in. Once it may not, it never may again.
-    pub fn is_believed(&self, hold: u32, now: Moment) -> bool {
+    pub fn is_valid(&self, hold: u32, now: Moment) -> bool {
         self.0.get(&hold).is_some_and(|lease| !lease.expire(now))
     }
 }
@@ -174,7 +174,7 @@ impl Leases {
 mod tests {
     use super::*;
 
-    const TERMS: Terms = Terms {
+    const TERMS: LeaseConfig = LeaseConfig {
         ttl: Duration::from_secs(10),
         renew_every: Duration::from_secs(3),
     };
@@ -201,46 +201,46 @@ mod tests {
             }
         }
         assert!(leases.0.len() < 100, "{} are kept", leases.0.len());
-        assert!((0..10_000).all(|hold| leases.is_believed(hold, at(2)) == stays(hold)));
+        assert!((0..10_000).all(|hold| leases.is_valid(hold, at(2)) == stays(hold)));
     }
 
     #[test]
     fn belief_ends_before_the_servers_own_expiry() {
         for ttl_ms in [1, 20, 60, 1_000, 10_000, 86_400_000] {
-            let terms = Terms {
+            let terms = LeaseConfig {
                 ttl: Duration::from_millis(ttl_ms),
                 renew_every: Duration::from_millis(ttl_ms / 3),
             };
             let sent = Moment(5);
-            assert!(terms.believed_until(sent) < sent + terms.ttl);
-            assert!(terms.believed_until(sent) >= sent + terms.ttl / 2);
+            assert!(terms.valid_until(sent) < sent + terms.ttl);
+            assert!(terms.valid_until(sent) >= sent + terms.ttl / 2);
         }
     }
 
     #[test]
     fn nothing_is_believed_before_the_grant() {
         let lease = Lease::new(TERMS);
-        lease.prove(at(1), at(1));
-        assert!(!lease.is_believed(at(1)));
-        assert_eq!(lease.proven_at(), None);
+        lease.confirm(at(1), at(1));
+        assert!(!lease.is_valid(at(1)));
+        assert_eq!(lease.confirmed_at(), None);
     }
 
     #[test]
     fn grants_and_renewals_move_one_moment_and_never_backwards() {
         let lease = begun(at(0));
-        lease.prove(at(5), at(6));
-        lease.prove(at(3), at(7));
-        assert_eq!(lease.proven_at(), Some(at(5)));
-        assert!(lease.is_believed(at(14)) && !lease.is_believed(at(15)));
+        lease.confirm(at(5), at(6));
+        lease.confirm(at(3), at(7));
+        assert_eq!(lease.confirmed_at(), Some(at(5)));
+        assert!(lease.is_valid(at(14)) && !lease.is_valid(at(15)));
     }
 
     #[test]
     fn no_proof_lies_in_the_future() {
         let lease = Lease::new(TERMS);
         assert!(lease.begin(at(100), at(1)));
-        assert_eq!(lease.proven_at(), Some(at(1)));
-        lease.prove(at(100), at(2));
-        assert_eq!(lease.proven_at(), Some(at(2)));
+        assert_eq!(lease.confirmed_at(), Some(at(1)));
+        lease.confirm(at(100), at(2));
+        assert_eq!(lease.confirmed_at(), Some(at(2)));
     }
 
     #[test]
@@ -255,19 +255,19 @@ mod tests {
         let lease = begun(at(0));
         assert!(lease.end());
         assert!(!lease.end());
-        lease.prove(at(1), at(1));
+        lease.confirm(at(1), at(1));
         assert!(!lease.begin(at(1), at(1)));
-        assert!(!lease.is_believed(at(1)));
+        assert!(!lease.is_valid(at(1)));
         assert!(lease.expire(at(1)));
     }
 
     #[test]
     fn a_proof_that_comes_after_belief_ended_does_not_revive_it() {
         let lease = begun(at(0));
-        lease.prove(at(9), at(10));
-        assert!(!lease.is_believed(at(10)));
+        lease.confirm(at(9), at(10));
+        assert!(!lease.is_valid(at(10)));
         assert!(lease.clone().expire(at(10)));
-        assert_eq!(lease.proven_at(), None);
+        assert_eq!(lease.confirmed_at(), None);
     }
 
     #[test]

@@ -3,9 +3,9 @@
 use super::commands::Notice;
 use super::entry::{Entry, no_answer};
 use super::leaving;
-use super::pause::Pause;
 use super::request::{Phase, Request};
-use crate::backend::{Attempt, Refusal, Taken, contained};
+use crate::backend::net::backoff::Backoff;
+use crate::backend::{AcquireError, Attempt, Grant, catch_panic};
 use crate::clock;
 use crate::core::time::Moment;
 use crate::error::{Error, Kind};
@@ -17,7 +17,7 @@ const MOST_LATE_GRANTS: u32 = 3;
 
 /// Asks until the server grants, refuses for good, or the request is stopped.
 pub async fn ask(entry: Rc<Entry>, request: Rc<Request>) {
-    let mut pause = Pause::new();
+    let mut pause = Backoff::default();
     let (mut late, mut was_cut) = (0, false);
     // A try that has waited before, in the express lane or for others of its process, has only the rest of its time.
     let deadline = (request.ask.attempt == Attempt::Try).then(|| request.ends(entry.server.options.connect_timeout));
@@ -34,11 +34,11 @@ pub async fn ask(entry: Rc<Entry>, request: Rc<Request>) {
             () = request.stopped.wait() => None,
             answer = acquire(&entry, &request, deadline) => Some(answer),
         };
-        request.ask.answered.set();
+        request.ask.answered();
         let Some(answer) = answer else {
             return leaving::undo(entry, request).await;
         };
-        if matches!(answer, Ok(_) | Err(Refusal::Busy)) {
+        if matches!(answer, Ok(_) | Err(AcquireError::Busy)) {
             entry.served.set(Instant::now());
         }
         match answer {
@@ -49,35 +49,37 @@ pub async fn ask(entry: Rc<Entry>, request: Rc<Request>) {
                 let error = entry.lost(&request, "its lease had ended before the grant arrived");
                 return fail(entry, request, error).await;
             }
-            Err(Refusal::Busy) if request.ask.attempt == Attempt::Steal => {
+            Err(AcquireError::Busy) if request.ask.attempt == Attempt::Steal => {
                 let error = entry.stolen(&request);
                 return fail(entry, request, error).await;
             }
-            Err(Refusal::Busy) => return busy(entry, request).await,
-            Err(Refusal::Away(error)) if request.ask.attempt != Attempt::Try => {
+            Err(AcquireError::Busy) => return busy(entry, request).await,
+            Err(AcquireError::Unavailable(error)) if request.ask.attempt != Attempt::Try => {
                 // It was let in for a while: the next refusal is another one.
                 if clock::now().since(asked) > entry.server.options.connect_timeout {
-                    request.ask.refused_since.set(None);
+                    request.ask.authorized();
                 }
                 request.trouble.replace(Some(error));
             }
             // A connection that was cut unnoticed says nothing about the server: a new one does.
-            Err(Refusal::Away(_))
+            Err(AcquireError::Unavailable(_))
                 if !was_cut && clock::now().since(asked) < entry.server.options.connect_timeout / 2 =>
             {
                 was_cut = true;
                 continue;
             }
-            Err(Refusal::Failed(error)) if outlives(&entry, &request, &error, asked) => {
+            Err(AcquireError::Fatal(error)) if outlives(&entry, &request, &error, asked) => {
                 request.trouble.replace(Some(error));
             }
-            Err(Refusal::Away(error) | Refusal::Failed(error)) => return fail(entry, request, error).await,
+            Err(AcquireError::Unavailable(error) | AcquireError::Fatal(error)) => {
+                return fail(entry, request, error).await;
+            }
         }
         tokio::select! {
             biased;
             () = request.stopped.wait() => {}
             () = entry.reconnected.notified() => {}
-            () = sleep(pause.next()) => {}
+            () = sleep(pause.next_pause()) => {}
         }
     }
 }
@@ -94,23 +96,24 @@ fn outlives(entry: &Entry, request: &Request, error: &Error, asked: Moment) -> b
     let now = clock::now();
     // So long takes no answer to a first question: the server had let it wait.
     if now.since(asked) > entry.server.options.connect_timeout {
-        request.ask.waits();
+        request.ask.queued();
+        request.ask.authorized();
     }
-    let since = request.ask.refused_since.get().unwrap_or(now);
-    request.ask.refused_since.set(Some(since));
-    let outlives = request.ask.waited.get() && now.since(since) < entry.terms.ttl;
+    let since = request.ask.denied_since().unwrap_or(now);
+    request.ask.denied(since);
+    let outlives = request.ask.has_waited() && now.since(since) < entry.terms.ttl;
     if !outlives && let Some(next) = entry.waiting_inside(&request.ask.id).first() {
-        next.ask.refused_since.set(Some(since));
+        next.ask.denied(since);
     }
     outlives
 }
 
 /// Only a try has a `deadline`.
-async fn acquire(entry: &Entry, request: &Request, deadline: Option<Instant>) -> Result<Taken, Refusal> {
+async fn acquire(entry: &Entry, request: &Request, deadline: Option<Instant>) -> Result<Grant, AcquireError> {
     request.lost.take();
     let acquire = || {
         request.has_asked.set(true);
-        contained(entry.backend.acquire(request.ask.clone()))
+        catch_panic(entry.backend.acquire(request.ask.clone()))
     };
     let Some(deadline) = deadline else {
         return acquire().await;

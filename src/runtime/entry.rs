@@ -8,11 +8,11 @@ use super::request::{Phase, Renewal, Request};
 use super::showing::Lists;
 use super::turns::Turns;
 use super::{asking, keeper, leaving, outage, renewing, trying};
-use crate::backend::{Attempt, Backend, Identity, Owner, Stage, Taken, contained};
+use crate::backend::{Attempt, Backend, Grant, Identity, Owner, catch_panic};
 use crate::clock;
 use crate::core::ids::{OwnerId, Ticket};
-use crate::core::lease::Terms;
-use crate::core::table::{Grant, Outcome, Table};
+use crate::core::lease::LeaseConfig;
+use crate::core::table::{Outcome, Table};
 use crate::core::time::Moment;
 use crate::error::{Error, Kind, Result};
 use crate::url::Server;
@@ -38,7 +38,7 @@ pub struct Surroundings {
 pub struct Entry {
     pub server: Server,
     pub backend: Rc<dyn Backend>,
-    pub terms: Terms,
+    pub terms: LeaseConfig,
     pub sink: Arc<dyn Sink>,
     pub identity: Arc<Identity>,
     pub express: Weak<Express>,
@@ -110,7 +110,7 @@ impl Entry {
 
     /// Resolves when the server answers. Each call may send a message: requests ask [`Probes`] instead.
     pub async fn check(&self) -> Result<()> {
-        contained(self.backend.check()).await
+        catch_panic(self.backend.check()).await
     }
 
     pub fn notify(&self, request: &Request, notice: Notice) {
@@ -137,7 +137,7 @@ impl Entry {
             Outcome::Queued(ticket) => {
                 request.ticket.set(Some(ticket));
                 request.was_queued.set(true);
-                request.ask.waited.set(true);
+                request.ask.delayed();
                 if request.ask.attempt == Attempt::Try {
                     tokio::task::spawn_local(trying::wait_for_turn(self.clone(), request.clone()));
                 }
@@ -180,7 +180,7 @@ impl Entry {
             return;
         }
         request.phase.set(Phase::Held);
-        request.ask.stage.set(Stage::Held);
+        request.ask.granted();
         self.backend.adopt(request.ask.clone(), sent);
         self.active
             .borrow_mut()
@@ -211,13 +211,13 @@ impl Entry {
 
     /// The server granted: from now on the keeper watches the hold. `false` if it came so late that its lease is over; then there is
     /// no hold.
-    pub fn hold(self: &Rc<Self>, request: &Rc<Request>, taken: Taken) -> bool {
+    pub fn hold(self: &Rc<Self>, request: &Rc<Request>, taken: Grant) -> bool {
         let now = clock::now();
         if !request.ask.lease.begin(taken.leased_at, now) {
             return false;
         }
         request.phase.set(Phase::Held);
-        request.ask.stage.set(Stage::Held);
+        request.ask.granted();
         request.renewal.set(Renewal::None);
         request.token.set(taken.token);
         self.end_stolen(request);
@@ -228,7 +228,7 @@ impl Entry {
         let lost = request.lost.take();
         if lost.is_some() {
             // JavaScript may go on with the grant before it hears the rest.
-            request.ask.lease.end();
+            request.ask.ended();
         }
         self.notify(request, request.grant());
         self.tell_turn(request);
@@ -266,7 +266,7 @@ impl Entry {
             return;
         }
         request.phase.set(Phase::Leaving);
-        request.ask.lease.end();
+        request.ask.ended();
         self.notify(request, Notice::Lost(error));
         tokio::task::spawn_local(leaving::undo(self.clone(), request.clone()));
     }
@@ -321,7 +321,7 @@ impl Entry {
         }
         let turns = next
             .into_iter()
-            .filter_map(|grant: Grant| self.tag(&gate, grant.ticket))
+            .filter_map(|grant| self.tag(&gate, grant.ticket))
             .collect::<Vec<_>>();
         drop(gate);
         for request in turns {

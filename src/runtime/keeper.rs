@@ -5,7 +5,7 @@ use super::renewing::Renewals;
 use super::request::Phase;
 use crate::backend::Event;
 use crate::clock;
-use crate::core::lease::Terms;
+use crate::core::lease::LeaseConfig;
 use crate::core::time::Moment;
 use std::iter::{from_fn, once};
 use std::rc::Rc;
@@ -46,7 +46,7 @@ pub async fn run(entry: Rc<Entry>, mut events: mpsc::UnboundedReceiver<Event>) {
 }
 
 /// How often the keeper looks, at least.
-pub fn look_every(terms: &Terms) -> Duration {
+pub fn look_every(terms: &LeaseConfig) -> Duration {
     LONGEST_SLEEP.min(terms.ttl / 8)
 }
 
@@ -75,7 +75,7 @@ fn time_to_sleep(entry: &Entry, now: Moment, renewal_due: Option<Moment>) -> Dur
     until = renewal_due.map_or(until, |due| until.min(due));
     for request in entry.active.borrow().values() {
         if request.phase.get() == Phase::Held {
-            until = until.min(request.ask.lease.believed_until().unwrap_or(now));
+            until = until.min(request.ask.lease.valid_until().unwrap_or(now));
             if let Some(limit) = request.hold_limit.get() {
                 until = until.min(limit);
             }

@@ -2,9 +2,9 @@
 
 use super::commands::Notice;
 use super::entry::Entry;
-use super::pause::Pause;
 use super::request::{Phase, Request};
-use crate::backend::{Released, Stage, contained};
+use crate::backend::net::backoff::Backoff;
+use crate::backend::{Released, Stage, catch_panic};
 use crate::clock;
 use crate::error::{Error, Kind, Result};
 use std::pin::pin;
@@ -31,11 +31,11 @@ pub async fn release(entry: Rc<Entry>, request: Rc<Request>) {
         Kind::Connect => moved(&entry, deadline),
         _ => deadline,
     };
-    let mut pause = Pause::new();
+    let mut pause = Backoff::default();
     let mut failure = None;
     let outcome = loop {
         let answer = attempt(&entry, &request, deadline, failure.take()).await;
-        let believed = request.ask.lease.is_believed(clock::now());
+        let believed = request.ask.lease.is_valid(clock::now());
         match answer {
             Ok(Released::Freed) => break Ok(()),
             Ok(Released::NotHeld) => {
@@ -48,7 +48,7 @@ pub async fn release(entry: Rc<Entry>, request: Rc<Request>) {
             Err(error) if Instant::now() < patience(&error) && !entry.closed.get() => {
                 request.unanswered.set(true);
                 failure = Some(error);
-                tokio::time::sleep(pause.next()).await;
+                tokio::time::sleep(pause.next_pause()).await;
             }
             Err(error) => break Err(error),
         }
@@ -76,7 +76,7 @@ pub async fn release(entry: Rc<Entry>, request: Rc<Request>) {
 /// nothing is left there. Only what finds too many before it is [abandoned](crate::backend::Backend::abandon).
 pub async fn undo(entry: Rc<Entry>, request: Rc<Request>) {
     request.phase.set(Phase::Leaving);
-    request.ask.lease.end();
+    request.ask.ended();
     if !request.has_asked.get() {
         return finish(&entry, &request);
     }
@@ -86,7 +86,7 @@ pub async fn undo(entry: Rc<Entry>, request: Rc<Request>) {
     };
     let (kind, is_surplus) = (
         error.kind,
-        entry.leftovers.is_full() && request.ask.stage.get() != Stage::Held,
+        entry.leftovers.is_full() && request.ask.stage() != Stage::Held,
     );
     entry.leftovers.add(&request.ask.id, error);
     finish(&entry, &request);
@@ -110,14 +110,14 @@ pub async fn undo(entry: Rc<Entry>, request: Rc<Request>) {
 /// Tries again after a failure of this `kind`, until the server has confirmed or the last mutex was closed.
 async fn persist(entry: &Entry, request: &Request, mut kind: Kind) {
     let limit = entry.server.options.connect_timeout;
-    let (mut pause, mut patience, mut turn) = (Pause::new(), limit, None);
+    let (mut pause, mut patience, mut turn) = (Backoff::default(), limit, None);
     while !entry.closed.get() {
         tokio::select! {
             () = entry.reconnected.notified() => {}
-            () = tokio::time::sleep(pause.next()) => {}
+            () = tokio::time::sleep(pause.next_pause()) => {}
         }
         // Holds skip the limit, because they block others. The rest may be thousands that never reached the server.
-        if request.ask.stage.get() != Stage::Held {
+        if request.ask.stage() != Stage::Held {
             drop(turn.take());
             turn = entry.leftovers.turn(kind).await;
         }
@@ -149,7 +149,7 @@ pub fn withdraw(entry: &Rc<Entry>, request: &Rc<Request>) {
 
 /// Nothing of the request is left in this process: the keeper forgets it and the gate opens for the next.
 pub fn finish(entry: &Rc<Entry>, request: &Rc<Request>) {
-    request.ask.lease.end();
+    request.ask.ended();
     entry.forget(request);
     entry.leave_gate(request);
     request.finish();
@@ -176,7 +176,7 @@ pub async fn confirmed<T>(entry: &Entry, deadline: Instant, work: impl Future<Ou
 /// Asks the server once. If `deadline` comes first, the `failure` of the try before says more than that.
 async fn attempt(entry: &Entry, request: &Request, deadline: Instant, failure: Option<Error>) -> Result<Released> {
     settle(entry, request).await?;
-    let release = contained(entry.backend.release(request.ask.clone()));
+    let release = catch_panic(entry.backend.release(request.ask.clone()));
     let answer = confirmed(entry, deadline, release).await.unwrap_or_else(|| {
         Err(failure.unwrap_or_else(|| {
             let (name, limit) = (request.ask.name(), entry.server.options.connect_timeout);
@@ -203,7 +203,7 @@ async fn settle(entry: &Entry, request: &Request) -> Result<()> {
     let patience = LONGEST_ANSWER.min(entry.server.options.connect_timeout / 4);
     let answered = timeout(patience, late.answered.wait_for(|answered| *answered)).await;
     if !matches!(answered, Ok(Ok(_))) {
-        contained(entry.backend.cut(&late.line)).await?;
+        catch_panic(entry.backend.cut(&late.line)).await?;
     }
     request.late.take();
     Ok(())

@@ -18,7 +18,6 @@ mod leftovers;
 mod opening;
 mod ordering;
 mod outage;
-mod pause;
 mod probes;
 mod registry;
 mod renewing;
@@ -32,9 +31,9 @@ mod trying;
 mod turns;
 
 use crate::backend::Identity;
-use crate::backend::tls;
+use crate::backend::net::tls;
 /// What the words of a call and its answer mean; whoever makes calls need not know the backends for that.
-pub use crate::backend::tls::system::complete as complete_roots;
+pub use crate::backend::net::tls::system::complete as complete_roots;
 pub use crate::backend::{Attempt, Info, Snapshot, Snapshots};
 use crate::options::Tls;
 use crate::url::Server;

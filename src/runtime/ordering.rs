@@ -13,11 +13,11 @@ impl Entry {
     /// Resolves when those of `others` that began to ask before `moment` have had their first answer. The time of each counts from its own beginning.
     pub async fn answered(&self, mut others: Vec<Rc<Request>>, moment: Instant) {
         others.retain(|other| {
-            other.phase.get() == Phase::Asking && other.entered.get() < moment && !other.ask.answered.is_set()
+            other.phase.get() == Phase::Asking && other.entered.get() < moment && !other.ask.is_answered()
         });
         for other in others {
             let deadline = other.entered.get() + self.patience();
-            let _ = timeout_at(deadline, other.ask.answered.wait()).await;
+            let _ = timeout_at(deadline, other.ask.first_answer()).await;
         }
     }
 

@@ -1,7 +1,7 @@
 //! The connection to a server is gone: it is tried until the server answers, so that "reconnect" comes also where nobody asks anything.
 
 use super::entry::Entry;
-use super::pause::Pause;
+use crate::backend::net::backoff::Backoff;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -11,12 +11,12 @@ const MOMENT: Duration = Duration::from_secs(1);
 
 /// Runs until the server has answered, or somebody else has found that it does.
 pub async fn end(entry: Rc<Entry>) {
-    let mut pause = Pause::new();
+    let mut pause = Backoff::default();
     while entry.is_away() {
         tokio::select! {
             biased;
             () = entry.reconnected.notified() => continue,
-            () = sleep(MOMENT + pause.next()) => {}
+            () = sleep(MOMENT + pause.next_pause()) => {}
         }
         if !entry.is_away() {
             return;

@@ -2,7 +2,7 @@
 //!
 //! A stalled server has to work off all that it was sent before it gets to a renewal, so the number of probes must not follow the number of tries.
 
-use crate::backend::{Backend, contained};
+use crate::backend::{Backend, catch_panic};
 use crate::clock;
 use crate::core::time::Moment;
 use crate::error::Result;
@@ -66,7 +66,7 @@ impl Probes {
         under_way.truncate(1);
         self.count.update(|count| count + 1);
         let (backend, number, ended) = (self.backend.clone(), self.count.get(), self.ended.clone());
-        let task = spawn_local(async move { drop(ended.send_replace((number, contained(backend.check()).await))) });
+        let task = spawn_local(async move { drop(ended.send_replace((number, catch_panic(backend.check()).await))) });
         under_way.push(Probe { begun: now, task });
     }
 

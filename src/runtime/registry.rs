@@ -7,7 +7,7 @@ use super::leaving;
 use super::opening::{Connection, at_once_or_later};
 use super::request::{Phase, Request};
 use super::showing;
-use crate::backend::{Ask, Attempt, Background, Identity, Owner};
+use crate::backend::{Attempt, Background, Identity, LockRequest, Owner};
 use crate::clock;
 use crate::core::mode::Mode;
 use crate::error::{Error, Kind};
@@ -153,13 +153,9 @@ impl Registry {
         let number = self.next_owner.replace(self.next_owner.get() + 1);
         let id = id.unwrap_or_else(|| open.id.clone());
         let owner = Owner(format!("{}-{number:x}", self.identity.instance).into());
-        let ask = Ask {
-            fenced,
-            label: open.label.clone(),
-            thread: open.thread,
-            since: clock::wall_ms(),
-            ..Ask::new(id, owner, mode, attempt, open.entry.terms)
-        };
+        let ask = LockRequest::new(id, owner, mode, attempt, open.entry.terms)
+            .fenced(fenced)
+            .shown_as(open.label.clone(), open.thread, clock::wall_ms());
         let request = Rc::new(Request::new(call, mutex, ask, presence));
         if open.entry.enter(&request) {
             self.requests.borrow_mut().insert(call, request);
@@ -206,7 +202,7 @@ impl Registry {
     fn release(&self, call: Call) {
         match self.find(call) {
             Some((request, entry)) if request.phase.get() == Phase::Held => {
-                if request.ask.lease.is_believed(clock::now()) {
+                if request.ask.lease.is_valid(clock::now()) {
                     request.phase.set(Phase::Leaving);
                     tokio::task::spawn_local(leaving::release(entry, request));
                 } else {

@@ -2,9 +2,9 @@
 
 use super::entry::Entry;
 use super::request::{Phase, Renewal, Request};
-use crate::backend::{Owner, contained};
+use crate::backend::{Owner, catch_panic};
 use crate::clock;
-use crate::core::lease::Terms;
+use crate::core::lease::LeaseConfig;
 use crate::core::time::Moment;
 use crate::error::{Error, Kind, Result};
 use std::rc::Rc;
@@ -31,7 +31,7 @@ struct Answer {
 }
 
 impl Renewals {
-    pub fn new(terms: &Terms, now: Moment) -> Self {
+    pub fn new(terms: &LeaseConfig, now: Moment) -> Self {
         Self {
             next_turn: now + terms.renew_every,
             under_way: JoinSet::new(),
@@ -49,7 +49,7 @@ impl Renewals {
         let asked = active.values().filter(|request| match request.renewal.get() {
             Renewal::UnderWay(since) => {
                 let is_recent = |proven| now < proven + renew_every / 2;
-                now >= since + renew_every && !request.ask.lease.proven_at().is_some_and(is_recent)
+                now >= since + renew_every && !request.ask.lease.confirmed_at().is_some_and(is_recent)
             }
             Renewal::None | Renewal::Answered(_) => true,
         });
@@ -100,7 +100,7 @@ impl Renewals {
         }
         match answer {
             Ok(gone) => {
-                for request in asked.iter().filter(|request| !request.ask.refused.get()) {
+                for request in asked.iter().filter(|request| !request.ask.is_refused()) {
                     request.trouble.take();
                 }
                 entry.outage.take();
@@ -122,7 +122,7 @@ impl Renewals {
 async fn renew(entry: Rc<Entry>, asked: Vec<Rc<Request>>) -> Answer {
     let limit = entry.terms.ttl;
     let asks = asked.iter().map(|request| request.ask.clone()).collect();
-    let answer = timeout(limit, contained(entry.backend.renew(asks)))
+    let answer = timeout(limit, catch_panic(entry.backend.renew(asks)))
         .await
         .unwrap_or_else(|_| {
             let message = format!("{} did not answer a renewal in {limit:?}", entry.server);
@@ -132,11 +132,11 @@ async fn renew(entry: Rc<Entry>, asked: Vec<Rc<Request>>) -> Answer {
 }
 
 /// When the hold of this request is to be renewed; `None` if it has none.
-pub fn due(request: &Request, terms: &Terms) -> Option<Moment> {
+pub fn due(request: &Request, terms: &LeaseConfig) -> Option<Moment> {
     if request.phase.get() != Phase::Held {
         return None;
     }
-    let due = request.ask.lease.proven_at()? + terms.renew_every;
+    let due = request.ask.lease.confirmed_at()? + terms.renew_every;
     Some(match request.renewal.get() {
         Renewal::None => due,
         Renewal::UnderWay(since) => due.max(since + terms.renew_every),
@@ -144,6 +144,6 @@ pub fn due(request: &Request, terms: &Terms) -> Option<Moment> {
     })
 }
 
-fn retry(terms: &Terms) -> Duration {
+fn retry(terms: &LeaseConfig) -> Duration {
     RETRY.min(terms.renew_every)
 }

@@ -2,7 +2,7 @@
 
 use super::commands::{Call, MutexId, Notice};
 use super::express::{Adoption, Late, Presence, Stage};
-use crate::backend::{Ask, Attempt, Latch};
+use crate::backend::{Attempt, Latch, LockRequest};
 use crate::clock;
 use crate::core::ids::Ticket;
 use crate::core::time::Moment;
@@ -78,7 +78,7 @@ pub struct Request {
     pub mutex: Cell<MutexId>,
     /// When it entered the gate; once it asks, when its turn came.
     pub entered: Cell<Instant>,
-    pub ask: Rc<Ask>,
+    pub ask: Rc<LockRequest>,
     pub phase: Progress,
     /// The place in the gate.
     pub ticket: Cell<Option<Ticket>>,
@@ -110,7 +110,7 @@ pub struct Request {
 }
 
 impl Request {
-    pub fn new(call: Call, mutex: MutexId, ask: Ask, presence: Option<Presence>) -> Self {
+    pub fn new(call: Call, mutex: MutexId, ask: LockRequest, presence: Option<Presence>) -> Self {
         Self {
             call: Cell::new(call),
             mutex: Cell::new(mutex),
@@ -141,8 +141,10 @@ impl Request {
             Stage::Asking | Stage::Waiting => adoption.ask.attempt == Attempt::Try,
             Stage::Held => false,
         };
-        adoption.ask.waited.set(adoption.stage == Stage::Waiting);
-        adoption.ask.was_sent.set(true);
+        if adoption.stage == Stage::Waiting {
+            adoption.ask.delayed();
+        }
+        adoption.ask.sent();
         let waited = clock::now().since(adoption.sent);
         let deadline = Instant::now() + limit.saturating_sub(waited);
         Self {

@@ -2,7 +2,7 @@
 
 use super::commands::{Call, Notice};
 use super::entry::Entry;
-use crate::backend::{Attempt, Info, Snapshot, Snapshots, contained};
+use crate::backend::{Attempt, Info, Snapshot, Snapshots, catch_panic};
 use crate::error::{Error, Kind, Result};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -64,7 +64,7 @@ pub async fn one(entry: &Entry, id: Arc<str>) -> Result<Snapshot> {
     let current = || [entry.at_turn(&id), entry.thieves_of(&id)].concat();
     entry.caught_up(current).await;
     still_open(entry, "the mutex was closed")?;
-    let mut snapshot = contained(entry.backend.query(id.clone())).await?;
+    let mut snapshot = catch_panic(entry.backend.query(id.clone())).await?;
     snapshot.pending.extend(waiting_inside(entry, &id));
     Ok(snapshot)
 }
@@ -72,7 +72,7 @@ pub async fn one(entry: &Entry, id: Arc<str>) -> Result<Snapshot> {
 /// Everybody at every lock of the server, in the order of the ids; `known` are those of this process.
 async fn all(entry: &Entry, known: BTreeSet<Arc<str>>) -> Result<Snapshots> {
     still_open(entry, "the lock manager was closed")?;
-    let mut all: BTreeMap<_, _> = contained(entry.backend.list(known.clone()))
+    let mut all: BTreeMap<_, _> = catch_panic(entry.backend.list(known.clone()))
         .await?
         .into_iter()
         .collect();

@@ -20,9 +20,9 @@ impl Entry {
         rivals.retain(|rival| rival.ask.owner != granted.ask.owner);
         // This hold may be over when their answers arrive.
         for rival in rivals.iter().filter(|rival| rival.phase.get() == Phase::Asking) {
-            rival.ask.rival_token.set(rival.ask.rival_token.get().max(token));
+            rival.ask.rival_granted(token);
         }
-        if token.is_some() && granted.ask.rival_token.get() > token {
+        if granted.ask.is_overtaken(token) {
             granted.lost.replace(Some(self.stolen(granted)));
         }
         let is_over = granted.lost.borrow().is_some();

@@ -5,7 +5,7 @@
 
 use super::entry::Entry;
 use super::request::{Phase, Request};
-use crate::backend::{Ask, Attempt};
+use crate::backend::{Attempt, LockRequest};
 use crate::clock;
 use crate::core::mode::Mode;
 use std::rc::Rc;
@@ -46,7 +46,7 @@ impl Entry {
 fn may_take_over(next: &Request, first: &Request) -> bool {
     let is_of_use = match first.phase.get() {
         Phase::Asking => !first.stopped.is_set() && first.lost.borrow().is_none(),
-        Phase::Held => first.ask.lease.is_believed(clock::now()),
+        Phase::Held => first.ask.lease.is_valid(clock::now()),
         Phase::Queued | Phase::Leaving => false,
     };
     is_of_use && next.phase.get() == Phase::Queued
@@ -57,7 +57,7 @@ fn may_take_over(next: &Request, first: &Request) -> bool {
 }
 
 /// Whether both wait for the same, and the server would show the same of them. Readers ask side by side, and need no turns.
-fn are_alike(one: &Ask, other: &Ask) -> bool {
-    let waits_alone = |ask: &Ask| (ask.mode, ask.attempt) == (Mode::Exclusive, Attempt::Wait);
+fn are_alike(one: &LockRequest, other: &LockRequest) -> bool {
+    let waits_alone = |ask: &LockRequest| (ask.mode, ask.attempt) == (Mode::Exclusive, Attempt::Wait);
     waits_alone(one) && waits_alone(other) && one.fenced == other.fenced && one.label == other.label
 }

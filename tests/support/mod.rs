@@ -3,9 +3,11 @@
 mod impostor;
 mod ports;
 
-use ipc_mutex::backend::{Ask, Attempt, Backend, Context, Event, Identity, Owner, Refusal, Released, Stage, Taken};
+use ipc_mutex::backend::{
+    AcquireError, Attempt, Backend, Context, Event, Grant, Identity, LockRequest, Owner, Released,
+};
 use ipc_mutex::clock;
-use ipc_mutex::core::lease::Terms;
+use ipc_mutex::core::lease::LeaseConfig;
 use ipc_mutex::core::mode::Mode;
 use ipc_mutex::error::Error;
 use std::future::Future;
@@ -50,48 +52,46 @@ impl Process {
     }
 }
 
-pub fn ask_for(id: &str, owner: &str, mode: Mode, attempt: Attempt, fenced: bool) -> Rc<Ask> {
-    let terms = Terms {
+pub fn ask_for(id: &str, owner: &str, mode: Mode, attempt: Attempt, fenced: bool) -> Rc<LockRequest> {
+    let terms = LeaseConfig {
         ttl: TTL,
         renew_every: TTL / 3,
     };
-    Rc::new(Ask {
-        fenced,
-        label: Some("some label".into()),
-        thread: 3,
-        since: 1_700_000_000_000,
-        ..Ask::new(id.into(), Owner(owner.into()), mode, attempt, terms)
-    })
+    Rc::new(
+        LockRequest::new(id.into(), Owner(owner.into()), mode, attempt, terms)
+            .fenced(fenced)
+            .shown_as(Some("some label".into()), 3, 1_700_000_000_000),
+    )
 }
 
-pub fn exclusive(owner: &str) -> Rc<Ask> {
+pub fn exclusive(owner: &str) -> Rc<LockRequest> {
     ask_for("lock", owner, Mode::Exclusive, Attempt::Wait, true)
 }
 
-pub fn shared(owner: &str) -> Rc<Ask> {
+pub fn shared(owner: &str) -> Rc<LockRequest> {
     ask_for("lock", owner, Mode::Shared, Attempt::Wait, true)
 }
 
-pub async fn take(process: &Process, ask: &Rc<Ask>) -> Taken {
+pub async fn take(process: &Process, ask: &Rc<LockRequest>) -> Grant {
     let taken = tokio::time::timeout(LIMIT, process.backend.acquire(ask.clone())).await;
     let taken = taken.expect("granted in time").unwrap();
-    ask.stage.set(Stage::Held);
+    ask.granted();
     ask.lease.begin(taken.leased_at, clock::now());
     taken
 }
 
-pub async fn free(process: &Process, ask: &Rc<Ask>) -> Released {
+pub async fn free(process: &Process, ask: &Rc<LockRequest>) -> Released {
     process.backend.release(ask.clone()).await.unwrap()
 }
 
 /// Asks, and waits for the answer in a task.
-pub fn begin(process: &Process, ask: &Rc<Ask>) -> JoinHandle<Result<Taken, Refusal>> {
+pub fn begin(process: &Process, ask: &Rc<LockRequest>) -> JoinHandle<Result<Grant, AcquireError>> {
     let (backend, ask) = (process.backend.clone(), ask.clone());
     spawn_local(async move { backend.acquire(ask).await })
 }
 
 /// What [`begin`] began ends with a grant.
-pub async fn granted(waiter: JoinHandle<Result<Taken, Refusal>>) -> Taken {
+pub async fn granted(waiter: JoinHandle<Result<Grant, AcquireError>>) -> Grant {
     tokio::time::timeout(LIMIT, waiter)
         .await
         .expect("granted in time")
@@ -106,7 +106,7 @@ pub async fn busy(process: &Process, mode: Mode) -> bool {
     process.backend.release(ask).await.unwrap();
     match outcome {
         Ok(_) => false,
-        Err(Refusal::Busy) => true,
+        Err(AcquireError::Busy) => true,
         Err(other) => panic!("{other:?}"),
     }
 }

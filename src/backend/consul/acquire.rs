@@ -11,7 +11,7 @@ use super::sight::{Mark, Sight};
 use super::steps::{dismiss, is_about};
 use super::view::{Role, Step, View};
 use crate::backend::slots::Slot;
-use crate::backend::{Ask, Attempt, Refusal, Taken};
+use crate::backend::{AcquireError, Attempt, Grant, LockRequest};
 use crate::clock;
 use crate::core::mode::Mode;
 use crate::error::Error;
@@ -28,7 +28,7 @@ const DELAYED: Duration = Duration::from_millis(200);
 /// An ask on its way, and what it carries from one round to the next.
 struct Asking<'a> {
     consul: &'a Consul,
-    ask: &'a Rc<Ask>,
+    ask: &'a Rc<LockRequest>,
     slot: Slot,
     sight: &'a Rc<Sight>,
     /// The lock, if it need not be read. A transaction that goes by a wrong one is refused, or shows the truth.
@@ -62,7 +62,7 @@ struct Round {
 
 impl Consul {
     /// Takes the lock, waits for it or steals it. Dropped at any point, it leaves nothing that [`Consul::leave`] does not find.
-    pub async fn strive(&self, ask: &Rc<Ask>) -> Result<Taken, Refusal> {
+    pub async fn strive(&self, ask: &Rc<LockRequest>) -> Result<Grant, AcquireError> {
         // Memory does not show what an earlier call for this ask has left.
         let is_new = !self.traces.borrow().contains_key(&trace_key(ask));
         let sight = self.sights.of(&ask.id, &self.link);
@@ -96,7 +96,7 @@ impl Consul {
 
 impl<'a> Asking<'a> {
     /// Looks, and takes one step. `None`: there is another round.
-    async fn round(&mut self) -> Result<Option<Taken>, Refusal> {
+    async fn round(&mut self) -> Result<Option<Grant>, AcquireError> {
         let Self { consul, ask, sight, .. } = *self;
         let (turn, since) = self.turn.take().unzip();
         let trace = consul.trace(ask);
@@ -145,14 +145,14 @@ impl<'a> Asking<'a> {
             }
             Role::Stray { .. } | Role::Premature | Role::Twice { .. } => return self.begin_anew().await,
             Role::Waiter { place } => {
-                ask.waited.set(true);
+                ask.delayed();
                 Some(place)
             }
             // It was granted and stolen before this process heard of either.
-            Role::Nobody if is_stolen && ask.attempt == Attempt::Steal => return Err(Refusal::Busy),
+            Role::Nobody if is_stolen && ask.attempt == Attempt::Steal => return Err(AcquireError::Busy),
             Role::Nobody if is_stolen => return self.begin_anew().await,
             Role::Nobody => {
-                ask.starts_afresh();
+                ask.restarted();
                 None
             }
         };
@@ -165,25 +165,30 @@ impl<'a> Asking<'a> {
         self.step(&round, turn, since).await.map(|()| None)
     }
 
-    async fn begin_anew(&self) -> Result<Option<Taken>, Refusal> {
+    async fn begin_anew(&self) -> Result<Option<Grant>, AcquireError> {
         self.consul.leave(self.ask).await?;
         Ok(None)
     }
 
     /// Of a try, which has nothing at the server.
-    fn give_up(&self) -> Refusal {
+    fn give_up(&self) -> AcquireError {
         self.consul.forget(self.ask);
-        Refusal::Busy
+        AcquireError::Busy
     }
 
-    async fn step(&mut self, round: &Round, turn: Option<SemaphorePermit<'a>>, since: Mark) -> Result<(), Refusal> {
+    async fn step(
+        &mut self,
+        round: &Round,
+        turn: Option<SemaphorePermit<'a>>,
+        since: Mark,
+    ) -> Result<(), AcquireError> {
         let Self { ask, sight, .. } = *self;
         let &Round { ref view, place, .. } = round;
         if let (Some(_), None, Some(room)) = (place, view.before(ask, place), view.room())
             && self.stood_back.replace(room) != Some(room)
         {
             drop(turn);
-            ask.stands_in_line();
+            ask.queued();
             // Not the whole time for each waiter: one after the other might give up before it is over.
             let passed = Duration::from_millis(clock::wall_ms().saturating_sub(room));
             clock::sleep(STAND_BACK.saturating_sub(passed)).await;
@@ -214,7 +219,12 @@ impl<'a> Asking<'a> {
         }
     }
 
-    async fn enter(&mut self, round: &Round, step: &Step, turn: Option<SemaphorePermit<'a>>) -> Result<(), Refusal> {
+    async fn enter(
+        &mut self,
+        round: &Round,
+        step: &Step,
+        turn: Option<SemaphorePermit<'a>>,
+    ) -> Result<(), AcquireError> {
         let Self { consul, ask, .. } = *self;
         let &Round { ref view, place, .. } = round;
         let mut ops = consul
@@ -247,7 +257,7 @@ impl<'a> Asking<'a> {
             }
             consul.leave(ask).await?;
             return if ask.attempt == Attempt::Try {
-                Err(Refusal::Busy)
+                Err(AcquireError::Busy)
             } else {
                 Ok(())
             };
@@ -263,21 +273,22 @@ impl<'a> Asking<'a> {
         Ok(())
     }
 
-    async fn sit_out_delay(&mut self, round: &Round) -> Result<(), Refusal> {
+    async fn sit_out_delay(&mut self, round: &Round) -> Result<(), AcquireError> {
         match self.ask.attempt {
             Attempt::Try => return Err(self.give_up()),
             // The place in line is taken now, not when the delay is over.
             attempt if round.place.is_none() => return self.enqueue(round, attempt == Attempt::Steal).await,
             Attempt::Wait if round.place > Some(0) => self.is_delayed = true,
             _ => {
-                self.ask.waits();
+                self.ask.queued();
+                self.ask.authorized();
                 clock::sleep(DELAYED).await;
             }
         }
         Ok(())
     }
 
-    async fn enqueue(&mut self, round: &Round, first: bool) -> Result<(), Refusal> {
+    async fn enqueue(&mut self, round: &Round, first: bool) -> Result<(), AcquireError> {
         let Self { consul, ask, .. } = *self;
         let mut ops = consul.plan_to_wait(ask, &self.slot, &round.sessions, first);
         // Shows the lock as it is right after that.
@@ -285,7 +296,7 @@ impl<'a> Asking<'a> {
         ops.extend(shows.then(|| Op::Tree(keys::folder(&ask.id))));
         match self.attempt(round, ops).await? {
             Ok(after) => {
-                ask.waited.set(true);
+                ask.delayed();
                 self.is_alone = false;
                 self.known = shows.then_some(after);
                 Ok(())
@@ -294,11 +305,11 @@ impl<'a> Asking<'a> {
         }
     }
 
-    async fn wait(&mut self, round: &Round, key: &str) -> Result<(), Refusal> {
+    async fn wait(&mut self, round: &Round, key: &str) -> Result<(), AcquireError> {
         let Self { consul, ask, .. } = *self;
         let (Round { sessions, view, .. }, place) = (round, round.place.unwrap_or(0));
         // Not with the place itself: readers take one when their steps collide, with nobody to wait for.
-        ask.stands_in_line();
+        ask.queued();
         // Whoever is not reached finds out with the next renewal.
         let alarm = async || drop(consul.link.txn(Lane::Call, &liveness::alarm(view.holders(), &[])).await);
         self.ahead = consul.look_after(view.ahead_of(ask.mode, place), place, &sessions.key);
@@ -307,7 +318,8 @@ impl<'a> Asking<'a> {
             alarm().await;
         }
         let seen = consul.look_out(sessions, key, view.index, self.looks).await?;
-        ask.waits();
+        ask.queued();
+        ask.authorized();
         self.looks += 1;
         let Some(seen) = seen.filter(|_| key == keys::leader(&ask.id)) else {
             return Ok(());
@@ -325,7 +337,7 @@ impl<'a> Asking<'a> {
         Ok(())
     }
 
-    async fn attempt(&mut self, round: &Round, ops: Vec<Op>) -> Result<Result<View, Vec<Objection>>, Refusal> {
+    async fn attempt(&mut self, round: &Round, ops: Vec<Op>) -> Result<Result<View, Vec<Objection>>, AcquireError> {
         let outcome = self
             .consul
             .attempt(self.ask, &round.trace, &round.sessions, ops)
@@ -337,7 +349,7 @@ impl<'a> Asking<'a> {
         Ok(outcome)
     }
 
-    async fn read_again(&mut self, why: Vec<Objection>) -> Result<(), Refusal> {
+    async fn read_again(&mut self, why: Vec<Objection>) -> Result<(), AcquireError> {
         self.consul.read_again(&mut self.in_vain, &why).await?;
         self.refused = why;
         Ok(())

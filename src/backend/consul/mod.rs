@@ -51,9 +51,9 @@ mod sight;
 mod steps;
 mod view;
 
-use super::{Ask, Attempt, Backend, Context, Owner, Refusal, Released, Snapshot, Snapshots, Taken};
+use super::{AcquireError, Attempt, Backend, Context, Grant, LockRequest, Owner, Released, Snapshot, Snapshots};
 use crate::clock;
-use crate::core::lease::Terms;
+use crate::core::lease::LeaseConfig;
 use crate::error::{Error, Result};
 use crate::url::Server;
 use async_trait::async_trait;
@@ -100,40 +100,41 @@ impl Consul {
 
 #[async_trait(?Send)]
 impl Backend for Consul {
-    fn terms(&self) -> Terms {
+    fn terms(&self) -> LeaseConfig {
         let ttl = self.options.ttl;
         let renew_every = ttl / 2;
-        Terms { ttl, renew_every }
+        LeaseConfig { ttl, renew_every }
     }
 
-    async fn check(&self) -> Result<()> {
+    fn answered_recently(&self) -> bool {
         let is_fresh = |at| clock::now().since(at) < FRESH;
-        if self.link.answered.get().is_some_and(is_fresh) && self.lively_sessions().is_some() {
-            return Ok(());
-        }
+        self.link.answered.get().is_some_and(is_fresh) && self.lively_sessions().is_some()
+    }
+
+    async fn ping(&self) -> Result<()> {
         self.greet().await
     }
 
-    async fn acquire(&self, ask: Rc<Ask>) -> Result<Taken, Refusal> {
+    async fn acquire(&self, ask: Rc<LockRequest>) -> Result<Grant, AcquireError> {
         match ask.attempt {
             Attempt::Wait | Attempt::Steal => self.strive(&ask).await,
             Attempt::Try => {
                 let _turn = self.link.tries.acquire().await;
                 let answer = tokio::time::timeout(self.link.patience, self.strive(&ask)).await;
                 // Nobody withdraws a try that was refused.
-                if answer == Ok(Err(Refusal::Busy)) {
+                if answer == Ok(Err(AcquireError::Busy)) {
                     self.slots.leave(&ask.owner);
                 }
-                answer.unwrap_or_else(|_| Err(Refusal::Away(self.no_answer())))
+                answer.unwrap_or_else(|_| Err(AcquireError::Unavailable(self.no_answer())))
             }
         }
     }
 
-    async fn release(&self, ask: Rc<Ask>) -> Result<Released> {
+    async fn release(&self, ask: Rc<LockRequest>) -> Result<Released> {
         self.leave(&ask).await.inspect(|_| self.slots.leave(&ask.owner))
     }
 
-    async fn renew(&self, asks: Vec<Rc<Ask>>) -> Result<Vec<Owner>> {
+    async fn renew(&self, asks: Vec<Rc<LockRequest>>) -> Result<Vec<Owner>> {
         let gone = self.renew_all(&asks).await;
         self.watch();
         gone

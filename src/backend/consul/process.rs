@@ -7,7 +7,7 @@ use super::session::{self, Sessions};
 use super::sight::Sights;
 use super::view::View;
 use crate::backend::slots::{Slot, Slots};
-use crate::backend::{Ask, Background, Context, Owner, SingleFlight, Stage};
+use crate::backend::{Background, Context, LockRequest, Owner, SingleFlight, Stage};
 use crate::clock;
 use crate::core::time::Moment;
 use crate::error::{Error, Kind, Result};
@@ -32,7 +32,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// A lock, and who asks for it.
 type TraceKey = (Arc<str>, Owner);
 
-pub fn trace_key(ask: &Ask) -> TraceKey {
+pub fn trace_key(ask: &LockRequest) -> TraceKey {
     (ask.id.clone(), ask.owner.clone())
 }
 
@@ -126,7 +126,7 @@ pub enum Write {
 /// A hold that the server has confirmed.
 #[derive(Debug, Clone)]
 pub struct Hold {
-    pub ask: Rc<Ask>,
+    pub ask: Rc<LockRequest>,
     pub slot: Slot,
     /// That of the leader key, or of the reader's key: the fencing token.
     pub index: u64,
@@ -188,12 +188,12 @@ impl Consul {
         let may_hold = !self.traces.borrow().is_empty();
         for trace in self.traces.borrow().values() {
             // Whoever has not been told of the grant asks again.
-            let Some(hold) = trace.hold.take().filter(|hold| hold.ask.stage.get() == Stage::Held) else {
+            let Some(hold) = trace.hold.take().filter(|hold| hold.ask.stage() == Stage::Held) else {
                 continue;
             };
             if trace.leaving.get() {
                 // Its release finds nothing, and must not take that for its own work.
-                hold.ask.lease.end();
+                hold.ask.ended();
             }
             self.lose(&hold.ask, why);
         }
@@ -213,7 +213,7 @@ impl Consul {
         traces.values().filter_map(|trace| trace.hold()).collect()
     }
 
-    pub fn lose(&self, ask: &Ask, why: &str) {
+    pub fn lose(&self, ask: &LockRequest, why: &str) {
         let why = format!("{why} (Consul at {})", self.link.peer.name);
         self.context.lose(ask, &why, None);
     }
@@ -235,7 +235,7 @@ impl Consul {
         Ok(())
     }
 
-    pub fn trace(&self, ask: &Ask) -> Rc<Trace> {
+    pub fn trace(&self, ask: &LockRequest) -> Rc<Trace> {
         self.traces.borrow_mut().entry(trace_key(ask)).or_default().clone()
     }
 
@@ -245,7 +245,7 @@ impl Consul {
     }
 
     /// Nothing of this ask is at the server.
-    pub fn forget(&self, ask: &Ask) {
+    pub fn forget(&self, ask: &LockRequest) {
         self.traces.borrow_mut().remove(&trace_key(ask));
     }
 

@@ -10,7 +10,7 @@ use super::process::{Consul, Trace, Write, traces_of};
 use super::session::{self, Sessions};
 use super::view::{Leader, Role, View};
 use crate::backend::slots::Slot;
-use crate::backend::{Ask, Released, Stage};
+use crate::backend::{LockRequest, Released, Stage};
 use crate::clock;
 use crate::error::Result;
 use std::rc::Rc;
@@ -21,7 +21,7 @@ const OUTRUN: u32 = 3;
 
 impl Consul {
     /// Undoes whatever the ask has left at the server.
-    pub async fn leave(&self, ask: &Ask) -> Result<Released> {
+    pub async fn leave(&self, ask: &LockRequest) -> Result<Released> {
         let trace = self.trace(ask);
         trace.leaving.set(true);
         let Some((sessions, slot)) = self.present_sessions().zip(self.slots.of(&ask.owner)) else {
@@ -57,8 +57,8 @@ impl Consul {
             let is_outrun = in_vain >= OUTRUN;
             let (mut ops, is_open) = self.way_out(ask, &slot, &view, &sessions, is_freed, is_outrun).await?;
             if is_stolen {
-                if ask.stage.get() == Stage::Held {
-                    ask.lease.end();
+                if ask.stage() == Stage::Held {
+                    ask.ended();
                 }
                 ops.push(Op::Delete(keys::stolen(&ask.id, &ask.owner.0)));
             }
@@ -101,7 +101,7 @@ impl Consul {
     }
 
     /// One of several readers of this process just goes, without a look at the lock: another one closes behind them, and waits for that.
-    async fn leave_to_others(&self, ask: &Ask, slot: &Slot, trace: &Rc<Trace>) -> Result<bool> {
+    async fn leave_to_others(&self, ask: &LockRequest, slot: &Slot, trace: &Rc<Trace>) -> Result<bool> {
         let Some((index, Some(group))) = trace.hold().map(|hold| (hold.index, hold.group)) else {
             return Ok(false);
         };
@@ -117,7 +117,7 @@ impl Consul {
     }
 
     /// The `most` latest other readers of this lock in this process: of those that stay, or of those that are on their way out.
-    fn other_readers(&self, ask: &Ask, are_leaving: bool, most: usize) -> Vec<Rc<Trace>> {
+    fn other_readers(&self, ask: &LockRequest, are_leaving: bool, most: usize) -> Vec<Rc<Trace>> {
         let traces = self.traces.borrow();
         let reads = |trace: &Trace| trace.hold.borrow().as_ref().is_some_and(|hold| hold.group.is_some());
         let others = traces
@@ -131,7 +131,7 @@ impl Consul {
     /// although nobody is in, or by a session of this process although only others are.
     async fn way_out(
         &self,
-        ask: &Ask,
+        ask: &LockRequest,
         slot: &Slot,
         view: &View,
         sessions: &Sessions,
@@ -195,7 +195,7 @@ impl Consul {
     async fn leave_to(
         &self,
         heir: &Entry,
-        ask: &Ask,
+        ask: &LockRequest,
         view: &View,
         group: String,
         sessions: &Sessions,
@@ -236,7 +236,7 @@ impl Consul {
     }
 
     /// Moves the leader key to the first in line, or unlocks it.
-    async fn pass_on(&self, ask: &Ask, view: &View, is_outrun: bool) -> Vec<Op> {
+    async fn pass_on(&self, ask: &LockRequest, view: &View, is_outrun: bool) -> Vec<Op> {
         let next = view.queue.first().filter(|_| !is_outrun);
         let unbroken = match next {
             Some(_) => legacy::unbroken(&self.link, &ask.id, view).await,

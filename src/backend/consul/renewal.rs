@@ -12,7 +12,7 @@ use super::legacy;
 use super::process::{Consul, Hold, trace_key};
 use super::session::{self, Sessions};
 use super::view::View;
-use crate::backend::{Ask, Owner, Stage};
+use crate::backend::{LockRequest, Owner, Stage};
 use crate::clock;
 use crate::core::time::Moment;
 use crate::error::{Kind, Result};
@@ -148,7 +148,7 @@ impl Consul {
 
     /// Proves those of these holds that the server still has, and gives the owners of the others. Holds that are granted meanwhile come along:
     /// they count from the renewal before, and have no time to wait for the next.
-    pub async fn renew_all(&self, asks: &[Rc<Ask>]) -> Result<Vec<Owner>> {
+    pub async fn renew_all(&self, asks: &[Rc<LockRequest>]) -> Result<Vec<Owner>> {
         let (asked, begun): (HashSet<&Owner>, _) = (asks.iter().map(|ask| &ask.owner).collect(), clock::now());
         let is_due = |hold: &Hold| asked.contains(&hold.ask.owner) || hold.since >= begun;
         self.look_at_holds(is_due).await?;
@@ -157,7 +157,7 @@ impl Consul {
         }
         // Each loss was told at once; but nobody may believe in what is not held here.
         let there: HashSet<Owner> = self.holds().iter().map(|hold| hold.ask.owner.clone()).collect();
-        let is_gone = |ask: &&Rc<Ask>| ask.stage.get() == Stage::Held && !there.contains(&ask.owner);
+        let is_gone = |ask: &&Rc<LockRequest>| ask.stage() == Stage::Held && !there.contains(&ask.owner);
         Ok(asks.iter().filter(is_gone).map(|ask| ask.owner.clone()).collect())
     }
 
@@ -243,10 +243,10 @@ impl Consul {
                     *date = asked.max(*date);
                 }
                 match self.leased_at(known.insert(hold), sessions) {
-                    Some(sent) => present.ask.prove(sent),
+                    Some(sent) => present.ask.confirmed(sent),
                     None => is_whole = false,
                 }
-            } else if present.ask.stage.get() == Stage::Held {
+            } else if present.ask.stage() == Stage::Held {
                 self.lose(&present.ask, "its keys were taken or deleted");
             }
         }

@@ -20,7 +20,7 @@
 use super::http::txn::{self, Op, Outcome};
 use super::http::{Fault, Lane, Link};
 use super::keys::{self, Record};
-use crate::backend::{Ask, Identity, Info};
+use crate::backend::{Identity, Info, LockRequest};
 use crate::clock;
 use crate::core::mode::Mode;
 use crate::core::time::Moment;
@@ -109,7 +109,7 @@ impl Sessions {
     }
 
     /// What the server is told of an ask of this process.
-    pub fn record(&self, ask: &Ask, identity: &Identity) -> Record {
+    pub fn record(&self, ask: &LockRequest, identity: &Identity) -> Record {
         let session = match ask.mode {
             Mode::Exclusive => &self.leads,
             Mode::Shared => {

@@ -8,9 +8,9 @@ use super::liveness;
 use super::process::{Consul, Hold, Trace, Write};
 use super::session::{self, Sessions};
 use super::view::View;
-use crate::backend::background::Lasting;
 use crate::backend::slots::Slot;
-use crate::backend::{Ask, Refusal, Taken};
+use crate::backend::task::background::Detached;
+use crate::backend::{AcquireError, Grant, LockRequest};
 use crate::core::mode::Mode;
 use crate::error::Error;
 use std::rc::Rc;
@@ -21,7 +21,7 @@ impl Consul {
     /// session that lives as long as that of any of them.
     pub async fn plan_to_enter(
         &self,
-        ask: &Ask,
+        ask: &LockRequest,
         slot: &Slot,
         view: &View,
         place: Option<usize>,
@@ -62,7 +62,7 @@ impl Consul {
     }
 
     /// Takes a place in line: the last, or the `first`.
-    pub fn plan_to_wait(&self, ask: &Ask, slot: &Slot, sessions: &Sessions, first: bool) -> Vec<Op> {
+    pub fn plan_to_wait(&self, ask: &LockRequest, slot: &Slot, sessions: &Sessions, first: bool) -> Vec<Op> {
         let place = keys::place(&ask.id, slot);
         let record = Record {
             first,
@@ -77,11 +77,11 @@ impl Consul {
     /// Writes what should make something, and gives the lock as it is then, as far as it was written or read; or why it is to be read again.
     pub async fn attempt(
         &self,
-        ask: &Ask,
+        ask: &LockRequest,
         trace: &Rc<Trace>,
         sessions: &Rc<Sessions>,
         ops: Vec<Op>,
-    ) -> Result<Result<View, Vec<Objection>>, Refusal> {
+    ) -> Result<Result<View, Vec<Objection>>, AcquireError> {
         let why = match self.write(trace, ops, Write::Take).await.map_err(Error::from)? {
             Outcome::Done(pairs) => return Ok(Ok(View::new(&ask.id, &pairs))),
             Outcome::Refused(why) => why,
@@ -106,7 +106,7 @@ impl Consul {
         key: &str,
         index: u64,
         looks: u32,
-    ) -> Result<Option<Rc<Vec<Pair>>>, Refusal> {
+    ) -> Result<Option<Rc<Vec<Pair>>>, AcquireError> {
         let upset = self.upset.notified();
         if sessions.ended.get() {
             return Ok(None);
@@ -125,11 +125,11 @@ impl Consul {
         trace: &Rc<Trace>,
         hold: &Hold,
         sessions: &Rc<Sessions>,
-    ) -> Result<Option<Taken>, Refusal> {
+    ) -> Result<Option<Grant>, AcquireError> {
         let mut leased_at = self.fresh_since(hold, sessions);
         if leased_at.is_none() {
             // Begins when this is over, or given up.
-            let _afterwards = Lasting::new(self.renew_for_the_next(sessions, hold));
+            let _afterwards = Detached::new(self.renew_for_the_next(sessions, hold));
             self.renew_holds(sessions, Lane::Call, || vec![hold.clone()]).await?;
             let present = trace.hold().filter(|present| present.index == hold.index);
             leased_at = present.and_then(|present| self.leased_at(&present, sessions));
@@ -139,7 +139,7 @@ impl Consul {
             return Ok(None);
         };
         self.watch_soon();
-        Ok(Some(Taken {
+        Ok(Some(Grant {
             token: Some(hold.index),
             leased_at,
         }))
@@ -151,7 +151,7 @@ pub fn is_about(why: &[Objection], what: &str) -> bool {
 }
 
 /// What a thief does to the others, in the same transaction, so that they hear of it whatever becomes of the thief.
-pub fn dismiss(ask: &Ask, view: &View, refused: &[Objection], ops: &mut Vec<Op>) {
+pub fn dismiss(ask: &LockRequest, view: &View, refused: &[Objection], ops: &mut Vec<Op>) {
     ops.push(Op::DeleteTree(keys::readers(&ask.id)));
     ops.extend(liveness::alarm(view.holders(), refused));
     let notes = liveness::notes(&ask.id, view.holders(), refused);

@@ -4,7 +4,7 @@ use super::entries::{Entries, Entry};
 use super::http::txn::{self, Op, Pair};
 use super::keys::{self, Occupant, Record};
 use crate::backend::slots::Slot;
-use crate::backend::{Ask, Attempt, Info, Owner, Snapshot};
+use crate::backend::{Attempt, Info, LockRequest, Owner, Snapshot};
 use crate::core::mode::Mode;
 use std::collections::BTreeMap;
 
@@ -176,7 +176,7 @@ impl View {
     }
 
     /// The step of an ask at `place` in the queue, or without one.
-    pub fn step(&self, ask: &Ask, place: Option<usize>) -> Step {
+    pub fn step(&self, ask: &LockRequest, place: Option<usize>) -> Step {
         match (place, self.before(ask, place)) {
             _ if ask.attempt == Attempt::Steal => return Step::Take,
             (None, Some(_)) => return Step::Enqueue,
@@ -202,7 +202,7 @@ impl View {
 
     /// The nearest waiter that an ask at `place`, or a newcomer, has to let go first. Readers do not wait for each other, but for one with a longer
     /// time to live: it may have to move the leader key, for which that must stand still.
-    pub fn before(&self, ask: &Ask, place: Option<usize>) -> Option<&Entry> {
+    pub fn before(&self, ask: &LockRequest, place: Option<usize>) -> Option<&Entry> {
         let end = place.unwrap_or(self.queue.len());
         let before = match ask.mode {
             Mode::Exclusive => end.checked_sub(1),

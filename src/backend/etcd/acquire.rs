@@ -19,7 +19,7 @@ use super::store::{Etcd, Session};
 use super::turns::Urgency;
 use super::view::{Contender, Next, View};
 use super::watch::MENDING;
-use crate::backend::{Ask, Attempt, Refusal, Taken};
+use crate::backend::{AcquireError, Attempt, Grant, LockRequest};
 use crate::clock;
 use crate::core::mode::Mode;
 use etcd_client::{Compare, CompareOp, DeleteOptions, ResponseHeader, Txn, TxnOp};
@@ -47,16 +47,16 @@ struct Asking<'a> {
 }
 
 /// The ask has the lock, or there is something new to see.
-type Step = ControlFlow<Taken, View>;
+type Step = ControlFlow<Grant, View>;
 
 impl Etcd {
-    pub async fn take_lock(&self, ask: &Rc<Ask>) -> Result<Taken, Refusal> {
+    pub async fn take_lock(&self, ask: &Rc<LockRequest>) -> Result<Grant, AcquireError> {
         let (keys, value) = (Keys::new(&ask.id), value_of(ask, &self.context.identity));
         let slot = self.slots.take(ask);
         let who = Contender { ask, keys, slot, value };
         loop {
             let session = self.session(&who.keys).await?;
-            ask.starts_afresh();
+            ask.restarted();
             let asking = Asking {
                 etcd: self,
                 who: &who,
@@ -75,7 +75,7 @@ impl Etcd {
             };
             match answer {
                 Ok(Some(taken)) => return Ok(taken),
-                Ok(None) => return Err(Refusal::Busy),
+                Ok(None) => return Err(AcquireError::Busy),
                 // A lease ended that the message carried.
                 Err(Fault::LeaseGone) => drop(self.renew_session(&session, &who.keys.main).await?),
                 Err(fault) => return Err(fault.into()),
@@ -85,8 +85,8 @@ impl Etcd {
 }
 
 impl Asking<'_> {
-    /// `None`: see [`Refusal::Busy`].
-    async fn run(mut self) -> Result<Option<Taken>, Fault> {
+    /// `None`: see [`AcquireError::Busy`].
+    async fn run(mut self) -> Result<Option<Grant>, Fault> {
         let mut view = View::default();
         loop {
             let step = match self.who.next(&view) {
@@ -103,7 +103,8 @@ impl Asking<'_> {
                 }
                 Next::Await(obstacle) => {
                     (self.has_waited, self.urgency) = (true, Urgency::InLine);
-                    self.who.ask.waits();
+                    self.who.ask.queued();
+                    self.who.ask.authorized();
                     self.etcd.contention.see(&self.who.ask.id, obstacle);
                     let key = obstacle.key.clone();
                     Step::Continue(self.change(&key, view).await?)
@@ -239,7 +240,7 @@ impl Asking<'_> {
         }
         let is_contended = self.has_waited || who.ask.attempt == Attempt::Steal;
         etcd.granted(who, since, lease, is_contended);
-        Ok(Step::Break(Taken {
+        Ok(Step::Break(Grant {
             token: Some(since.unsigned_abs()),
             leased_at,
         }))

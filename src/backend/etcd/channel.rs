@@ -1,7 +1,7 @@
 //! How a connection to one address is made: TCP without delay, TLS, HTTP/2. And what a server is that is not etcd.
 
-use crate::backend::dial::{Host, Stream};
-use crate::backend::tls;
+use crate::backend::net::dial::{Host, Stream};
+use crate::backend::net::tls;
 use crate::error::{Error, Kind, Result};
 use crate::options::{RemoteOptions, Tls};
 use crate::url::Address;
@@ -79,7 +79,7 @@ fn connector(address: &Address, options: &RemoteOptions, reached: Reached) -> Re
     let secure = match options.tls {
         Tls::Off => None,
         Tls::Verify | Tls::Insecure | Tls::Chain | Tls::Prefer => {
-            let files = tls::Lasting::new(options);
+            let files = tls::ReloadingConfig::new(options);
             let mut config = files.config()?;
             config.alpn_protocols = vec![b"h2".to_vec()];
             let name = tls::server_name(&address.host)?;
@@ -97,7 +97,7 @@ fn connector(address: &Address, options: &RemoteOptions, reached: Reached) -> Re
 struct Connector {
     address: Address,
     reached: Reached,
-    secure: Option<(Arc<tls::Lasting>, TlsConnector, ServerName<'static>)>,
+    secure: Option<(Arc<tls::ReloadingConfig>, TlsConnector, ServerName<'static>)>,
 }
 
 impl Connector {

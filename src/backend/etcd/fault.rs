@@ -1,10 +1,11 @@
 //! What etcd and the connection to it say when something fails, sorted by what may be done about it.
 //!
 //! Three questions have three answers: whether another address, connection or token is worth a try ([`Fault::Unusable`],
-//! [`Fault::OldToken`], answered in the module `link`); whether an acquire may wait on (the conversion to [`Refusal`]); and whether
+//! [`Fault::OldToken`], answered in the module `link`); whether an acquire may wait on (the conversion to [`AcquireError`]); and whether
 //! clearing away may stop, to which no fault says yes.
 
-use crate::backend::{Refusal, tls};
+use crate::backend::AcquireError;
+use crate::backend::net::tls;
 use crate::error::{Error, Kind, chain, root};
 use crate::options::Credentials;
 use std::error::Error as StdError;
@@ -47,12 +48,14 @@ impl From<Fault> for Error {
     }
 }
 
-impl From<Fault> for Refusal {
+impl From<Fault> for AcquireError {
     fn from(fault: Fault) -> Self {
         match fault {
             // A certificate that nobody trusts is not waited for.
-            Fault::Unusable(error) | Fault::OldToken(error) if error.kind != Kind::Tls => Refusal::Away(error),
-            other => Refusal::Failed(other.into()),
+            Fault::Unusable(error) | Fault::OldToken(error) if error.kind != Kind::Tls => {
+                AcquireError::Unavailable(error)
+            }
+            other => AcquireError::Fatal(other.into()),
         }
     }
 }

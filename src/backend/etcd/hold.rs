@@ -13,7 +13,7 @@ use super::store::{Etcd, Hold};
 use super::view::Contender;
 use super::watch::{MENDING, Watcher};
 use crate::backend::slots::Slot;
-use crate::backend::{Ask, Identity, Owner};
+use crate::backend::{Identity, LockRequest, Owner};
 use crate::clock;
 use crate::core::mode::Mode;
 use etcd_client::{KeyValue, Txn, TxnOp};
@@ -55,7 +55,7 @@ impl Etcd {
     pub fn lose(&self, hold: &Hold, why: &str) {
         if hold.is_leaving {
             // Its release finds nothing, and must not take that for its own work.
-            hold.ask.lease.end();
+            hold.ask.ended();
         }
         let why = format!("{why} (etcd at {})", self.link.peer());
         self.context.lose(&hold.ask, &why, None);
@@ -68,7 +68,7 @@ impl Etcd {
 }
 
 /// Whether the lock's main key, and the reader's own, are as `ask` needs them for its hold.
-pub fn stands(ask: &Ask, identity: &Identity, main: Option<&KeyValue>, reader: Option<&KeyValue>) -> bool {
+pub fn stands(ask: &LockRequest, identity: &Identity, main: Option<&KeyValue>, reader: Option<&KeyValue>) -> bool {
     main.is_some_and(|main| match ask.mode {
         Mode::Exclusive => main.value() == value_of(ask, identity),
         Mode::Shared => main.value() == SHARED && reader.is_some(),
@@ -76,7 +76,7 @@ pub fn stands(ask: &Ask, identity: &Identity, main: Option<&KeyValue>, reader: O
 }
 
 /// Runs as long as the hold. Keeps no backend alive while it only waits.
-async fn watch_over(etcd: Weak<Etcd>, ask: Rc<Ask>, slot: Slot, is_contended: bool) {
+async fn watch_over(etcd: Weak<Etcd>, ask: Rc<LockRequest>, slot: Slot, is_contended: bool) {
     let keys = Keys::new(&ask.id);
     let watching = Watching { etcd, ask, keys, slot };
     // In a busy queue most holds are over before a watch of them would pay; one look finds the next waiter.
@@ -98,7 +98,7 @@ type Watched<T> = Result<T, Option<Fault>>;
 
 struct Watching {
     etcd: Weak<Etcd>,
-    ask: Rc<Ask>,
+    ask: Rc<LockRequest>,
     keys: Keys,
     slot: Slot,
 }

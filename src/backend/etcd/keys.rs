@@ -15,7 +15,7 @@
 //! The values say who waits or holds, as JSON, for whoever asks.
 
 use crate::backend::slots::Slot;
-use crate::backend::{Ask, Attempt, Identity, Info, Owner};
+use crate::backend::{Attempt, Identity, Info, LockRequest, Owner};
 use crate::core::mode::Mode;
 use etcd_client::{Compare, CompareOp, GetOptions, KeyValue, SortOrder, SortTarget, TxnOp};
 use serde::{Deserialize, Serialize};
@@ -222,7 +222,7 @@ struct Note {
 }
 
 /// The value of `ask`'s keys.
-pub fn value_of(ask: &Ask, identity: &Identity) -> Vec<u8> {
+pub fn value_of(ask: &LockRequest, identity: &Identity) -> Vec<u8> {
     let note = Note {
         owner: ask.owner.0.to_string(),
         steals: ask.attempt == Attempt::Steal,

@@ -7,7 +7,7 @@
 use super::channel::Reached;
 use super::fault::{self, Fault};
 use super::login::{Connection, log_in};
-use crate::backend::dial::Host;
+use crate::backend::net::dial::Host;
 use crate::backend::{Context, Event, SingleFlight};
 use crate::clock;
 use crate::error::Kind;

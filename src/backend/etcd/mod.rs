@@ -47,9 +47,11 @@ mod turns;
 mod view;
 mod watch;
 
-use crate::backend::{Ask, Attempt, Backend, Context, Owner, Refusal, Released, Snapshot, Snapshots, Taken};
+use crate::backend::{
+    AcquireError, Attempt, Backend, Context, Grant, LockRequest, Owner, Released, Snapshot, Snapshots,
+};
 use crate::clock;
-use crate::core::lease::Terms;
+use crate::core::lease::LeaseConfig;
 use crate::error::{Error, Kind, Result};
 use crate::url::Server;
 use async_trait::async_trait;
@@ -103,37 +105,38 @@ async fn name_stranger(error: Error, server: &Server, deadline: Instant) -> Erro
 
 #[async_trait(?Send)]
 impl Backend for Etcd {
-    fn terms(&self) -> Terms {
-        Terms {
+    fn terms(&self) -> LeaseConfig {
+        LeaseConfig {
             ttl: self.ttl,
             renew_every: self.ttl / 3,
         }
     }
 
-    async fn check(&self) -> Result<()> {
-        match self.answered.get() {
-            Some(at) if clock::now().since(at) < RECENTLY => Ok(()),
-            _ => Ok(self.probe().await?),
-        }
+    fn answered_recently(&self) -> bool {
+        self.answered.get().is_some_and(|at| clock::now().since(at) < RECENTLY)
     }
 
-    async fn acquire(&self, ask: Rc<Ask>) -> Result<Taken, Refusal> {
+    async fn ping(&self) -> Result<()> {
+        Ok(self.probe().await?)
+    }
+
+    async fn acquire(&self, ask: Rc<LockRequest>) -> Result<Grant, AcquireError> {
         let answer = self.take_lock(&ask).await;
         // Nobody withdraws a try that was refused: what it has on its way must lose its effect here.
-        if answer == Err(Refusal::Busy) && ask.attempt == Attempt::Try && !self.is_settled(&ask.owner) {
-            // Never `Away`: asked again, it could get a hold that this message ends when it arrives late.
+        if answer == Err(AcquireError::Busy) && ask.attempt == Attempt::Try && !self.is_settled(&ask.owner) {
+            // Never `Unavailable`: asked again, it could get a hold that this message ends when it arrives late.
             self.give_back(&ask)
                 .await
-                .map_err(|fault| Refusal::Failed(fault.into()))?;
+                .map_err(|fault| AcquireError::Fatal(fault.into()))?;
         }
         answer
     }
 
-    async fn release(&self, ask: Rc<Ask>) -> Result<Released> {
+    async fn release(&self, ask: Rc<LockRequest>) -> Result<Released> {
         Ok(self.give_back(&ask).await?)
     }
 
-    async fn renew(&self, asks: Vec<Rc<Ask>>) -> Result<Vec<Owner>> {
+    async fn renew(&self, asks: Vec<Rc<LockRequest>>) -> Result<Vec<Owner>> {
         self.renew_all(asks).await
     }
 

@@ -8,7 +8,7 @@ use super::legacy;
 use super::store::{Etcd, NewLease};
 use super::turns::Urgency;
 use crate::backend::slots::Slot;
-use crate::backend::{Ask, Attempt, Released};
+use crate::backend::{Attempt, LockRequest, Released};
 use crate::clock;
 use crate::core::mode::Mode;
 use crate::error::Error;
@@ -47,7 +47,7 @@ impl Heir {
 impl Etcd {
     /// Idempotent: what an ask left is recognised by its owner. A repeated message that finds nothing any more means
     /// success, if nothing else has taken the hold away.
-    pub async fn give_back(&self, ask: &Ask) -> Result<Released, Fault> {
+    pub async fn give_back(&self, ask: &LockRequest) -> Result<Released, Fault> {
         let last = self.messages.borrow().get(&ask.owner).cloned();
         let Some((last, slot)) = last.zip(self.slots.to_release(&ask.owner)) else {
             // No message of it can have had an effect.
@@ -152,14 +152,14 @@ impl Etcd {
         if !has_left
             && repeated
             && let Some(revision) = revision
-            && ask.lease.is_believed(clock::now())
+            && ask.lease.is_valid(clock::now())
         {
             // An earlier message has freed the lock, unless the hold was stolen before that, or the server has gone back and has no history of it.
             has_left = latest > revision && !self.was_taken_away(ask, &slot, &value, revision).await?;
             // The session may have ended while the history was read.
-            has_left &= ask.lease.is_believed(clock::now());
+            has_left &= ask.lease.is_valid(clock::now());
             if !has_left {
-                ask.lease.end();
+                ask.ended();
             }
         }
         if held.is_some() {
@@ -177,7 +177,7 @@ impl Etcd {
 
     /// Whether the hold that this ask had at `revision`, and has no more, was ended by a thief or went with the server's data. The server's history
     /// tells; an error if it does not go back so far any more.
-    async fn was_taken_away(&self, ask: &Ask, slot: &Slot, value: &[u8], revision: i64) -> Result<bool, Fault> {
+    async fn was_taken_away(&self, ask: &LockRequest, slot: &Slot, value: &[u8], revision: i64) -> Result<bool, Fault> {
         let keys = Keys::new(&ask.id);
         let own = match ask.mode {
             Mode::Exclusive => keys.main.clone(),
@@ -222,7 +222,7 @@ impl Etcd {
 
 /// What an ask that leaves may have at the server.
 struct Leaving<'a> {
-    ask: &'a Ask,
+    ask: &'a LockRequest,
     slot: &'a Slot,
     keys: Keys,
     /// The conditions under which the main key goes with it: it is the holder, or the last reader.
@@ -230,7 +230,7 @@ struct Leaving<'a> {
 }
 
 impl<'a> Leaving<'a> {
-    fn of(ask: &'a Ask, slot: &'a Slot, value: &[u8], is_crowded: bool) -> Self {
+    fn of(ask: &'a LockRequest, slot: &'a Slot, value: &[u8], is_crowded: bool) -> Self {
         let keys = Keys::new(&ask.id);
         let held = match ask.mode {
             Mode::Exclusive => vec![keys.main_is(value)],

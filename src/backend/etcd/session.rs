@@ -10,7 +10,7 @@ use super::keys::Keys;
 use super::lease::{self, Purpose, Renewal, keep_alive};
 use super::link::Link;
 use super::store::{Etcd, Session, get, probe, read};
-use crate::backend::{Ask, Owner, Stage};
+use crate::backend::{LockRequest, Owner, Stage};
 use crate::clock;
 use crate::core::mode::Mode;
 use crate::error::Result;
@@ -101,12 +101,12 @@ impl Etcd {
 
     /// Renews the leases of the session and of all holds, and moves on the holds whose leases were proven to be renewed and
     /// whose keys are there. Gives the owners of those that the server no longer has.
-    pub async fn renew_all(&self, asks: Vec<Rc<Ask>>) -> Result<Vec<Owner>> {
-        if asks.iter().any(|ask| ask.stage.get() == Stage::Waiting) {
+    pub async fn renew_all(&self, asks: Vec<Rc<LockRequest>>) -> Result<Vec<Owner>> {
+        if asks.iter().any(|ask| ask.stage() == Stage::Waiting) {
             self.test_watches();
         }
         // As it is now: what is granted or given back while the server is asked is judged the next time.
-        let held = asks.into_iter().filter(|ask| ask.stage.get() == Stage::Held);
+        let held = asks.into_iter().filter(|ask| ask.stage() == Stage::Held);
         let (mut held, unknown): (Vec<_>, Vec<_>) = held.partition(|ask| self.holds.borrow().contains_key(&ask.owner));
         let mut gone = unknown.iter().map(|ask| ask.owner.clone()).collect();
         let link = self.renewing().await.inspect_err(|_| self.test_watches())?;
@@ -150,9 +150,9 @@ impl Etcd {
         &self,
         link: &Link,
         session: &Session,
-        held: Vec<Rc<Ask>>,
+        held: Vec<Rc<LockRequest>>,
         gone: &mut Vec<Owner>,
-    ) -> Result<Option<Vec<Rc<Ask>>>, Fault> {
+    ) -> Result<Option<Vec<Rc<LockRequest>>>, Fault> {
         self.probe_if_overdue(link, session).await?;
         let renewals = self.keep_all_alive(link, session.lease, &held).await;
         let own = match renewals.get(&session.lease).cloned().ok_or_else(|| self.closed())? {
@@ -213,12 +213,12 @@ impl Etcd {
     /// that stand, but whose lock's lease is not proven.
     fn prove(
         &self,
-        read: Vec<Rc<Ask>>,
+        read: Vec<Rc<LockRequest>>,
         own: Renewal,
         renewals: &Renewals,
         response: &TxnResponse,
         gone: &mut Vec<Owner>,
-    ) -> Vec<Rc<Ask>> {
+    ) -> Vec<Rc<LockRequest>> {
         let answers = response.op_responses();
         let mut index = 0;
         let mut unproven = Vec::new();
@@ -241,7 +241,9 @@ impl Etcd {
             };
             hold.revision = response.header().map_or(hold.revision, ResponseHeader::revision);
             match renewal {
-                Some(Ok(renewal)) if renewal.is_proven_by(response.header()) => ask.prove(own.sent.min(renewal.sent)),
+                Some(Ok(renewal)) if renewal.is_proven_by(response.header()) => {
+                    ask.confirmed(own.sent.min(renewal.sent))
+                }
                 Some(Err(_)) => {}
                 Some(Ok(_)) | None => {
                     hold.lease = lease;
@@ -253,8 +255,8 @@ impl Etcd {
     }
 
     /// Keeps the session's lease and those of the locks of these holds alive, many at a time.
-    async fn keep_all_alive(&self, link: &Link, own: i64, held: &[Rc<Ask>]) -> Renewals {
-        let lease_of = |ask: &Rc<Ask>| self.holds.borrow().get(&ask.owner).map(|hold| hold.lease);
+    async fn keep_all_alive(&self, link: &Link, own: i64, held: &[Rc<LockRequest>]) -> Renewals {
+        let lease_of = |ask: &Rc<LockRequest>| self.holds.borrow().get(&ask.owner).map(|hold| hold.lease);
         let leases: HashSet<_> = held.iter().filter_map(lease_of).chain([own]).collect();
         let renew = |lease| async move { (lease, keep_alive(link, lease).await) };
         stream::iter(leases)
@@ -301,7 +303,7 @@ impl Etcd {
     }
 
     /// Reads the keys of these holds or, without holds, the key `any`, which shows no more than the term.
-    async fn read_keys(&self, link: &Link, any: &str, some: &[Rc<Ask>]) -> Result<TxnResponse, Fault> {
+    async fn read_keys(&self, link: &Link, any: &str, some: &[Rc<LockRequest>]) -> Result<TxnResponse, Fault> {
         let mut reads = Vec::with_capacity(some.len() * 2);
         for ask in some {
             let keys = Keys::new(&ask.id);

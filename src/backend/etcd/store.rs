@@ -11,7 +11,7 @@ use super::login::Connection;
 use super::turns::{Turns, Urgency};
 use super::watch::Hub;
 use crate::backend::slots::Slots;
-use crate::backend::{Ask, Background, Context, Owner};
+use crate::backend::{Background, Context, LockRequest, Owner};
 use crate::clock;
 use crate::core::time::Moment;
 use crate::url::Server;
@@ -87,7 +87,7 @@ pub struct Session {
 /// What the server has of an ask that was granted.
 #[derive(Debug)]
 pub struct Hold {
-    pub ask: Rc<Ask>,
+    pub ask: Rc<LockRequest>,
     /// The last one at which the server is known to have had it: that of the grant, or of a renewal.
     pub revision: i64,
     /// The lease of the lock's main key, as it was last seen: the session's, or one that all readers keep alive.

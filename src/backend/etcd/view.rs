@@ -3,7 +3,7 @@
 use super::bundle::{Answer, pair, pairs};
 use super::keys::{Keys, Pair, SHARED};
 use crate::backend::slots::Slot;
-use crate::backend::{Ask, Attempt};
+use crate::backend::{Attempt, LockRequest};
 use crate::core::mode::Mode;
 use etcd_client::{Compare, GetOptions, ResponseHeader, TxnOp};
 use std::rc::Rc;
@@ -47,7 +47,7 @@ pub enum Next<'a> {
 
 /// An ask that wants the lock of these keys; `value` is what stands in those that it puts.
 pub struct Contender<'a> {
-    pub ask: &'a Rc<Ask>,
+    pub ask: &'a Rc<LockRequest>,
     pub keys: Keys,
     pub slot: Slot,
     pub value: Vec<u8>,

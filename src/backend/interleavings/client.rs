@@ -1,7 +1,7 @@
 //! What the processes do.
 
 use super::Server;
-use crate::backend::{Ask, Attempt, Backend, Owner, Refusal};
+use crate::backend::{AcquireError, Attempt, Backend, LockRequest, Owner};
 use crate::core::mode::Mode;
 use std::cell::Cell;
 use std::rc::Rc;
@@ -36,16 +36,16 @@ pub async fn live<S: Server>(number: usize, backend: Rc<S::Backend>, client: Rc<
     for (at, (mode, attempt)) in script.iter().enumerate() {
         client.phase.set(Phase::Asking);
         let owner = Owner(format!("{number}-{at}").into());
-        let ask = Rc::new(Ask::new("x".into(), owner, *mode, *attempt, backend.terms()));
+        let ask = Rc::new(LockRequest::new("x".into(), owner, *mode, *attempt, backend.terms()));
         let taken = loop {
             tokio::select! {
                 biased;
                 () = client.go_on.notified() => break None,
                 answer = backend.acquire(ask.clone()) => match answer {
                     Ok(taken) => break taken.token,
-                    Err(Refusal::Busy) => break None,
-                    Err(Refusal::Away(_)) => {}
-                    Err(Refusal::Failed(error)) => panic!("{error:?}"),
+                    Err(AcquireError::Busy) => break None,
+                    Err(AcquireError::Unavailable(_)) => {}
+                    Err(AcquireError::Fatal(error)) => panic!("{error:?}"),
                 },
             }
         };

@@ -6,7 +6,7 @@ use super::abandoned::Attempt;
 use super::login::{self, Instance, Login, SessionId};
 use super::sql;
 use super::wire::{self, Wire};
-use crate::backend::bounded::Came;
+use crate::backend::net::bounded::BytesRead;
 use crate::clock;
 use crate::core::time::Moment;
 use crate::error::{Error, Kind, Result};
@@ -34,7 +34,7 @@ pub type Pump = BoxFuture<'static, Result<(), tokio_postgres::Error>>;
 pub struct Link {
     pub client: Client,
     pub pump: Pump,
-    pub came: Came,
+    pub came: BytesRead,
     /// `host:port`, for messages.
     pub peer: String,
 }

@@ -4,7 +4,7 @@
 use super::login::{self, Fault, Login, Purpose, SessionId, uncancelled};
 use super::session::{Parameter, Session};
 use super::sql;
-use crate::backend::{SingleFlight, contained};
+use crate::backend::{SingleFlight, catch_panic};
 use crate::error::{Error, Kind, Result};
 use futures_util::FutureExt;
 use std::cell::{Cell, RefCell};
@@ -49,7 +49,7 @@ impl Standing {
         }
         let this = self.clone();
         let opening = self.opening.join(async move {
-            let session = contained(Session::open(&this.login, this.purpose)).await?;
+            let session = catch_panic(Session::open(&this.login, this.purpose)).await?;
             if let Some(former) = this.session.replace(Some(session.clone())) {
                 // What ended the main session may have silenced this one, and a good-bye would not show that.
                 // Closed first: it is out of use, and its end says nothing about the server.

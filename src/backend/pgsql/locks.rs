@@ -12,8 +12,8 @@ use super::session::Session;
 use super::sql::Verb;
 use super::tokens::Tokens;
 use super::waiting::{Waiting, until_next_look};
-use crate::backend::background::Lasting;
-use crate::backend::{Ask, Context, Owner, Refusal, Released, Taken};
+use crate::backend::task::background::Detached;
+use crate::backend::{AcquireError, Context, Grant, LockRequest, Owner, Released};
 use crate::core::mode::Mode;
 use crate::error::{Error, Kind, Result};
 use crate::url::Server;
@@ -85,7 +85,7 @@ impl Locks {
 
     /// Resolves when the server has granted or refused the lock. A grant that is there already is dated anew. The work goes on if nobody waits
     /// for it any more: somebody has to hear the answers.
-    pub async fn decide(self: &Rc<Self>, ask: Rc<Ask>) -> (Rc<Request>, Phase) {
+    pub async fn decide(self: &Rc<Self>, ask: Rc<LockRequest>) -> (Rc<Request>, Phase) {
         let request = match self.find(&ask.owner) {
             Some(known) if !matches!(known.phase(), Phase::Refused(_) | Phase::Lost) => {
                 if let Phase::Held(taken) = known.phase()
@@ -93,19 +93,19 @@ impl Locks {
                     && session.ping().await.is_ok()
                 {
                     let leased_at = session.heard.get();
-                    return (known, Phase::Held(Taken { leased_at, ..taken }));
+                    return (known, Phase::Held(Grant { leased_at, ..taken }));
                 }
                 known
             }
             _ => {
-                ask.starts_afresh();
+                ask.restarted();
                 let request = Request::new(self.keys.of(&ask.id), ask);
                 self.requests
                     .borrow_mut()
                     .insert(request.ask.owner.clone(), request.clone());
                 tokio::select! {
                     biased;
-                    () = Lasting::new(self.clone().serve(request.clone())) => {}
+                    () = Detached::new(self.clone().serve(request.clone())) => {}
                     // A try that waiting readers have joined is answered before they are.
                     _ = request.leaves(|phase| matches!(phase, Phase::Asking)), if request.ask.mode == Mode::Shared => {}
                 }
@@ -156,7 +156,7 @@ impl Locks {
     }
 
     /// Takes the lock on the main session if it is free, else waits for it.
-    async fn obtain(self: &Rc<Self>, claim: &Rc<Claim>) -> Result<(), Refusal> {
+    async fn obtain(self: &Rc<Self>, claim: &Rc<Claim>) -> Result<(), AcquireError> {
         let is_tidy = || self.login.left_behind.borrow().is_empty();
         if claim.waits()
             && is_tidy()
@@ -186,7 +186,7 @@ impl Locks {
                 continue;
             }
             if !claim.stands_in_line() {
-                return Err(Refusal::Busy);
+                return Err(AcquireError::Busy);
             }
             if claim.steals {
                 let begun = *stealing.get_or_insert_with(Instant::now);
@@ -300,7 +300,7 @@ impl Locks {
         }
         request.enters(match request.held_at() {
             None => Phase::Lost,
-            Some(session) => Phase::Held(Taken {
+            Some(session) => Phase::Held(Grant {
                 token,
                 // The session lives since then, and with it what it holds.
                 leased_at: session.heard.get(),

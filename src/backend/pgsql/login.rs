@@ -1,8 +1,9 @@
 //! As whom, where and how to connect, resolved once per server; and what a failure there means to a lock.
 
 use super::abandoned::Attempts;
-use crate::backend::{Context, tls};
-use crate::core::lease::Terms;
+use crate::backend::Context;
+use crate::backend::net::tls;
+use crate::core::lease::LeaseConfig;
 use crate::error::{Error, Kind, Result, chain};
 use crate::options::{Credentials, RemoteOptions, Tls};
 use crate::url::{Address, Server};
@@ -49,7 +50,7 @@ type OnEnd = Box<dyn Fn(SessionId, &Error)>;
 pub struct Login {
     pub addresses: Vec<Address>,
     pub options: RemoteOptions,
-    pub terms: Terms,
+    pub terms: LeaseConfig,
     pub context: Context,
     /// For the driver: all but user and password.
     pub config: Config,
@@ -100,7 +101,7 @@ impl Login {
         Self {
             addresses: server.addresses.clone(),
             options: server.options.clone(),
-            terms: Terms { ttl, renew_every },
+            terms: LeaseConfig { ttl, renew_every },
             context,
             config,
             left_behind: RefCell::default(),

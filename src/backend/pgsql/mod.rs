@@ -40,10 +40,10 @@ use self::locks::Locks;
 use self::login::Purpose;
 use self::request::{Claim, Phase, Request, State};
 use self::session::Session;
-use super::background::Lasting;
-use super::{Ask, Attempt, Backend, Context, Owner, Refusal, Released, Snapshot, Snapshots, Stage, Taken};
+use super::task::background::Detached;
+use super::{AcquireError, Attempt, Backend, Context, Grant, LockRequest, Owner, Released, Snapshot, Snapshots, Stage};
 use crate::clock;
-use crate::core::lease::Terms;
+use crate::core::lease::LeaseConfig;
 use crate::error::{Error, Kind, Result};
 use crate::url::Server;
 use async_trait::async_trait;
@@ -73,20 +73,20 @@ struct Pgsql(Rc<Locks>);
 
 impl Pgsql {
     /// A try that is repeated after a cut may have taken the lock the first time. Until that session has ended, "taken" proves no other holder.
-    async fn decide_try(&self, ask: Rc<Ask>) -> (Rc<Request>, Phase) {
+    async fn decide_try(&self, ask: Rc<LockRequest>) -> (Rc<Request>, Phase) {
         let ended = match self.0.find(&ask.owner) {
             Some(_) => Box::pin(self.0.control.end_left_behind()).await,
             None => Ok(()),
         };
         match (self.0.decide(ask).await, ended) {
-            ((request, Phase::Refused(Refusal::Busy)), Err(error)) => (request, Phase::Refused(error.into())),
+            ((request, Phase::Refused(AcquireError::Busy)), Err(error)) => (request, Phase::Refused(error.into())),
             (decided, _) => decided,
         }
     }
 
     /// Releases an ask that has nothing on the sessions that are open.
-    async fn clear(&self, ask: &Ask) -> Result<Released> {
-        if ask.was_sent.get() {
+    async fn clear(&self, ask: &LockRequest) -> Result<Released> {
+        if ask.was_sent() {
             self.0.control.end_left_behind().await?;
         }
         self.0.forget(&ask.owner);
@@ -105,17 +105,21 @@ impl Pgsql {
 
 #[async_trait(?Send)]
 impl Backend for Pgsql {
-    fn terms(&self) -> Terms {
+    fn terms(&self) -> LeaseConfig {
         self.0.login.terms
     }
 
-    async fn check(&self) -> Result<()> {
+    fn answered_recently(&self) -> bool {
+        self.0
+            .main
+            .current()
+            .is_some_and(|session| clock::now().since(session.heard.get()) < FRESH)
+    }
+
+    async fn ping(&self) -> Result<()> {
         let limit = self.0.login.options.connect_timeout;
         let look = async {
             let session = self.0.main.session().await?;
-            if clock::now().since(session.heard.get()) < FRESH {
-                return Ok(());
-            }
             match session.ping().await {
                 Ok(()) => Ok(()),
                 // It was cut unnoticed: a new one tells whether the server is there.
@@ -127,7 +131,7 @@ impl Backend for Pgsql {
         answer.unwrap_or_else(|_| Err(self.0.login.silence()))
     }
 
-    async fn acquire(&self, ask: Rc<Ask>) -> Result<Taken, Refusal> {
+    async fn acquire(&self, ask: Rc<LockRequest>) -> Result<Grant, AcquireError> {
         let limit = self.0.login.options.connect_timeout;
         let (request, phase) = match ask.attempt {
             Attempt::Wait | Attempt::Steal => self.0.decide(ask).await,
@@ -138,8 +142,8 @@ impl Backend for Pgsql {
         match phase {
             Phase::Held(taken) => Ok(taken),
             Phase::Refused(refusal) => {
-                request.ask.refused.set(true);
-                if refusal == Refusal::Busy {
+                request.ask.refused();
+                if refusal == AcquireError::Busy {
                     // Nothing is left to release, and nobody will.
                     self.0.forget(&request.ask.owner);
                 }
@@ -152,7 +156,7 @@ impl Backend for Pgsql {
         }
     }
 
-    async fn release(&self, ask: Rc<Ask>) -> Result<Released> {
+    async fn release(&self, ask: Rc<LockRequest>) -> Result<Released> {
         let Some(request) = self.0.find(&ask.owner) else {
             return self.clear(&ask).await;
         };
@@ -167,7 +171,7 @@ impl Backend for Pgsql {
                     freeing = true;
                     request.enters(Phase::Freeing);
                     let (locks, request) = (self.0.clone(), request.clone());
-                    Lasting::new(async move { request.enters(locks.give_back(&request).await) }).await;
+                    Detached::new(async move { request.enters(locks.give_back(&request).await) }).await;
                 }
                 Phase::Freeing => {
                     freeing = true;
@@ -188,7 +192,7 @@ impl Backend for Pgsql {
     }
 
     /// Sessions that were left behind are on a list of their own, which every renewal and every ask that finds a lock taken sees to.
-    fn abandon(&self, ask: &Ask) -> bool {
+    fn abandon(&self, ask: &LockRequest) -> bool {
         let phase = self.0.find(&ask.owner).map(|request| request.phase());
         let is_over = matches!(phase, None | Some(Phase::Lost | Phase::Refused(_)));
         if is_over {
@@ -197,7 +201,7 @@ impl Backend for Pgsql {
         is_over
     }
 
-    async fn renew(&self, asks: Vec<Rc<Ask>>) -> Result<Vec<Owner>> {
+    async fn renew(&self, asks: Vec<Rc<LockRequest>>) -> Result<Vec<Owner>> {
         let locks = &self.0;
         let deadline = Instant::now() + locks.login.terms.renew_every;
         // One that is giving a lock back as well: silent, it would keep it. One that waits cannot answer.
@@ -228,7 +232,7 @@ impl Backend for Pgsql {
                     claim
                         .members()
                         .iter()
-                        .for_each(|member| member.ask.prove(session.heard.get()));
+                        .for_each(|member| member.ask.confirmed(session.heard.get()));
                 }
                 if looks_for_thieves == Some(session.id) {
                     let _ = waiting.look_for_thieves(&session).await;
@@ -246,11 +250,11 @@ impl Backend for Pgsql {
             let _ = timeout_at(deadline, beat).await;
         }
         // Each loss was told at once; but nobody may believe in what is not held here.
-        let is_held = |ask: &Rc<Ask>| {
+        let is_held = |ask: &Rc<LockRequest>| {
             let phase = locks.find(&ask.owner).map(|request| request.phase());
             matches!(phase, Some(Phase::Held(_) | Phase::Freeing | Phase::Over(_)))
         };
-        let gone = |ask: &&Rc<Ask>| ask.stage.get() == Stage::Held && !is_held(ask);
+        let gone = |ask: &&Rc<LockRequest>| ask.stage() == Stage::Held && !is_held(ask);
         Ok(asks.iter().filter(gone).map(|ask| ask.owner.clone()).collect())
     }
 

@@ -10,7 +10,7 @@ use super::key::Key;
 use super::request::{Claim, Phase, Request, State};
 use super::session::{Parameter, Session};
 use super::sql;
-use crate::backend::{Ask, Identity, Info, Snapshot, Snapshots};
+use crate::backend::{Identity, Info, LockRequest, Snapshot, Snapshots};
 use crate::core::mode::Mode;
 use crate::error::Result;
 use std::collections::{HashMap, HashSet};
@@ -162,7 +162,7 @@ pub async fn rename(session: &Session, request: &Request, identity: &Identity) {
 }
 
 /// The name of a session that is used for `ask`, if there is a label to show.
-fn noted(identity: &Identity, key: Key, ask: &Ask) -> Option<String> {
+fn noted(identity: &Identity, key: Key, ask: &LockRequest) -> Option<String> {
     let label: String = ask.label.as_ref()?.chars().filter(|c| matches!(c, ' '..='~')).collect();
     let mut name = format!("{} #{} {} {label}", plain(identity), mark(key), ask.thread);
     name.truncate(LENGTH);
@@ -198,21 +198,21 @@ fn mark(key: Key) -> String {
 mod tests {
     use super::*;
     use crate::backend::{Attempt, Owner};
-    use crate::core::lease::Terms;
+    use crate::core::lease::LeaseConfig;
     use crate::core::mode::Mode;
     use crate::fuzz::fuzz;
     use std::time::Duration;
 
-    fn ask(label: Option<&str>, thread: u32) -> Ask {
-        let terms = Terms {
+    fn ask(label: Option<&str>, thread: u32) -> LockRequest {
+        let terms = LeaseConfig {
             ttl: Duration::from_secs(10),
             renew_every: Duration::from_secs(3),
         };
-        Ask {
-            label: label.map(Into::into),
+        LockRequest::new("foo".into(), Owner("o".into()), Mode::Exclusive, Attempt::Wait, terms).shown_as(
+            label.map(Into::into),
             thread,
-            ..Ask::new("foo".into(), Owner("o".into()), Mode::Exclusive, Attempt::Wait, terms)
-        }
+            0,
+        )
     }
 
     fn identity(host: &str) -> Identity {

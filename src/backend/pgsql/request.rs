@@ -3,7 +3,7 @@
 
 use super::key::Key;
 use super::session::Session;
-use crate::backend::{Ask, Attempt, Refusal, Released, Taken};
+use crate::backend::{AcquireError, Attempt, Grant, LockRequest, Released};
 use crate::clock;
 use crate::core::mode::Mode;
 use crate::core::time::Moment;
@@ -29,9 +29,9 @@ pub async fn until<T>(news: &Notify, look: impl Fn() -> Option<T>) -> T {
 pub enum Phase {
     /// On its way to the server, waiting there, or waiting for its token.
     Asking,
-    Held(Taken),
+    Held(Grant),
     /// This process has nothing of it at the server, but for sessions that were left behind.
-    Refused(Refusal),
+    Refused(AcquireError),
     /// The lock is being given back.
     Freeing,
     Over(Released),
@@ -40,7 +40,7 @@ pub enum Phase {
 }
 
 pub struct Request {
-    pub ask: Rc<Ask>,
+    pub ask: Rc<LockRequest>,
     pub key: Key,
     phase: RefCell<Phase>,
     news: Notify,
@@ -51,7 +51,7 @@ pub struct Request {
 }
 
 impl Request {
-    pub fn new(key: Key, ask: Rc<Ask>) -> Rc<Self> {
+    pub fn new(key: Key, ask: Rc<LockRequest>) -> Rc<Self> {
         Rc::new(Self {
             key,
             since: Cell::new(ask.since),
@@ -85,8 +85,8 @@ impl Request {
     /// The lock is taken. A thief has its place only at the head of the queue: until then it would rob a later request that gets there first.
     pub fn has_to_wait(&self) {
         match self.ask.attempt {
-            Attempt::Steal => self.ask.waited.set(true),
-            Attempt::Wait | Attempt::Try => self.ask.stands_in_line(),
+            Attempt::Steal => self.ask.delayed(),
+            Attempt::Wait | Attempt::Try => self.ask.queued(),
         }
     }
 
@@ -197,10 +197,7 @@ impl Claim {
     pub fn moves_to(&self, session: Option<&Rc<Session>>) {
         self.session.replace(session.cloned());
         if session.is_some() {
-            self.members
-                .borrow()
-                .iter()
-                .for_each(|member| member.ask.was_sent.set(true));
+            self.members.borrow().iter().for_each(|member| member.ask.sent());
         }
         self.news.notify_waiters();
     }
@@ -209,7 +206,7 @@ impl Claim {
         request.claim.replace(Some(self.clone()));
         self.members.borrow_mut().push(request.clone());
         if self.session.borrow().is_some() {
-            request.ask.was_sent.set(true);
+            request.ask.sent();
         }
         match self.state() {
             State::Held => request.since.set(clock::wall_ms()),
@@ -256,7 +253,7 @@ impl Claim {
             if member.ask.attempt != Attempt::Try {
                 member.has_to_wait();
             } else if self.leave(&member) {
-                member.enters(Phase::Refused(Refusal::Busy));
+                member.enters(Phase::Refused(AcquireError::Busy));
             } else {
                 return false;
             }
@@ -267,7 +264,7 @@ impl Claim {
     /// The server had let them wait until their session failed: the next refusal of a login is another one.
     pub fn was_let_in(&self) {
         for member in self.members() {
-            member.ask.refused_since.set(None);
+            member.ask.authorized();
         }
     }
 

@@ -8,7 +8,7 @@ use super::login::{self, Fault, Instance, Login, Purpose, SessionId, uncancelled
 use super::request::until;
 use super::sql::{self, Call, Verb};
 use crate::backend::Event;
-use crate::backend::bounded::Came;
+use crate::backend::net::bounded::BytesRead;
 use crate::clock;
 use crate::core::mode::Mode;
 use crate::core::time::Moment;
@@ -54,7 +54,7 @@ pub struct Session {
     /// Which lock it had to wait for, and how often more that may be taken for granted.
     pub contended: Cell<Option<(Key, u8)>>,
     client: RefCell<Option<Rc<Client>>>,
-    came: Came,
+    came: BytesRead,
     /// Further tries wait here. In line for the window, thousands would take their locks before one is given back, and fill the server's table.
     pub tries: Semaphore,
     window: Semaphore,
@@ -294,7 +294,7 @@ impl Session {
     pub async fn beat(&self) {
         let lease_over = async {
             loop {
-                let left = self.login.terms.believed_until(self.heard.get()).since(clock::now());
+                let left = self.login.terms.valid_until(self.heard.get()).since(clock::now());
                 if left.is_zero() {
                     return;
                 }

@@ -10,8 +10,8 @@ use super::query;
 use super::request::{Claim, Claims, State, withdrawn};
 use super::session::Session;
 use super::sql;
-use crate::backend::background::Lasting;
-use crate::backend::{Event, Refusal};
+use crate::backend::task::background::Detached;
+use crate::backend::{AcquireError, Event};
 use crate::clock;
 use crate::error::{Error, Kind, Result};
 use futures_util::FutureExt;
@@ -109,7 +109,7 @@ impl Waiting {
     }
 
     /// [`wait`](Self::wait) for a thief whose time counts from `begun`. `false`: there is no session for it yet, and the lock is worth another try.
-    pub async fn steal(self: &Rc<Self>, claim: &Rc<Claim>, begun: Instant) -> Result<bool, Refusal> {
+    pub async fn steal(self: &Rc<Self>, claim: &Rc<Claim>, begun: Instant) -> Result<bool, AcquireError> {
         let pause = async || timeout(REFUSED, claim.ending()).await.map_or(Ok(()), Err);
         let theft = tokio::select! {
             biased;
@@ -126,7 +126,7 @@ impl Waiting {
                     claim.theft.set(Some(theft));
                     return Ok(true);
                 }
-                Err(Refusal::Away(error)) if claim.session().is_none() => {
+                Err(AcquireError::Unavailable(error)) if claim.session().is_none() => {
                     pause().await?;
                     not_stolen(claim, "that needs another connection").because(error.cause.unwrap_or(error.message))
                 }
@@ -135,7 +135,7 @@ impl Waiting {
         };
         match begun.elapsed() < self.patience() {
             true => Ok(false),
-            false => Err(Refusal::Failed(refusal)),
+            false => Err(AcquireError::Fatal(refusal)),
         }
     }
 
@@ -146,7 +146,7 @@ impl Waiting {
 
     /// Resolves when the server has granted the lock to a session of its own. On `Err` that session is at its end on this side, and to be ended
     /// at the server.
-    pub async fn wait(self: &Rc<Self>, claim: &Rc<Claim>, slot: Rc<Slot>, was_tried: bool) -> Result<(), Refusal> {
+    pub async fn wait(self: &Rc<Self>, claim: &Rc<Claim>, slot: Rc<Slot>, was_tried: bool) -> Result<(), AcquireError> {
         claim.enters(State::Waiting);
         let begun = Instant::now();
         let session = tokio::select! {
@@ -161,7 +161,7 @@ impl Waiting {
         claim.moves_to(Some(&session));
         for member in claim.members() {
             member.has_to_wait();
-            member.ask.refused.set(false);
+            member.ask.accepted();
         }
         self.watch();
         if let Some(first) = claim.members().first() {
@@ -175,15 +175,15 @@ impl Waiting {
             }
             Ok(()) => Err(session.lost().into()),
             Err(refusal) => {
-                if matches!(refusal, Refusal::Away(_)) {
+                if matches!(refusal, AcquireError::Unavailable(_)) {
                     claim.was_let_in();
                 }
                 self.was_late
                     .set(claim.state() == State::Ending && begun.elapsed() < 2 * login);
                 // The lock may have been granted before that.
                 session.cut(match &refusal {
-                    Refusal::Away(error) | Refusal::Failed(error) => error.clone(),
-                    Refusal::Busy => session.lost(),
+                    AcquireError::Unavailable(error) | AcquireError::Fatal(error) => error.clone(),
+                    AcquireError::Busy => session.lost(),
                 });
                 Err(refusal)
             }
@@ -203,7 +203,7 @@ impl Waiting {
         }
         match self.unwanted() {
             Some(taker) => drop(taker.replace(tell)),
-            None => Lasting::new(self.clone().prepare(key, slot, tell)).await,
+            None => Detached::new(self.clone().prepare(key, slot, tell)).await,
         }
         told.await.unwrap_or_else(|_| Err(withdrawn()))
     }
@@ -232,7 +232,7 @@ impl Waiting {
         }
     }
 
-    async fn answer(&self, session: &Session, claim: &Rc<Claim>) -> Result<(), Refusal> {
+    async fn answer(&self, session: &Session, claim: &Rc<Claim>) -> Result<(), AcquireError> {
         let ttl = self.login.terms.ttl;
         let granted = async {
             uncancelled(async |again| {
@@ -262,7 +262,7 @@ impl Waiting {
 
     /// Somebody who has the lock does not let go of it: not one of us, or not in the same role. Unless nobody else has it, and only the
     /// answer has not come.
-    async fn stubborn(&self, session: &Session, claim: &Claim) -> Refusal {
+    async fn stubborn(&self, session: &Session, claim: &Claim) -> AcquireError {
         let holders = match query::holders(&self.control, claim.key).await {
             Ok(holders) if holders.iter().all(|pid| *pid == Some(session.id.pid)) => {
                 return login::silent(&session.peer, self.login.terms.ttl).into();
@@ -276,7 +276,7 @@ impl Waiting {
             ),
             None => "held by a prepared transaction, see pg_prepared_xacts".to_owned(),
         };
-        Refusal::Failed(not_stolen(claim, "its holder does not let go of it").because(cause))
+        AcquireError::Fatal(not_stolen(claim, "its holder does not let go of it").because(cause))
     }
 
     /// Sees to it, while somebody waits here, that no wait of sessions like ours is in anybody's way, and that thieves get theirs.
@@ -331,7 +331,7 @@ impl Waiting {
             let pid = row.try_get::<_, i32>(4).ok();
             let is_it = |thief: &&Rc<Claim>| thief.session().is_some_and(|at| Some(at.id.pid) == pid);
             for member in thieves.iter().filter(is_it).flat_map(|thief| thief.members()) {
-                member.ask.stands_in_line();
+                member.ask.queued();
             }
         }
         Ok(rows.iter().any(|row| is_in_the_way(&row)))

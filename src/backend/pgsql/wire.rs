@@ -1,7 +1,7 @@
 //! The socket below a session: how it is opened, what it tells about who answers, and how it ends.
 
-use crate::backend::bounded::Bounded;
-use crate::backend::dial::{Host, Stream, race};
+use crate::backend::net::bounded::Bounded;
+use crate::backend::net::dial::{Host, Stream, race};
 use crate::url::Address;
 use socket2::{SockRef, TcpKeepalive};
 use std::io;

@@ -5,7 +5,7 @@ use super::answer::{self, Micros, Standing};
 use super::fault::{Cure, Fault};
 use super::link::Live;
 use super::waiting::Wait;
-use crate::backend::{Ask, Attempt, Refusal, Taken};
+use crate::backend::{AcquireError, Attempt, Grant, LockRequest};
 use crate::clock;
 use crate::core::time::Moment;
 use crate::error::{Error, Kind};
@@ -14,7 +14,7 @@ use std::time::Duration;
 
 impl Redis {
     /// Takes the lock for `ask`, or waits for it.
-    pub(super) async fn take(&self, ask: &Rc<Ask>) -> Result<Taken, Refusal> {
+    pub(super) async fn take(&self, ask: &Rc<LockRequest>) -> Result<Grant, AcquireError> {
         let taken = match ask.attempt {
             Attempt::Wait => self.wait_for(ask).await,
             Attempt::Try | Attempt::Steal => self.take_at_once(ask).await,
@@ -28,22 +28,22 @@ impl Redis {
         Ok(taken)
     }
 
-    async fn take_at_once(&self, ask: &Ask) -> Result<Taken, Refusal> {
+    async fn take_at_once(&self, ask: &LockRequest) -> Result<Grant, AcquireError> {
         let asking = async { self.ask_once(ask, &*self.foreground.live().await?, None).await };
         let answer = tokio::time::timeout(self.peer.patience(), asking).await;
         let (sent, _, standing) = answer.map_err(|_| self.peer.silent())??;
         match standing {
-            Standing::Held { token } => Ok(Taken { token, leased_at: sent }),
-            Standing::Busy => Err(Refusal::Busy),
+            Standing::Held { token } => Ok(Grant { token, leased_at: sent }),
+            Standing::Busy => Err(AcquireError::Busy),
             _ => Err(self.peer.unexpected().into()),
         }
     }
 
-    async fn wait_for(&self, ask: &Ask) -> Result<Taken, Refusal> {
+    async fn wait_for(&self, ask: &LockRequest) -> Result<Grant, AcquireError> {
         // Entered before the first question: the grant may come before the answer that says to wait.
         let waiter = self.waiting.enter(&ask.owner);
         let refusal = |fault: Fault| match fault.cure {
-            Cure::Means if ask.waited.get() => Refusal::Away(fault.error),
+            Cure::Means if ask.has_waited() => AcquireError::Unavailable(fault.error),
             _ => fault.into(),
         };
         loop {
@@ -56,17 +56,17 @@ impl Redis {
             if waiter.was_robbed() {
                 self.granted.borrow_mut().remove(&ask.owner);
                 let error = Error::new(Kind::Connect, "a grant was stolen before it arrived");
-                return Err(Refusal::Away(error));
+                return Err(AcquireError::Unavailable(error));
             }
             match standing {
-                Standing::Held { token } => return Ok(Taken { token, leased_at: sent }),
+                Standing::Held { token } => return Ok(Grant { token, leased_at: sent }),
                 Standing::Queued(_) => {
-                    ask.waits();
+                    ask.queued();
+                    ask.authorized();
                     waiter.change(|wait| self.inform(wait, standing, sent));
                     let taken = waiter.granted(asked).await;
                     // After a long sleep of this process or machine the hold may be over already: ask.
-                    if let Some(taken) = taken.filter(|taken| clock::now() < self.terms.believed_until(taken.leased_at))
-                    {
+                    if let Some(taken) = taken.filter(|taken| clock::now() < self.terms.valid_until(taken.leased_at)) {
                         return Ok(taken);
                     }
                 }
@@ -78,7 +78,7 @@ impl Redis {
     }
 
     /// For a waiter or a thief that cannot ask. Renewals may go on keeping its place, and then a grant that nobody takes.
-    async fn granted_meanwhile(&self, ask: &Rc<Ask>) -> Option<Taken> {
+    async fn granted_meanwhile(&self, ask: &Rc<LockRequest>) -> Option<Grant> {
         // Thousands of questions would stand before the renewals.
         if ask.attempt == Attempt::Wait {
             self.granted.borrow_mut().remove(&ask.owner)?;
@@ -88,7 +88,7 @@ impl Redis {
         let call = self.calls.renew(std::slice::from_ref(ask));
         let (leased_at, value) = link.call(&live, &call).await.ok()?;
         match answer::renewed(&value)?.first()? {
-            &Standing::Held { token } => Some(Taken { token, leased_at }),
+            &Standing::Held { token } => Some(Grant { token, leased_at }),
             _ => None,
         }
     }
@@ -103,7 +103,7 @@ impl Redis {
     /// Gives when the question was sent, what the server calls it, and how the owner stands.
     async fn ask_once(
         &self,
-        ask: &Ask,
+        ask: &LockRequest,
         live: &Live,
         channel: Option<&str>,
     ) -> Result<(Moment, Micros, Standing), Fault> {
@@ -111,7 +111,7 @@ impl Redis {
             Attempt::Steal => self.calls.steal(ask),
             Attempt::Wait | Attempt::Try => self.calls.acquire(ask, channel),
         };
-        ask.was_sent.set(true);
+        ask.sent();
         let (sent, value) = self.foreground.call(live, &call).await?;
         let (asked, standing) = answer::stands(&value).ok_or_else(|| self.peer.unexpected())?;
         Ok((sent, asked, standing))

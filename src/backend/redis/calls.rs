@@ -2,7 +2,7 @@
 
 use super::info;
 use super::script::{self, Call, Script};
-use crate::backend::{Ask, Identity};
+use crate::backend::{Identity, LockRequest};
 use crate::clock;
 use crate::url::Server;
 use std::iter::once;
@@ -24,17 +24,17 @@ impl Calls {
     }
 
     /// Takes the lock, or else a place in the queue if there is a `channel` on which the grant is heard.
-    pub fn acquire(&self, ask: &Ask, channel: Option<&str>) -> Call {
+    pub fn acquire(&self, ask: &LockRequest, channel: Option<&str>) -> Call {
         self.ask(ask, if channel.is_some() { "wait" } else { "try" }, channel)
     }
 
     /// The same, but for a place that the owner has already: that is left as it is. For the lane, whose question may come to the server after
     /// that of whoever has adopted the request.
-    pub fn join(&self, ask: &Ask, channel: &str) -> Call {
+    pub fn join(&self, ask: &LockRequest, channel: &str) -> Call {
         self.ask(ask, "join", Some(channel))
     }
 
-    fn ask(&self, ask: &Ask, attempt: &str, channel: Option<&str>) -> Call {
+    fn ask(&self, ask: &LockRequest, attempt: &str, channel: Option<&str>) -> Call {
         let (mode, channel) = (info::letter(ask.mode), channel.unwrap_or("-"));
         let info = info::write(ask, &self.identity);
         let arguments = [&*ask.owner.0, mode, attempt, fenced(ask), &self.ttl, channel, &info];
@@ -42,40 +42,40 @@ impl Calls {
     }
 
     /// Takes the lock from whoever has it.
-    pub fn steal(&self, ask: &Ask) -> Call {
+    pub fn steal(&self, ask: &LockRequest) -> Call {
         self.insist(&script::STEAL, ask)
     }
 
     /// A call that takes the lock exclusively and at once.
-    fn insist(&self, script: &'static Script, ask: &Ask) -> Call {
+    fn insist(&self, script: &'static Script, ask: &LockRequest) -> Call {
         let info = info::write(ask, &self.identity);
         script.call(&ask.id, &[&ask.owner.0, fenced(ask), &self.ttl, &info])
     }
 
     /// Takes the lock if that is the simplest case, else does nothing.
-    pub fn acquire_simply(&self, ask: &Ask) -> Call {
+    pub fn acquire_simply(&self, ask: &LockRequest) -> Call {
         self.insist(&script::EXPRESS_ACQUIRE, ask)
     }
 
     /// Releases the lock if that is the simplest case, else does nothing.
-    pub fn release_simply(&self, ask: &Ask) -> Call {
+    pub fn release_simply(&self, ask: &LockRequest) -> Call {
         script::EXPRESS_RELEASE.call(&ask.id, &[&held_by(ask)])
     }
 
-    pub fn release(&self, ask: &Ask) -> Call {
-        let knows = !ask.lease.is_believed(clock::now());
+    pub fn release(&self, ask: &LockRequest) -> Call {
+        let knows = !ask.lease.is_valid(clock::now());
         let note = if knows { "DEL" } else { "EXISTS" };
         script::RELEASE.call(&ask.id, &[&ask.owner.0, note])
     }
 
     /// Renews the holds and places of `asks`, which are for the same lock.
-    pub fn renew(&self, asks: &[Rc<Ask>]) -> Call {
+    pub fn renew(&self, asks: &[Rc<LockRequest>]) -> Call {
         let owners = asks.iter().map(|ask| &*ask.owner.0);
         script::RENEW.call(&asks[0].id, &Vec::from_iter(once(&*self.ttl).chain(owners)))
     }
 
     /// Renews an exclusive hold if it is there, else does nothing.
-    pub fn renew_simply(&self, ask: &Ask) -> Call {
+    pub fn renew_simply(&self, ask: &LockRequest) -> Call {
         script::EXPRESS_RENEW.call(&ask.id, &[&held_by(ask), &self.ttl])
     }
 
@@ -85,11 +85,11 @@ impl Calls {
 }
 
 /// How the main key begins while this is its exclusive holder.
-fn held_by(ask: &Ask) -> String {
+fn held_by(ask: &LockRequest) -> String {
     ["ipc-mutex:x ", &ask.owner.0, " "].concat()
 }
 
 /// Whether a token is wanted, as the scripts want it.
-fn fenced(ask: &Ask) -> &'static str {
+fn fenced(ask: &LockRequest) -> &'static str {
     if ask.fenced { "1" } else { "0" }
 }

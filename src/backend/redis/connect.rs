@@ -1,10 +1,10 @@
 //! Opening a connection: TCP, TLS, authentication, database, and a look at who answers.
 
 use super::fault::{Cure, Fault, Peer};
-use crate::backend::bounded::{Bounded, Came};
-use crate::backend::dial::{self, Stream};
 use crate::backend::express::Name;
-use crate::backend::tls;
+use crate::backend::net::bounded::{Bounded, BytesRead};
+use crate::backend::net::dial::{self, Stream};
+use crate::backend::net::tls;
 use crate::error::{Kind, Result};
 use crate::options::{Credentials, Tls};
 use crate::url::Server;
@@ -23,7 +23,7 @@ use tokio_rustls::TlsConnector;
 /// A connection that is ready for use once somebody polls its driver.
 pub(super) struct Opened {
     pub connection: MultiplexedConnection,
-    pub came: Came,
+    pub came: BytesRead,
     pub driver: LocalBoxFuture<'static, ()>,
     /// The server's number for this connection.
     pub client_id: Option<i64>,

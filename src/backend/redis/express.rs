@@ -6,7 +6,7 @@ use super::connect;
 use super::fault::{self, Cure};
 use super::frame;
 use crate::backend::express::{Answer, Garbled, News, Question, Wire};
-use crate::backend::{Ask, Attempt, Identity, Owner};
+use crate::backend::{Attempt, Identity, LockRequest, Owner};
 use crate::options::Tls;
 use crate::url::Server;
 use redis::{PushKind, Value};
@@ -122,7 +122,7 @@ impl Wire for Express {
         self.listens
     }
 
-    fn ask(&mut self, ask: &Ask, may_queue: bool, out: &mut Vec<u8>) {
+    fn ask(&mut self, ask: &LockRequest, may_queue: bool, out: &mut Vec<u8>) {
         let (call, whole) = if may_queue {
             (self.calls.join(ask, &self.channel), false)
         } else if ask.attempt == Attempt::Try {
@@ -133,12 +133,12 @@ impl Wire for Express {
         call.command(whole).write_packed_command(out);
     }
 
-    fn release(&mut self, ask: &Ask, out: &mut Vec<u8>) {
+    fn release(&mut self, ask: &LockRequest, out: &mut Vec<u8>) {
         let call = self.calls.release_simply(ask);
         call.command(take(&mut self.lacks_release)).write_packed_command(out);
     }
 
-    fn hand_over(&mut self, ask: &Ask, out: &mut Vec<u8>) {
+    fn hand_over(&mut self, ask: &LockRequest, out: &mut Vec<u8>) {
         self.calls.release(ask).command(false).write_packed_command(out);
     }
 

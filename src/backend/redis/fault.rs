@@ -1,6 +1,7 @@
 //! What a failure of the connection or an answer of the server means for a lock, and what may be done about it.
 
-use crate::backend::{Refusal, tls};
+use crate::backend::AcquireError;
+use crate::backend::net::tls;
 use crate::error::{Error, Kind};
 use crate::url::Server;
 use redis::{ErrorKind, RedisError};
@@ -33,11 +34,11 @@ impl From<Fault> for Error {
     }
 }
 
-impl From<Fault> for Refusal {
+impl From<Fault> for AcquireError {
     fn from(fault: Fault) -> Self {
         match fault.cure {
-            Cure::Nothing | Cure::Means => Refusal::Failed(fault.error),
-            Cure::Time | Cure::Connection => Refusal::Away(fault.error),
+            Cure::Nothing | Cure::Means => AcquireError::Fatal(fault.error),
+            Cure::Time | Cure::Connection => AcquireError::Unavailable(fault.error),
         }
     }
 }

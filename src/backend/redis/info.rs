@@ -2,7 +2,7 @@
 
 use super::answer::{text, token};
 use super::legacy;
-use crate::backend::{Ask, Identity, Info, Snapshot};
+use crate::backend::{Identity, Info, LockRequest, Snapshot};
 use crate::core::mode::Mode;
 use redis::Value;
 
@@ -15,7 +15,7 @@ pub(super) fn letter(mode: Mode) -> &'static str {
 }
 
 /// The JSON text that tells who asks: read by whoever wants to know, never used to decide anything.
-pub(super) fn write(ask: &Ask, identity: &Identity) -> String {
+pub(super) fn write(ask: &LockRequest, identity: &Identity) -> String {
     // Text and numbers are always JSON; an empty text would only mean that less is shown.
     serde_json::to_string(&Info::of(ask, identity)).unwrap_or_default()
 }

@@ -4,9 +4,9 @@ use super::connect::{self, Reached};
 use super::fault::{Cure, Fault, Peer};
 use super::script::Call;
 use super::waiting::Waiting;
-use crate::backend::bounded::Came;
 use crate::backend::express::Name;
-use crate::backend::{Context, Event, SingleFlight, contained};
+use crate::backend::net::bounded::BytesRead;
+use crate::backend::{Context, Event, SingleFlight, catch_panic};
 use crate::clock;
 use crate::core::time::Moment;
 use redis::{Cmd, PushInfo, RedisError, Value};
@@ -42,7 +42,7 @@ pub(super) struct Live {
     subscribing: SingleFlight<Result<(), Fault>>,
     /// When the server last answered.
     answered: Cell<Moment>,
-    came: Came,
+    came: BytesRead,
     /// Whose turn it is to send. What is sent would else wait here for longer than the lease lasts that counts from then, where thousands ask at once.
     turns: Semaphore,
     /// When the text of a script last went over this connection, by its digest.
@@ -123,7 +123,7 @@ impl Link {
             let (previous, reached) = (link.previous.borrow().clone(), link.reached.get());
             let pushes = link.listener.as_ref().map(|listener| listener.pushes.clone());
             let opening = connect::open(&link.peer, &name, pushes, previous, reached);
-            let opened = contained(opening).await?;
+            let opened = catch_panic(opening).await?;
             let (client, address) = (opened.client_id, opened.address);
             link.previous.replace(Some(Name { text: name, client }));
             link.reached.set(address.map(|address| (address, Order::Less)));

@@ -49,9 +49,9 @@ use self::fault::{Cure, Fault, Peer};
 use self::link::{Link, Listener};
 use self::waiting::Waiting;
 use crate::backend::express::Name;
-use crate::backend::{Ask, Backend, Context, Event, Owner, Refusal, Released, Snapshot, Snapshots, Taken};
+use crate::backend::{AcquireError, Backend, Context, Event, Grant, LockRequest, Owner, Released, Snapshot, Snapshots};
 use crate::clock;
-use crate::core::lease::Terms;
+use crate::core::lease::LeaseConfig;
 use crate::core::time::Moment;
 use crate::error::Result;
 use crate::options::Tls;
@@ -72,13 +72,13 @@ const FRESH: Duration = Duration::from_secs(1);
 
 struct Redis {
     peer: Peer,
-    terms: Terms,
+    terms: LeaseConfig,
     calls: Calls,
     foreground: Rc<Link>,
     renewal: Rc<Link>,
     waiting: Rc<Waiting>,
     /// The waiters for whom a renewal has found a grant.
-    granted: RefCell<HashMap<Owner, Weak<Ask>>>,
+    granted: RefCell<HashMap<Owner, Weak<LockRequest>>>,
     context: Context,
 }
 
@@ -122,33 +122,34 @@ async fn listen(context: Context, waiting: Rc<Waiting>, mut pushed: mpsc::Unboun
 
 #[async_trait(?Send)]
 impl Backend for Redis {
-    fn terms(&self) -> Terms {
+    fn terms(&self) -> LeaseConfig {
         self.terms
     }
 
-    async fn check(&self) -> Result<()> {
-        if self.foreground.answered_within(FRESH) {
-            return Ok(());
-        }
+    fn answered_recently(&self) -> bool {
+        self.foreground.answered_within(FRESH)
+    }
+
+    async fn ping(&self) -> Result<()> {
         let late = |_| Err(self.peer.silent().into());
         let pinged = tokio::time::timeout(self.peer.patience(), self.foreground.ping()).await;
         pinged.unwrap_or_else(late)?;
         Ok(())
     }
 
-    async fn acquire(&self, ask: Rc<Ask>) -> Result<Taken, Refusal> {
+    async fn acquire(&self, ask: Rc<LockRequest>) -> Result<Grant, AcquireError> {
         self.take(&ask).await
     }
 
-    async fn release(&self, ask: Rc<Ask>) -> Result<Released> {
-        if !ask.was_sent.get() {
+    async fn release(&self, ask: Rc<LockRequest>) -> Result<Released> {
+        if !ask.was_sent() {
             return Ok(Released::NotHeld);
         }
         let call = self.calls.release(&ask);
         let live = self.foreground.live().await?;
         let (_, value) = self.foreground.call(&live, &call).await?;
         if value == answer::STOLEN {
-            ask.lease.end();
+            ask.ended();
         }
         match answer::released(&value) {
             Some(true) => Ok(Released::Freed),
@@ -158,11 +159,11 @@ impl Backend for Redis {
     }
 
     /// Holds and places expire unless they are renewed.
-    fn abandon(&self, _ask: &Ask) -> bool {
+    fn abandon(&self, _ask: &LockRequest) -> bool {
         true
     }
 
-    async fn renew(&self, asks: Vec<Rc<Ask>>) -> Result<Vec<Owner>> {
+    async fn renew(&self, asks: Vec<Rc<LockRequest>>) -> Result<Vec<Owner>> {
         self.keep(&asks).await
     }
 
@@ -178,7 +179,7 @@ impl Backend for Redis {
     }
 
     /// What happened to the connection since the question was sent says whether the hold may be gone with the server's data.
-    fn adopt(&self, _ask: Rc<Ask>, sent: Moment) {
+    fn adopt(&self, _ask: Rc<LockRequest>, sent: Moment) {
         self.renewal.prepare();
         if self.foreground.opened.get() > Some(sent) {
             self.context.tell(Event::Reconnected);

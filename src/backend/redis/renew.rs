@@ -4,8 +4,8 @@ use super::Redis;
 use super::answer::{self, Standing};
 use super::fault::Fault;
 use super::link::{Link, Live};
-use crate::backend::{Ask, Owner, Stage};
-use crate::core::lease::Terms;
+use crate::backend::{LockRequest, Owner, Stage};
+use crate::core::lease::LeaseConfig;
 use crate::core::mode::Mode;
 use crate::error::Result;
 use futures_util::future::{FutureExt, join_all, select_ok};
@@ -23,8 +23,8 @@ const PART: usize = 200;
 const SIMPLE_PART: usize = 1000;
 
 /// The terms of holds that last so long without renewal.
-pub(super) fn terms(ttl: Duration) -> Terms {
-    Terms {
+pub(super) fn terms(ttl: Duration) -> LeaseConfig {
+    LeaseConfig {
         ttl,
         renew_every: (ttl / 3).min(LONGEST_SILENCE),
     }
@@ -32,8 +32,8 @@ pub(super) fn terms(ttl: Duration) -> Terms {
 
 impl Redis {
     /// Renews everything in one exchange; gives the holders whose hold the server no longer has.
-    pub(super) async fn keep(&self, asks: &[Rc<Ask>]) -> Result<Vec<Owner>> {
-        let waiters = asks.iter().any(|ask| ask.stage.get() == Stage::Waiting);
+    pub(super) async fn keep(&self, asks: &[Rc<LockRequest>]) -> Result<Vec<Owner>> {
+        let waiters = asks.iter().any(|ask| ask.stage() == Stage::Waiting);
         self.test_foreground(if waiters || self.renewal.current().is_none() {
             self.terms.renew_every / 2
         } else {
@@ -55,8 +55,8 @@ impl Redis {
     }
 
     /// In parts, each of which proves its holds: a server that is too busy for all at once serves one after the other, holders first.
-    async fn keep_locks(&self, asks: &[Rc<Ask>], gone: &mut Vec<Rc<Ask>>) -> Result<(), Fault> {
-        let is_held = |ask: &Rc<Ask>| ask.stage.get() == Stage::Held;
+    async fn keep_locks(&self, asks: &[Rc<LockRequest>], gone: &mut Vec<Rc<LockRequest>>) -> Result<(), Fault> {
+        let is_held = |ask: &Rc<LockRequest>| ask.stage() == Stage::Held;
         let (simple, mut rest): (Vec<_>, Vec<_>) = asks
             .iter()
             .cloned()
@@ -81,7 +81,7 @@ impl Redis {
                 let standings = answer::renewed(&value).ok_or_else(|| self.peer.unexpected())?;
                 for (ask, standing) in asks.iter().zip(standings) {
                     match (stage, standing) {
-                        (Stage::Held, Standing::Held { .. }) => ask.prove(sent),
+                        (Stage::Held, Standing::Held { .. }) => ask.confirmed(sent),
                         (Stage::Held, _) => gone.push(ask.clone()),
                         (Stage::Waiting, standing) => {
                             if matches!(standing, Standing::Held { .. }) {
@@ -101,7 +101,7 @@ impl Redis {
     }
 
     /// Renews exclusive holds; gives those that the server did not renew, for whatever reason: a replica finds what it has, and changes nothing.
-    async fn keep_simply(&self, asks: &[Rc<Ask>]) -> Result<Vec<Rc<Ask>>, Fault> {
+    async fn keep_simply(&self, asks: &[Rc<LockRequest>]) -> Result<Vec<Rc<LockRequest>>, Fault> {
         let mut rest = Vec::new();
         for part in asks.chunks(SIMPLE_PART) {
             let calls: Vec<_> = part.iter().map(|ask| self.calls.renew_simply(ask)).collect();
@@ -109,7 +109,7 @@ impl Redis {
             let (sent, values) = link.call_all(&live, &calls, self.limit()).await?;
             for (ask, value) in part.iter().zip(values) {
                 if value == Value::Int(1) {
-                    ask.prove(sent);
+                    ask.confirmed(sent);
                 } else {
                     rest.push(ask.clone());
                 }

@@ -1,7 +1,7 @@
 //! The asks of this process that wait, and what wakes them.
 
 use super::answer::{Message, Micros, Place, Standing};
-use crate::backend::{Owner, Taken};
+use crate::backend::{Grant, Owner};
 use crate::clock;
 use crate::core::time::Moment;
 use std::cell::RefCell;
@@ -15,7 +15,7 @@ use tokio::sync::watch;
 /// they come, by which connection.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub(super) struct Wait {
-    grant: Option<Grant>,
+    grant: Option<Handover>,
     /// When a message was sent whose answer was that there is no grant: it came later than that.
     not_before: Option<Moment>,
     /// When to ask the server (again).
@@ -25,17 +25,17 @@ pub(super) struct Wait {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-enum Grant {
+enum Handover {
     /// The lock was handed to it, in answer to the question that the server calls `asked`.
     Told { token: Option<u64>, asked: Micros },
     /// A renewal found that it has the lock.
-    Found(Taken),
+    Found(Grant),
 }
 
 /// What a waiter does next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Next {
-    Take(Taken),
+    Take(Grant),
     Ask,
     Wait(Option<Moment>),
 }
@@ -49,7 +49,7 @@ impl Wait {
     /// Something was published for the waiter.
     pub fn hear(&mut self, message: Message, now: Moment) {
         match message {
-            Message::Granted { token, asked } => self.grant = Some(Grant::Told { token, asked }),
+            Message::Granted { token, asked } => self.grant = Some(Handover::Told { token, asked }),
             Message::After(pause) => self.ask_by(now + pause),
             Message::Stolen => self.was_robbed = true,
         }
@@ -58,7 +58,7 @@ impl Wait {
     /// A message that was sent at `sent` was answered by how the waiter stands.
     pub fn learn(&mut self, standing: Standing, sent: Moment, now: Moment, pause: impl FnOnce(Place) -> Duration) {
         match standing {
-            Standing::Held { token } => self.grant = Some(Grant::Found(Taken { token, leased_at: sent })),
+            Standing::Held { token } => self.grant = Some(Handover::Found(Grant { token, leased_at: sent })),
             Standing::Queued(place) => {
                 self.not_before = self.not_before.max(Some(sent));
                 self.ask_by(now + pause(place));
@@ -74,11 +74,11 @@ impl Wait {
     /// What follows for a waiter whose last question the server calls `asked`. A grant that answers an earlier one may be over.
     pub fn next(&mut self, asked: Micros, now: Moment) -> Next {
         match (self.grant.take(), self.not_before) {
-            (Some(Grant::Found(taken)), _) => Next::Take(taken),
-            (Some(Grant::Told { token, asked: answered }), Some(leased_at)) if answered == asked => {
-                Next::Take(Taken { token, leased_at })
+            (Some(Handover::Found(taken)), _) => Next::Take(taken),
+            (Some(Handover::Told { token, asked: answered }), Some(leased_at)) if answered == asked => {
+                Next::Take(Grant { token, leased_at })
             }
-            (Some(Grant::Told { .. }), _) => Next::Ask,
+            (Some(Handover::Told { .. }), _) => Next::Ask,
             (None, _) if self.ask_at.is_some_and(|at| at <= now) => Next::Ask,
             (None, _) => Next::Wait(self.ask_at),
         }
@@ -135,7 +135,7 @@ impl Waiter {
     }
 
     /// Sleeps until the lock is handed over (`Some`) or it is time to ask again.
-    pub async fn granted(&self, asked: Micros) -> Option<Taken> {
+    pub async fn granted(&self, asked: Micros) -> Option<Grant> {
         let mut news = self.wait.subscribe();
         loop {
             let now = clock::now();

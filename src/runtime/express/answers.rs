@@ -5,7 +5,7 @@ use super::state::State;
 use super::table::Stage;
 use super::{Express, Over, Told};
 use crate::backend::express::{self, Answer, News};
-use crate::backend::{Attempt, Taken};
+use crate::backend::{Attempt, Grant};
 use crate::clock;
 use crate::core::time::Moment;
 use crate::runtime::commands::Call;
@@ -34,7 +34,7 @@ impl Express {
             let Some(question) = line.questions.front() else { break };
             let kind = match question.asked {
                 Asked::Greeting => express::Question::Greeting,
-                Asked::Ask(_) => express::Question::Ask,
+                Asked::LockRequest(_) => express::Question::Ask,
                 Asked::Release(_) => express::Question::Release,
                 Asked::HandOver(_) => express::Question::HandOver,
             };
@@ -54,7 +54,7 @@ impl Express {
                     line.greetings -= 1;
                     line.name.client = client.or(line.name.client);
                 }
-                Asked::Ask(call) => told += usize::from(self.asked(state, call, question, answer, tell)),
+                Asked::LockRequest(call) => told += usize::from(self.asked(state, call, question, answer, tell)),
                 Asked::Release(call) | Asked::HandOver(call) => {
                     told += usize::from(self.released(state, call, answer, tell));
                 }
@@ -100,7 +100,7 @@ impl Express {
             Answer::Held { token } => {
                 // What came too late for its lease is asked again.
                 let leased_at = question.sent;
-                if state.hold(call, Stage::Asking, Taken { token, leased_at }, now, tell) {
+                if state.hold(call, Stage::Asking, Grant { token, leased_at }, now, tell) {
                     return true;
                 }
             }
@@ -167,7 +167,7 @@ impl Express {
         // It came after the answer that said to wait, so after the question.
         let asked = state.table.get(call).map(|entry| entry.load.sent);
         if let (Some(token), Some(leased_at)) = (grant, asked)
-            && state.hold(call, Stage::Waiting, Taken { token, leased_at }, clock::now(), tell)
+            && state.hold(call, Stage::Waiting, Grant { token, leased_at }, clock::now(), tell)
         {
             return true;
         }
@@ -178,7 +178,7 @@ impl Express {
 
 impl State {
     /// The server granted; JavaScript is told, unless that came too late to be believed.
-    fn hold(&mut self, call: Call, from: Stage, taken: Taken, now: Moment, tell: &mut dyn FnMut(Call, Told)) -> bool {
+    fn hold(&mut self, call: Call, from: Stage, taken: Grant, now: Moment, tell: &mut dyn FnMut(Call, Told)) -> bool {
         if !self
             .table
             .get(call)
@@ -191,7 +191,7 @@ impl State {
         };
         let load = &mut entry.load;
         self.waiting.remove(&load.ask.owner);
-        load.ask.stage.set(crate::backend::Stage::Held);
+        load.ask.granted();
         load.sent = taken.leased_at;
         let token = taken.token.filter(|_| load.ask.fenced);
         tell(call, Told::Granted(token, load.ask.lease.clone()));
@@ -208,7 +208,7 @@ impl State {
         };
         entry.load.sent = now;
         line.wire.ask(&entry.load.ask, true, &mut line.out);
-        line.expects(Asked::Ask(call), now);
+        line.expects(Asked::LockRequest(call), now);
         true
     }
 

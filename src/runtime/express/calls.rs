@@ -5,7 +5,7 @@ use super::state::Load;
 use super::table::{Entry, Key, Stage};
 use super::{Express, Way};
 use crate::backend::express::Name;
-use crate::backend::{self, Ask, Attempt, Owner};
+use crate::backend::{self, Attempt, LockRequest, Owner};
 use crate::clock;
 use crate::core::mode::Mode;
 use crate::runtime::commands::{Call, Command, EnvId, MutexId, Wanted};
@@ -58,20 +58,16 @@ impl Express {
                         Load {
                             mutex,
                             line: number,
-                            ask: Ask {
-                                fenced,
-                                label: seat.label.clone(),
-                                thread: seat.thread,
-                                since: clock::wall_ms(),
-                                ..Ask::new(key.id.clone(), owner, mode, attempt, terms)
-                            },
+                            ask: LockRequest::new(key.id.clone(), owner, mode, attempt, terms)
+                                .fenced(fenced)
+                                .shown_as(seat.label.clone(), seat.thread, clock::wall_ms()),
                             sent: now,
                         }
                     });
                     if let Some(entry) = entered {
                         let may_queue = entry.is_crowded && attempt == Attempt::Wait;
                         line.wire.ask(&entry.load.ask, may_queue, &mut line.out);
-                        return Way::Lane(line.asks(Asked::Ask(call), now));
+                        return Way::Lane(line.asks(Asked::LockRequest(call), now));
                     }
                 }
                 _ => {}
@@ -96,7 +92,7 @@ impl Express {
         let now = clock::now();
         if let Some(entry) = state.table.get(request)
             && entry.stage == Stage::Held
-            && entry.load.ask.lease.is_believed(now)
+            && entry.load.ask.lease.is_valid(now)
             && line == Some(entry.load.line)
             && let Some(lane) = state.lanes.get(&entry.key.lane)
             && let Some(line) = state.lines.get_mut(&entry.load.line)

@@ -18,7 +18,7 @@ const FULL: usize = 4;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Asked {
     Greeting,
-    Ask(Call),
+    LockRequest(Call),
     Release(Call),
     HandOver(Call),
 }
@@ -97,7 +97,7 @@ impl Line {
         let question = self
             .questions
             .iter_mut()
-            .find(|question| question.asked == Asked::Ask(call))?;
+            .find(|question| question.asked == Asked::LockRequest(call))?;
         let (sender, receiver) = watch::channel(false);
         question.answered = Some(sender);
         Some(receiver)

@@ -47,7 +47,7 @@ pub use table::{Presence, Stage};
 use self::state::State;
 use super::commands::{Call, Command, MutexId};
 use crate::backend::express::Name;
-use crate::backend::{Ask, Identity};
+use crate::backend::{Identity, LockRequest};
 use crate::core::lease::Lease;
 use crate::core::time::Moment;
 use parking_lot::Mutex;
@@ -66,7 +66,7 @@ pub struct Express {
 pub struct Adoption {
     pub mutex: MutexId,
     pub call: Call,
-    pub ask: Ask,
+    pub ask: LockRequest,
     pub stage: Stage,
     /// When the last question for it was made.
     pub sent: Moment,

@@ -3,9 +3,9 @@
 use super::line::Line;
 use super::table::{Entry, Key, Presence, Stage, Table};
 use super::{Adoption, Express, Late};
-use crate::backend::{Ask, Owner};
+use crate::backend::{LockRequest, Owner};
 use crate::clock;
-use crate::core::lease::Terms;
+use crate::core::lease::LeaseConfig;
 use crate::core::spread::BuildSpread;
 use crate::core::time::Moment;
 use crate::runtime::commands::{Call, Command, MutexId};
@@ -27,7 +27,7 @@ pub struct Seat {
 /// A server that has a lane.
 pub struct Lane {
     pub server: Server,
-    pub terms: Terms,
+    pub terms: LeaseConfig,
     /// Where the runtime reached it.
     pub address: Option<SocketAddr>,
     seats: usize,
@@ -45,7 +45,7 @@ pub struct Load {
     pub mutex: MutexId,
     /// The connection it was asked on.
     pub line: u32,
-    pub ask: Ask,
+    pub ask: LockRequest,
     /// When the last question for it was made.
     pub sent: Moment,
 }
@@ -53,7 +53,7 @@ pub struct Load {
 /// Where a mutex is open.
 pub struct Place<'a> {
     pub server: &'a Server,
-    pub terms: Terms,
+    pub terms: LeaseConfig,
     /// Where the runtime reached the server.
     pub address: SocketAddr,
 }

@@ -1,7 +1,7 @@
 //! Belief: what each hold is renewed by, and when it ends.
 
 use super::world::{RENEW_EVERY, TTL, error, granted, rest, run, until};
-use crate::backend::{Event, Refusal, Released};
+use crate::backend::{AcquireError, Event, Released};
 use crate::clock;
 use crate::core::mode::Mode;
 use crate::error::Kind;
@@ -19,7 +19,7 @@ fn each_hold_lives_by_its_own_proof() {
         assert_eq!(world.server.renewed().len(), 2);
         world.server.renew.says(Box::new(move |asks| {
             let proven = asks.iter().filter(|ask| ask.owner == first);
-            proven.for_each(|ask| ask.prove(clock::now()));
+            proven.for_each(|ask| ask.confirmed(clock::now()));
             Ok(vec![])
         }));
         rest().await;
@@ -27,7 +27,7 @@ fn each_hold_lives_by_its_own_proof() {
         assert_eq!(world.answer_after(other, 1).await, "lost");
         rest().await;
         assert_eq!(world.told(one), ["granted"]);
-        assert!(world.server.asked(0).lease.is_believed(clock::now()));
+        assert!(world.server.asked(0).lease.is_valid(clock::now()));
     });
 }
 
@@ -39,11 +39,11 @@ fn a_renewal_that_fails_takes_nothing_back_and_comes_again_soon() {
         until("a renewal", || world.server.renew.count() == 1).await;
         let sent = clock::now();
         world.server.renew.says(Box::new(move |asks| {
-            asks[0].prove(sent);
+            asks[0].confirmed(sent);
             Err(error(Kind::Server))
         }));
         rest().await;
-        assert_eq!(world.server.asked(0).lease.proven_at(), Some(sent));
+        assert_eq!(world.server.asked(0).lease.confirmed_at(), Some(sent));
         world.pass(SECOND);
         until("another renewal", || world.server.renew.count() == 2).await;
         assert_eq!(world.told(call), ["granted"]);
@@ -174,14 +174,20 @@ fn a_loss_that_is_heard_before_the_grant_is_told_after_it() {
 fn a_wait_that_ends_while_the_server_is_away_says_so() {
     run("connect_timeout=60", |world| async move {
         let (asks, queued) = (world.lock(), world.lock());
-        world.server.acquire.says(Err(Refusal::Away(error(Kind::Connect))));
+        world
+            .server
+            .acquire
+            .says(Err(AcquireError::Unavailable(error(Kind::Connect))));
         until("another question", || world.server.acquire.count() == 2).await;
         let answer = world.cancel(asks);
         world.server.release.says(Ok(Released::NotHeld));
         assert_eq!(world.answer(answer).await, "failed ERR_CONNECT");
         // The next in the queue has seen no failure of its own yet.
         until("the next question", || world.server.acquire.count() == 3).await;
-        world.server.acquire.says(Err(Refusal::Away(error(Kind::Connect))));
+        world
+            .server
+            .acquire
+            .says(Err(AcquireError::Unavailable(error(Kind::Connect))));
         until("another question", || world.server.acquire.count() == 4).await;
         world.events.send(Event::Reconnected).unwrap();
         rest().await;

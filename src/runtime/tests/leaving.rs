@@ -1,7 +1,7 @@
 //! The end of a request: it is cleared away until the server has confirmed that.
 
 use super::world::{error, granted, rest, run, until};
-use crate::backend::{Attempt, Refusal, Released};
+use crate::backend::{AcquireError, Attempt, Released};
 use crate::clock;
 use crate::core::mode::Mode;
 use crate::error::Kind;
@@ -158,7 +158,7 @@ fn a_refused_wait_is_told_and_cleared_away_and_the_next_has_its_turn() {
     run("connect_timeout=60", |world| async move {
         let first = world.lock();
         let second = world.lock();
-        world.server.acquire.says(Err(Refusal::Failed(error(Kind::Auth))));
+        world.server.acquire.says(Err(AcquireError::Fatal(error(Kind::Auth))));
         assert_eq!(world.answer(first).await, "failed ERR_AUTH");
         assert_eq!(world.server.acquire.count(), 1);
         world.server.release.says(Err(error(Kind::Auth)));
@@ -186,7 +186,7 @@ fn a_lost_hold_is_told_once_and_cleared_away() {
         until("the end", || world.requests() == 0).await;
         rest().await;
         assert_eq!(world.told(call), ["granted", "lost"]);
-        assert!(!world.server.asked(0).lease.is_believed(clock::now()));
+        assert!(!world.server.asked(0).lease.is_valid(clock::now()));
     });
 }
 
@@ -215,7 +215,7 @@ fn what_has_ended_is_forgotten() {
     run("connect_timeout=60", |world| async move {
         for _ in 0..3 {
             let call = world.try_lock();
-            world.server.acquire.says(Err(Refusal::Busy));
+            world.server.acquire.says(Err(AcquireError::Busy));
             assert_eq!(world.answer(call).await, "busy");
         }
         until("the end", || world.requests() == 0).await;

@@ -1,15 +1,15 @@
 //! Rights that are gone for a moment: a first question fails with that, a wait goes on.
 
 use super::world::{TTL, World, error, granted, run, until};
-use crate::backend::{Refusal, Released};
+use crate::backend::{AcquireError, Released};
 use crate::clock;
 use crate::core::mode::Mode;
 use crate::error::Kind;
 use crate::runtime::commands::Call;
 use std::time::Duration;
 
-fn refused(kind: Kind) -> Result<crate::backend::Taken, Refusal> {
-    Err(Refusal::Failed(error(kind)))
+fn refused(kind: Kind) -> Result<crate::backend::Grant, AcquireError> {
+    Err(AcquireError::Fatal(error(kind)))
 }
 
 /// A request that has waited for a hold of its process, and now asks the server.
@@ -95,7 +95,8 @@ fn rights_that_come_and_go_are_counted_anew_each_time() {
 fn rights_that_are_gone_twice_for_a_moment_end_no_wait() {
     run("connect_timeout=60", |world| async move {
         let call = waits_and_is_refused(&world).await;
-        world.server.asked(2).waits();
+        world.server.asked(2).queued();
+        world.server.asked(2).authorized();
         world.pass(TTL);
         world.server.acquire.says(refused(Kind::Auth));
         until("another question", || world.server.acquire.count() == 4).await;

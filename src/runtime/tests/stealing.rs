@@ -1,7 +1,7 @@
 //! A lock that is stolen: who loses what, and in which order that is told.
 
 use super::world::{World, rest, run, until};
-use crate::backend::{Event, Released, Taken};
+use crate::backend::{Event, Grant, Released};
 use crate::clock;
 use crate::core::mode::Mode;
 use crate::error::Kind;
@@ -10,7 +10,7 @@ use crate::runtime::Attempt;
 fn grants(world: &World, token: u64) {
     let leased_at = clock::now();
     let token = Some(token);
-    world.server.acquire.says(Ok(Taken { token, leased_at }));
+    world.server.acquire.says(Ok(Grant { token, leased_at }));
 }
 
 #[test]
@@ -57,7 +57,7 @@ fn a_grant_that_comes_after_a_later_hold_has_ended_is_told_as_lost() {
         run("connect_timeout=600", |world| async move {
             let [quick, late] = attempts.map(|attempt| world.request(Mode::Exclusive, attempt));
             until("the first question", || world.server.acquire.count() == 1).await;
-            world.server.asked(0).stands_in_line();
+            world.server.asked(0).queued();
             until("the second question", || world.server.acquire.count() == 2).await;
             grants(&world, 2);
             assert_eq!(world.answer(quick).await, "granted");
@@ -111,7 +111,7 @@ fn a_thief_and_a_waiter_ask_in_the_order_of_their_calls() {
                 (world.server.acquire.count(), world.server.asked(0).attempt),
                 (1, attempts[0])
             );
-            world.server.asked(0).stands_in_line();
+            world.server.asked(0).queued();
             until("the second question", || world.server.acquire.count() == 2).await;
         });
     }
@@ -211,7 +211,7 @@ fn requests_for_other_locks_wait_for_a_first_answer_but_not_for_a_theft() {
         let question = world.answered(world.lock());
         rest().await;
         assert!(world.told(question).is_empty());
-        world.server.asked(0).stands_in_line();
+        world.server.asked(0).queued();
         assert_eq!(world.answer(question).await, "done");
         for _ in 0..2 {
             let thief = world.request(Mode::Exclusive, Attempt::Steal);

@@ -1,8 +1,10 @@
 //! The runtime with one server that says what a test tells it to say, on a clock that stands still until a test moves it.
 
-use crate::backend::{Ask, Backend, Event, Identity, Owner, Refusal, Released, Snapshot, Snapshots, Taken};
+use crate::backend::{
+    AcquireError, Backend, Event, Grant, Identity, LockRequest, Owner, Released, Snapshot, Snapshots,
+};
 use crate::clock;
-use crate::core::lease::Terms;
+use crate::core::lease::LeaseConfig;
 use crate::core::mode::Mode;
 use crate::core::time::Moment;
 use crate::error::{Error, Kind, Result};
@@ -71,53 +73,57 @@ impl<Q, A> Script<Q, A> {
 }
 
 /// What a renewal does with the asks that it concerns.
-pub type Renewing = Box<dyn FnOnce(&[Rc<Ask>]) -> Result<Vec<Owner>>>;
+pub type Renewing = Box<dyn FnOnce(&[Rc<LockRequest>]) -> Result<Vec<Owner>>>;
 
 pub struct Server {
-    pub acquire: Script<Rc<Ask>, Result<Taken, Refusal>>,
-    pub release: Script<Rc<Ask>, Result<Released>>,
-    pub renew: Script<Vec<Rc<Ask>>, Renewing>,
+    pub acquire: Script<Rc<LockRequest>, Result<Grant, AcquireError>>,
+    pub release: Script<Rc<LockRequest>, Result<Released>>,
+    pub renew: Script<Vec<Rc<LockRequest>>, Renewing>,
     pub check: Script<(), Result<()>>,
     pub lets_expire: Cell<bool>,
 }
 
 impl Server {
     /// The asks of the last renewal.
-    pub fn renewed(&self) -> Vec<Rc<Ask>> {
+    pub fn renewed(&self) -> Vec<Rc<LockRequest>> {
         self.renew.asked.borrow().last().cloned().unwrap_or_default()
     }
 
-    pub fn asked(&self, index: usize) -> Rc<Ask> {
+    pub fn asked(&self, index: usize) -> Rc<LockRequest> {
         self.acquire.asked.borrow()[index].clone()
     }
 }
 
 #[async_trait(?Send)]
 impl Backend for Server {
-    fn terms(&self) -> Terms {
-        Terms {
+    fn terms(&self) -> LeaseConfig {
+        LeaseConfig {
             ttl: TTL,
             renew_every: RENEW_EVERY,
         }
     }
 
-    async fn check(&self) -> Result<()> {
+    fn answered_recently(&self) -> bool {
+        false
+    }
+
+    async fn ping(&self) -> Result<()> {
         self.check.ask(()).await
     }
 
-    async fn acquire(&self, ask: Rc<Ask>) -> Result<Taken, Refusal> {
+    async fn acquire(&self, ask: Rc<LockRequest>) -> Result<Grant, AcquireError> {
         self.acquire.ask(ask).await
     }
 
-    async fn release(&self, ask: Rc<Ask>) -> Result<Released> {
+    async fn release(&self, ask: Rc<LockRequest>) -> Result<Released> {
         self.release.ask(ask).await
     }
 
-    fn abandon(&self, _ask: &Ask) -> bool {
+    fn abandon(&self, _ask: &LockRequest) -> bool {
         self.lets_expire.get()
     }
 
-    async fn renew(&self, asks: Vec<Rc<Ask>>) -> Result<Vec<Owner>> {
+    async fn renew(&self, asks: Vec<Rc<LockRequest>>) -> Result<Vec<Owner>> {
         self.renew.ask(asks.clone()).await(&asks)
     }
 
@@ -331,7 +337,7 @@ impl World {
 
 fn word(notice: &Notice) -> String {
     match notice {
-        Notice::Granted { lease, .. } if !lease.is_believed(clock::now()) => "granted in vain".into(),
+        Notice::Granted { lease, .. } if !lease.is_valid(clock::now()) => "granted in vain".into(),
         Notice::Granted { .. } => "granted".into(),
         Notice::Busy => "busy".into(),
         Notice::Done => "done".into(),
@@ -343,8 +349,8 @@ fn word(notice: &Notice) -> String {
     }
 }
 
-pub fn granted(leased_at: Moment) -> Result<Taken, Refusal> {
-    Ok(Taken {
+pub fn granted(leased_at: Moment) -> Result<Grant, AcquireError> {
+    Ok(Grant {
         token: Some(1),
         leased_at,
     })

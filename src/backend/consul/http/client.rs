@@ -1,7 +1,7 @@
 //! The HTTP client: how it finds the server's addresses, and what it does before the first request.
 
-use crate::backend::dial::Host;
-use crate::backend::tls;
+use crate::backend::net::dial::Host;
+use crate::backend::net::tls;
 use crate::error::{Error, Kind, Result};
 use crate::options::Tls;
 use crate::url::{Address, Server};
@@ -104,7 +104,7 @@ pub fn socket(server: &Server) -> Option<&str> {
 
 /// Makes a connection with the certificates that are in the files now.
 async fn with_files<T>(
-    files: Option<Arc<tls::Lasting>>,
+    files: Option<Arc<tls::ReloadingConfig>>,
     connecting: impl Future<Output = Result<T, BoxError>>,
 ) -> Result<T, BoxError> {
     if let Some(files) = files {
@@ -122,7 +122,7 @@ pub fn client(
     limit: Duration,
 ) -> Result<Connections> {
     let at = At::default();
-    let files = tls::Lasting::new(&server.options);
+    let files = tls::ReloadingConfig::new(&server.options);
     let builder = Client::builder().tls_backend_preconfigured(files.config()?);
     let files = (server.options.tls != Tls::Off).then_some(files);
     #[cfg(unix)]

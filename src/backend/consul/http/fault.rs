@@ -1,8 +1,8 @@
 //! What went wrong with a request, in our own words, without the token.
 
 use super::Reply;
-use crate::backend::bounded::LONGEST;
-use crate::backend::tls;
+use crate::backend::net::bounded::LONGEST;
+use crate::backend::net::tls;
 use crate::error::{Error, Kind, root};
 use crate::secret::Secret;
 use reqwest::StatusCode;

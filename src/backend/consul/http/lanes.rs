@@ -5,7 +5,7 @@
 
 use super::client::{Connections, client};
 use super::{CALLS, Fault, IDLE, Lane, Link, Reply};
-use crate::backend::bounded::LONGEST;
+use crate::backend::net::bounded::LONGEST;
 use crate::error::Kind;
 use futures_util::future::OptionFuture;
 use futures_util::stream::FuturesUnordered;
@@ -35,7 +35,7 @@ pub enum Trouble {
 
 enum Route {
     /// With the right to it, or to wait for that.
-    Lasting(Option<OwnedSemaphorePermit>),
+    Detached(Option<OwnedSemaphorePermit>),
     Brief,
     New,
 }
@@ -102,7 +102,7 @@ impl Link {
 
     async fn by_any_route(&self, lane: Lane, method: Method, path: &str, body: Vec<u8>) -> Result<Reply, Fault> {
         let first = self.first_route(lane).await;
-        let (mut has_tried_lasting, mut sent) = (matches!(first, Route::Lasting(_)), Instant::now());
+        let (mut has_tried_lasting, mut sent) = (matches!(first, Route::Detached(_)), Instant::now());
         let send = |route| self.send_by((lane, route), method.clone(), path, body.clone());
         let mut under_way = FuturesUnordered::from_iter([send(first)]);
         let mut count = 1;
@@ -135,7 +135,7 @@ impl Link {
                 under_way.push(send(Route::New));
             }
             if !has_tried_lasting {
-                under_way.push(send(Route::Lasting(None)));
+                under_way.push(send(Route::Detached(None)));
             }
             (has_tried_lasting, sent, count) = (true, Instant::now(), count + 1);
         }
@@ -154,7 +154,7 @@ impl Link {
             }
             _ => turns.try_acquire_owned().ok(),
         };
-        turn.map_or(Route::Brief, |turn| Route::Lasting(Some(turn)))
+        turn.map_or(Route::Brief, |turn| Route::Detached(Some(turn)))
     }
 
     /// The answer, and whether it came on the lasting connection.
@@ -166,10 +166,10 @@ impl Link {
         body: Vec<u8>,
     ) -> (Result<Reply, Fault>, bool) {
         let is_new = matches!(route, Route::New);
-        let waits = lane != Lane::Renewal && matches!(route, Route::Lasting(None));
+        let waits = lane != Lane::Renewal && matches!(route, Route::Detached(None));
         let _call = OptionFuture::from(waits.then(|| self.lasting_call.acquire())).await;
         let (client, turn) = match route {
-            Route::Lasting(turn) => {
+            Route::Detached(turn) => {
                 let (client, turns) = (self.lasting.borrow().clone(), self.lasting_turn.borrow().clone());
                 match turn {
                     Some(turn) => (client, Some(turn)),

@@ -2,17 +2,17 @@
 
 use super::*;
 use crate::backend::consul::http::txn::Outcome;
-use crate::core::lease::Terms;
+use crate::core::lease::LeaseConfig;
 use crate::fuzz::fuzz;
 use base64::Engine;
 use std::time::Duration;
 
-fn ask(owner: &str, mode: Mode) -> Ask {
-    let terms = Terms {
+fn ask(owner: &str, mode: Mode) -> LockRequest {
+    let terms = LeaseConfig {
         ttl: Duration::from_secs(10),
         renew_every: Duration::from_secs(3),
     };
-    Ask::new("x".into(), Owner(owner.into()), mode, Attempt::Wait, terms)
+    LockRequest::new("x".into(), Owner(owner.into()), mode, Attempt::Wait, terms)
 }
 
 fn pair(key: String, value: &[u8], session: Option<&str>, index: u64) -> Pair {

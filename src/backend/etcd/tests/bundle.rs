@@ -4,14 +4,14 @@ use super::*;
 
 const MANY: usize = 100;
 
-fn asks(of: &Process, attempt: Attempt) -> Vec<Rc<Ask>> {
+fn asks(of: &Process, attempt: Attempt) -> Vec<Rc<LockRequest>> {
     (0..MANY)
         .map(|n| of.ask(&format!("x{n}"), Mode::Exclusive, attempt))
         .collect()
 }
 
 /// All at once; in the order of the asks.
-async fn take_all(of: &Process, asks: &[Rc<Ask>]) -> Vec<Result<Taken, Refusal>> {
+async fn take_all(of: &Process, asks: &[Rc<LockRequest>]) -> Vec<Result<Grant, AcquireError>> {
     let taking: Vec<_> = asks
         .iter()
         .map(|ask| {
@@ -26,7 +26,7 @@ async fn take_all(of: &Process, asks: &[Rc<Ask>]) -> Vec<Result<Taken, Refusal>>
     taken
 }
 
-async fn give_all_back(of: &Process, asks: &[Rc<Ask>]) -> Vec<Released> {
+async fn give_all_back(of: &Process, asks: &[Rc<LockRequest>]) -> Vec<Released> {
     let leaving: Vec<_> = asks
         .iter()
         .map(|ask| {
@@ -41,7 +41,7 @@ async fn give_all_back(of: &Process, asks: &[Rc<Ask>]) -> Vec<Released> {
     left
 }
 
-fn tokens(taken: &[Result<Taken, Refusal>]) -> Vec<u64> {
+fn tokens(taken: &[Result<Grant, AcquireError>]) -> Vec<u64> {
     taken
         .iter()
         .map(|taken| taken.as_ref().unwrap().token.unwrap())
@@ -109,7 +109,7 @@ fn of_many_locks_at_once_one_that_is_taken_is_refused_and_the_others_are_not() {
         b.take(&held).await;
         let tries = asks(&a, Attempt::Try);
         for (n, taken) in take_all(&a, &tries).await.into_iter().enumerate() {
-            assert_eq!(taken == Err(Refusal::Busy), n == 7, "{n}: {taken:?}");
+            assert_eq!(taken == Err(AcquireError::Busy), n == 7, "{n}: {taken:?}");
         }
         for (n, left) in give_all_back(&a, &tries).await.into_iter().enumerate() {
             assert_eq!(left == Released::NotHeld, n == 7, "{n}: {left:?}");

@@ -162,12 +162,12 @@ fn an_address_that_swallows_everything_does_not_keep_from_the_next_one() {
         let listener = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let good_too = listener.local_addr().unwrap();
         // The first swallows, the second refuses, the third answers.
-        let reached = timeout(LIMIT, crate::backend::dial::race(vec![swallows, good, good_too])).await;
+        let reached = timeout(LIMIT, crate::backend::net::dial::race(vec![swallows, good, good_too])).await;
         let reached = reached.unwrap().unwrap();
         assert_eq!(reached.peer_addr().unwrap(), good_too);
         // So that a firewall does not forget it while nobody asks anything.
         assert!(socket2::SockRef::from(&reached).keepalive().unwrap());
-        assert!(crate::backend::dial::race(vec![]).await.is_err());
+        assert!(crate::backend::net::dial::race(vec![]).await.is_err());
     });
 }
 
@@ -204,10 +204,10 @@ fn a_page_of_a_balancer_is_not_the_servers_word() {
         let text = format!("grpc-status header missing, mapped from HTTP status code {status}");
         let fault = fault_of(tonic::Status::new(code, text));
         let refusal = match fault {
-            Fault::Unusable(_) => Refusal::from(fault),
+            Fault::Unusable(_) => AcquireError::from(fault),
             other => panic!("{status}: {other:?}"),
         };
-        assert!(matches!(refusal, Refusal::Away(_)), "{refusal:?}");
+        assert!(matches!(refusal, AcquireError::Unavailable(_)), "{refusal:?}");
     }
 }
 
@@ -229,7 +229,7 @@ fn a_token_that_is_too_old_is_no_reason_to_give_up() {
     ] {
         let fault = fault_of(status);
         assert!(matches!(fault, Fault::OldToken(_)), "{fault:?}");
-        assert!(matches!(Refusal::from(fault), Refusal::Away(_)));
+        assert!(matches!(AcquireError::from(fault), AcquireError::Unavailable(_)));
     }
 }
 
@@ -240,8 +240,8 @@ fn the_servers_own_refusals_are_final() {
         tonic::Status::resource_exhausted("etcdserver: mvcc: database space exceeded"),
         tonic::Status::invalid_argument("etcdserver: authentication failed, invalid user ID or password"),
     ] {
-        let refusal = Refusal::from(fault_of(status));
-        assert!(matches!(refusal, Refusal::Failed(_)), "{refusal:?}");
+        let refusal = AcquireError::from(fault_of(status));
+        assert!(matches!(refusal, AcquireError::Fatal(_)), "{refusal:?}");
     }
 }
 

@@ -32,7 +32,7 @@ fn a_dead_holders_lock_goes_to_the_waiter_when_its_lease_ends() {
 }
 
 /// Takes all events.
-fn was_told_of_loss(process: &Process, ask: &Ask) -> bool {
+fn was_told_of_loss(process: &Process, ask: &LockRequest) -> bool {
     let mut events = process.events.borrow_mut();
     let mut told = false;
     while let Ok(event) = events.try_recv() {
@@ -102,7 +102,7 @@ fn the_lock_survives_a_restart_of_the_server() {
                 loop {
                     match backend.acquire(waits.clone()).await {
                         Ok(taken) => return taken,
-                        Err(Refusal::Away(_)) => sleep(Duration::from_millis(20)).await,
+                        Err(AcquireError::Unavailable(_)) => sleep(Duration::from_millis(20)).await,
                         Err(other) => panic!("{other:?}"),
                     }
                 }
@@ -166,6 +166,6 @@ fn a_session_that_ends_between_two_tries_of_a_release_ends_belief_in_the_hold() 
             sleep(Duration::from_millis(20)).await;
         }
         assert_eq!(a.backend.release(held.clone()).await.unwrap(), Released::NotHeld);
-        assert!(!held.lease.is_believed(clock::now()));
+        assert!(!held.lease.is_valid(clock::now()));
     });
 }

@@ -17,7 +17,7 @@ mod walk;
 mod withdrawing;
 
 use super::*;
-use crate::backend::{Attempt, Event, Identity, Stage};
+use crate::backend::{Attempt, Event, Identity};
 use crate::core::mode::Mode;
 use crate::options::{Credentials, RemoteOptions, Tls};
 use crate::url::{Address, Scheme};
@@ -154,18 +154,18 @@ async fn process(server: &Server, name: &'static str) -> Process {
 }
 
 impl Process {
-    fn ask(&self, id: &str, mode: Mode, attempt: Attempt) -> Rc<Ask> {
+    fn ask(&self, id: &str, mode: Mode, attempt: Attempt) -> Rc<LockRequest> {
         self.count.set(self.count.get() + 1);
         let owner = Owner(format!("{}-{}", self.name, self.count.get()).into());
-        Rc::new(Ask::new(id.into(), owner, mode, attempt, self.backend.terms()))
+        Rc::new(LockRequest::new(id.into(), owner, mode, attempt, self.backend.terms()))
     }
 
-    async fn take(&self, ask: &Rc<Ask>) -> Taken {
+    async fn take(&self, ask: &Rc<LockRequest>) -> Grant {
         let taken = timeout(LIMIT, self.backend.acquire(ask.clone()))
             .await
             .unwrap()
             .unwrap();
-        ask.stage.set(Stage::Held);
+        ask.granted();
         ask.lease.begin(taken.leased_at, clock::now());
         taken
     }
@@ -181,7 +181,7 @@ impl Process {
         })
     }
 
-    fn take_later(&self, ask: &Rc<Ask>) -> tokio::task::JoinHandle<Taken> {
+    fn take_later(&self, ask: &Rc<LockRequest>) -> tokio::task::JoinHandle<Grant> {
         let backend = self.backend.clone();
         let ask = ask.clone();
         spawn_local(async move { backend.acquire(ask).await.unwrap() })

@@ -26,7 +26,7 @@ fn hand_over_goes_in_order_and_tokens_grow() {
             until_pending(&a, "x", n).await;
         }
         let refused = b.backend.acquire(b.ask("x", Mode::Exclusive, Attempt::Try)).await;
-        assert_eq!(refused, Err(Refusal::Busy));
+        assert_eq!(refused, Err(AcquireError::Busy));
         for n in 0..5 {
             let of = if n % 2 == 0 { &a } else { &b };
             let at = Instant::now();
@@ -65,7 +65,7 @@ fn readers_share_and_a_waiting_writer_holds_back_later_readers() {
         until_pending(&a, "x", 1).await;
         assert_eq!(
             b.backend.acquire(b.ask("x", Mode::Shared, Attempt::Try)).await,
-            Err(Refusal::Busy)
+            Err(AcquireError::Busy)
         );
         let late: Vec<_> = (0..3).map(|_| b.ask("x", Mode::Shared, Attempt::Wait)).collect();
         let mut later = Vec::new();

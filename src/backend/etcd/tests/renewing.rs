@@ -13,10 +13,10 @@ async fn take_and_renew(server: &Server, label: Option<Arc<str>>, count: usize) 
         a.take(&ask).await;
         asks.push(ask);
     }
-    let before: Vec<_> = asks.iter().map(|ask| ask.lease.proven_at()).collect();
+    let before: Vec<_> = asks.iter().map(|ask| ask.lease.confirmed_at()).collect();
     assert_eq!(a.backend.renew(asks.clone()).await.unwrap(), []);
     for (ask, before) in asks.iter().zip(before) {
-        assert!(ask.lease.proven_at() > before, "lock {}", ask.id);
+        assert!(ask.lease.confirmed_at() > before, "lock {}", ask.id);
     }
     closed_in_time([a]).await;
 }

@@ -89,7 +89,7 @@ fn many_shared_holds_are_renewed_in_a_few_rounds() {
         let mut held = Vec::new();
         for (ask, taken) in asks {
             timeout(LIMIT, taken).await.unwrap().unwrap();
-            ask.stage.set(Stage::Held);
+            ask.granted();
             held.push(ask);
         }
         assert_eq!(a.backend.renew(held.clone()).await.unwrap(), vec![]);
@@ -139,7 +139,7 @@ fn a_shared_ask_that_is_withdrawn_at_any_moment_leaves_no_key_and_no_lease() {
             let _ = timeout(Duration::from_micros(micros), a.backend.acquire(quits.clone())).await;
             a.backend.release(quits).await.unwrap();
             timeout(LIMIT, other).await.unwrap().unwrap();
-            stays.stage.set(Stage::Held);
+            stays.granted();
             assert_eq!(b.backend.renew(vec![stays.clone()]).await.unwrap(), vec![]);
             b.backend.release(stays).await.unwrap();
         }
@@ -221,7 +221,7 @@ fn a_try_that_was_refused_after_a_lost_answer_cannot_come_in_later() {
                 .or_default()
                 .clone();
             last.lock().await.replace(lease);
-            assert_eq!(b.acquire(refused.clone()).await, Err(Refusal::Busy));
+            assert_eq!(b.acquire(refused.clone()).await, Err(AcquireError::Busy));
             let tombstone = format!("IPC-Mutex-RPM-x-gone/{}", refused.owner.0);
             assert_eq!(raw.get(tombstone, None).await.unwrap().kvs().len(), 1);
             a.backend.release(held).await.unwrap();

@@ -73,11 +73,11 @@ fn a_thousand_holds_are_renewed_in_as_many_round_trips_as_one() {
 }
 
 /// Takes all these locks at the same time.
-async fn futures_of(process: &Process, asks: &[Rc<Ask>]) {
+async fn futures_of(process: &Process, asks: &[Rc<LockRequest>]) {
     let waiting: Vec<_> = asks.iter().map(|ask| process.take_later(ask)).collect();
     for (ask, taken) in asks.iter().zip(waiting) {
         let taken = timeout(LIMIT, taken).await.unwrap().unwrap();
-        ask.stage.set(Stage::Held);
+        ask.granted();
         ask.lease.begin(taken.leased_at, clock::now());
     }
 }

@@ -112,7 +112,7 @@ struct Inside {
 }
 
 impl Inside {
-    fn enter(&self, ask: &Ask, token: u64) {
+    fn enter(&self, ask: &LockRequest, token: u64) {
         let crowd = match ask.mode {
             Mode::Exclusive => &self.writers,
             Mode::Shared => &self.readers,
@@ -139,26 +139,28 @@ impl Inside {
 }
 
 /// Asks until the server answers, as the runtime does. `None` if somebody was in the way of a try.
-async fn ask_on(of: &Process, ask: &Rc<Ask>) -> Option<Taken> {
+async fn ask_on(of: &Process, ask: &Rc<LockRequest>) -> Option<Grant> {
     loop {
         match of.backend.acquire(ask.clone()).await {
             Ok(taken) => {
                 ask.lease.begin(taken.leased_at, clock::now());
                 return Some(taken);
             }
-            Err(Refusal::Busy) => return None,
-            Err(Refusal::Away(_)) => sleep(Duration::from_millis(2)).await,
+            Err(AcquireError::Busy) => return None,
+            Err(AcquireError::Unavailable(_)) => sleep(Duration::from_millis(2)).await,
             // A try that found the lock taken, and could not make sure that no message of it is still on its way.
-            Err(Refusal::Failed(error)) if ask.attempt == Attempt::Try && error.kind == crate::error::Kind::Connect => {
+            Err(AcquireError::Fatal(error))
+                if ask.attempt == Attempt::Try && error.kind == crate::error::Kind::Connect =>
+            {
                 release(of, ask).await;
                 return None;
             }
-            Err(Refusal::Failed(error)) => panic!("{error:?}"),
+            Err(AcquireError::Fatal(error)) => panic!("{error:?}"),
         }
     }
 }
 
-async fn release(of: &Process, ask: &Rc<Ask>) -> Released {
+async fn release(of: &Process, ask: &Rc<LockRequest>) -> Released {
     loop {
         if let Ok(released) = of.backend.release(ask.clone()).await {
             return released;

@@ -1,6 +1,6 @@
 use super::*;
 use crate::backend::Owner;
-use crate::core::lease::Terms;
+use crate::core::lease::LeaseConfig;
 use crate::core::mode::Mode;
 use crate::fuzz::fuzz;
 use crate::url::{self, Target};
@@ -18,30 +18,27 @@ fn wire(text: &str) -> Box<dyn Wire> {
     express(&remote.server, &identity).unwrap()
 }
 
-fn ask(fenced: bool) -> Ask {
-    let terms = Terms {
+fn ask(fenced: bool) -> LockRequest {
+    let terms = LeaseConfig {
         ttl: Duration::from_secs(10),
         renew_every: Duration::from_secs(3),
     };
-    Ask {
-        fenced,
-        label: Some("näme".into()),
-        since: 5,
-        ..Ask::new(
-            "foo".into(),
-            Owner("abc-x1".into()),
-            Mode::Exclusive,
-            Attempt::Wait,
-            terms,
-        )
-    }
+    LockRequest::new(
+        "foo".into(),
+        Owner("abc-x1".into()),
+        Mode::Exclusive,
+        Attempt::Wait,
+        terms,
+    )
+    .fenced(fenced)
+    .shown_as(Some("näme".into()), 0, 5)
 }
 
 fn words(bytes: &[u8]) -> Vec<String> {
     redis::from_redis_value(redis::parse_redis_value(bytes).unwrap()).unwrap()
 }
 
-fn asked(wire: &mut dyn Wire, ask: &Ask) -> Vec<String> {
+fn asked(wire: &mut dyn Wire, ask: &LockRequest) -> Vec<String> {
     let mut out = Vec::new();
     wire.ask(ask, false, &mut out);
     words(&out)

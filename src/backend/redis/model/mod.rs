@@ -12,7 +12,7 @@ mod world;
 use self::server::Interpreter;
 use self::world::{Cast, ID, Role, Step, TERMS, World, owner};
 use super::calls::Calls;
-use crate::backend::{Ask, Attempt, Identity, Owner};
+use crate::backend::{Attempt, Identity, LockRequest, Owner};
 use crate::core::mode::Mode;
 use crate::url::{self, Target};
 use std::collections::{HashSet, VecDeque};
@@ -46,7 +46,13 @@ fn cast(letters: &str) -> Cast {
             Role::Thief => (Mode::Exclusive, Attempt::Steal),
             _ => (Mode::Exclusive, Attempt::Wait),
         };
-        Rc::new(Ask::new(ID.into(), Owner(owner(at).into()), mode, attempt, TERMS))
+        Rc::new(LockRequest::new(
+            ID.into(),
+            Owner(owner(at).into()),
+            mode,
+            attempt,
+            TERMS,
+        ))
     };
     Cast {
         asks: roles.iter().enumerate().map(ask).collect(),

@@ -6,16 +6,16 @@ mod rules;
 
 use self::client::{Client, Phase};
 use super::server::{Interpreter, Server};
-use crate::backend::Ask;
+use crate::backend::LockRequest;
 use crate::backend::redis::calls::Calls;
 use crate::backend::redis::waiting::{Next, Wait};
-use crate::core::lease::Terms;
+use crate::core::lease::LeaseConfig;
 use crate::core::time::Moment;
 use std::rc::Rc;
 use std::time::Duration;
 
 pub const ID: &str = "a";
-pub const TERMS: Terms = Terms {
+pub const TERMS: LeaseConfig = LeaseConfig {
     ttl: Duration::from_secs(3),
     renew_every: Duration::from_millis(1500),
 };
@@ -64,7 +64,7 @@ pub struct Cast {
     pub roles: Vec<Role>,
     /// What goes from these to the server and back takes as long as it likes; for others it is there at once.
     pub is_slow: Vec<bool>,
-    pub asks: Vec<Rc<Ask>>,
+    pub asks: Vec<Rc<LockRequest>>,
     pub calls: Calls,
     pub interpreter: Interpreter,
 }
@@ -230,7 +230,7 @@ impl World {
         let client = &self.clients[at];
         match client.phase {
             Phase::Waiting(asked) => client.is_connected && client.wait.clone().next(asked, self.now) == Next::Ask,
-            Phase::Held(since) => self.now >= TERMS.believed_until(since),
+            Phase::Held(since) => self.now >= TERMS.valid_until(since),
             _ => false,
         }
     }
@@ -262,7 +262,7 @@ impl World {
             }
             Step::Ask(at) => self.ask(at),
             Step::Release(at) if cast.roles[at] == Role::Old => {
-                if !self.clients[at].is_robbed && self.is_believed(cast, at) {
+                if !self.clients[at].is_robbed && self.is_valid(cast, at) {
                     self.server.keys.remove(&*main_key());
                 }
                 self.end(at, Phase::Done);

@@ -4,7 +4,7 @@
 
 use super::server::{end_of, words};
 use super::world::{Connection, Heard, World, id_of, server};
-use crate::core::lease::Terms;
+use crate::core::lease::LeaseConfig;
 use crate::runtime::commands::{Call, MutexId};
 use crate::runtime::express::{Departure, Place, Way};
 use std::collections::VecDeque;
@@ -35,7 +35,7 @@ impl World {
         let server = server();
         let place = Place {
             server: &server,
-            terms: Terms {
+            terms: LeaseConfig {
                 ttl: Duration::from_secs(3600),
                 renew_every: Duration::from_secs(1200),
             },

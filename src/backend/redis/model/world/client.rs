@@ -3,7 +3,7 @@
 use super::{Cast, TERMS, World, channel};
 use crate::backend::redis::answer::{self, Message, Micros, Standing};
 use crate::backend::redis::waiting::{Next, Wait};
-use crate::backend::{Attempt, Taken};
+use crate::backend::{Attempt, Grant};
 use crate::core::mode::Mode;
 use crate::core::time::Moment;
 use redis::Value;
@@ -94,13 +94,13 @@ impl World {
                 Next::Ask => self.ask(at),
                 Next::Wait(_) => {}
             },
-            Phase::Held(since) if now >= TERMS.believed_until(since) => self.leave(at),
+            Phase::Held(since) if now >= TERMS.valid_until(since) => self.leave(at),
             _ => {}
         }
     }
 
-    fn hold(&mut self, at: usize, taken: Taken) {
-        if self.now < TERMS.believed_until(taken.leased_at) {
+    fn hold(&mut self, at: usize, taken: Grant) {
+        if self.now < TERMS.valid_until(taken.leased_at) {
             self.clients[at].phase = Phase::Held(taken.leased_at);
         } else {
             self.ask(at);
@@ -132,7 +132,7 @@ impl World {
         let client = &mut self.clients[at];
         match (client.renewal.take(), client.phase) {
             (Some((sent, true, Standing::Held { .. })), Phase::Held(since)) => {
-                let is_over = now >= TERMS.believed_until(since);
+                let is_over = now >= TERMS.valid_until(since);
                 client.phase = Phase::Held(if is_over { since } else { since.max(sent) });
             }
             (Some((_, true, _)), Phase::Held(_)) => self.leave(at),
@@ -179,7 +179,7 @@ impl World {
         let client = &mut self.clients[at];
         match (client.replies.pop_front(), client.phase) {
             (Some(Reply::Standing(sent, asked, standing)), Phase::Asking) => match standing {
-                Standing::Held { token } => self.hold(at, Taken { token, leased_at: sent }),
+                Standing::Held { token } => self.hold(at, Grant { token, leased_at: sent }),
                 Standing::Busy => self.leave(at),
                 _ => {
                     client.phase = Phase::Waiting(asked);

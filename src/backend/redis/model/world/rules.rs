@@ -112,17 +112,17 @@ impl World {
             .collect()
     }
 
-    pub(super) fn is_believed(&self, cast: &Cast, at: usize) -> bool {
+    pub(super) fn is_valid(&self, cast: &Cast, at: usize) -> bool {
         match (self.clients[at].phase, cast.roles[at]) {
             (Phase::Held(since), Role::Old) => self.now.since(since) < TERMS.ttl,
-            (Phase::Held(since), _) => self.now < TERMS.believed_until(since),
+            (Phase::Held(since), _) => self.now < TERMS.valid_until(since),
             _ => false,
         }
     }
 
     pub(super) fn exclusion(&self, cast: &Cast) -> Result<(), String> {
         let believers: Vec<usize> = (0..self.clients.len())
-            .filter(|at| self.is_believed(cast, *at) && !self.clients[*at].is_robbed)
+            .filter(|at| self.is_valid(cast, *at) && !self.clients[*at].is_robbed)
             .collect();
         if believers.len() > 1 && believers.iter().any(|at| cast.roles[*at] != Role::Shared) {
             return Err(format!("{believers:?} hold the lock together"));

@@ -14,7 +14,7 @@ pub const LONGEST: usize = 1 << 28;
 
 /// What has come on a connection.
 #[derive(Debug, Clone, Default)]
-pub struct Came(Arc<Bytes>);
+pub struct BytesRead(Arc<Bytes>);
 
 #[derive(Debug, Default)]
 struct Bytes {
@@ -23,7 +23,7 @@ struct Bytes {
     unanswered: AtomicUsize,
 }
 
-impl Came {
+impl BytesRead {
     /// The first byte of all.
     pub fn first(&self) -> Option<u8> {
         self.0.first.get().copied()
@@ -37,12 +37,12 @@ impl Came {
 
 pub struct Bounded<S> {
     stream: S,
-    pub came: Came,
+    pub came: BytesRead,
 }
 
 impl<S> Bounded<S> {
     pub fn new(stream: S) -> Self {
-        let came = Came::default();
+        let came = BytesRead::default();
         Self { stream, came }
     }
 }

@@ -41,15 +41,15 @@ impl Drop for Background {
 }
 
 /// Work that is done by whoever waits for it, which costs no task, and goes on in one of its own when nobody waits any more.
-pub struct Lasting(Option<LocalBoxFuture<'static, ()>>);
+pub struct Detached(Option<LocalBoxFuture<'static, ()>>);
 
-impl Lasting {
+impl Detached {
     pub fn new(work: impl Future<Output = ()> + 'static) -> Self {
         Self(Some(Box::pin(work)))
     }
 }
 
-impl Future for Lasting {
+impl Future for Detached {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
@@ -61,7 +61,7 @@ impl Future for Lasting {
     }
 }
 
-impl Drop for Lasting {
+impl Drop for Detached {
     fn drop(&mut self) {
         if let Some(work) = self.0.take() {
             spawn_local(work);
@@ -133,7 +133,7 @@ mod tests {
         LocalSet::new().block_on(&runtime, async {
             let steps = Rc::new(Cell::new(0));
             let count = steps.clone();
-            let mut work = Lasting::new(async move {
+            let mut work = Detached::new(async move {
                 for _ in 0..3 {
                     count.set(count.get() + 1);
                     yield_now().await;

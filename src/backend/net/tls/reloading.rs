@@ -9,14 +9,14 @@ use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, OtherError, SignatureScheme};
 use std::sync::Arc;
 
-/// Until the first [`Lasting::read`], no certificate is trusted.
+/// Until the first [`ReloadingConfig::read`], no certificate is trusted.
 #[derive(Debug)]
-pub struct Lasting {
+pub struct ReloadingConfig {
     pub(super) options: RemoteOptions,
     last: Mutex<Option<Arc<Loaded>>>,
 }
 
-impl Lasting {
+impl ReloadingConfig {
     pub fn new(options: &RemoteOptions) -> Arc<Self> {
         Arc::new(Self {
             options: options.clone(),
@@ -45,7 +45,7 @@ impl Lasting {
     }
 }
 
-impl ResolvesClientCert for Lasting {
+impl ResolvesClientCert for ReloadingConfig {
     fn resolve(&self, issuers: &[&[u8]], schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
         self.last()?.config.client_auth_cert_resolver.resolve(issuers, schemes)
     }

@@ -5,13 +5,13 @@
 //! anew by each call, so that a reconnect sees a rotated certificate.
 
 mod files;
-mod lasting;
+mod reloading;
 pub mod system;
 
 use crate::error::{Error, Kind, Result};
 use crate::options::{RemoteOptions, Tls};
 use files::{identity, roots, unusable};
-pub use lasting::Lasting;
+pub use reloading::ReloadingConfig;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{WantsClientCert, WebPkiServerVerifier};
 use rustls::crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_signature};
@@ -170,7 +170,7 @@ enum Rule {
     /// Certificates that are in order, for whatever host name; only on explicit request.
     AnyName(Arc<WebPkiServerVerifier>),
     /// What the options ask for, with what was in the files last.
-    Files(Arc<Lasting>),
+    Files(Arc<ReloadingConfig>),
 }
 
 impl Verifier {

@@ -6,7 +6,7 @@ use std::panic::AssertUnwindSafe;
 
 /// What `work` gives, or an error if it panics: drivers do so at answers that no server gives, and a task that is gone would leave everybody
 /// waiting who needs what it was to bring.
-pub async fn contained<T, E: From<Error>>(work: impl Future<Output = Result<T, E>>) -> Result<T, E> {
+pub async fn catch_panic<T, E: From<Error>>(work: impl Future<Output = Result<T, E>>) -> Result<T, E> {
     let message = "internal error at an answer of the server, please report it";
     let outcome = AssertUnwindSafe(work).catch_unwind().await;
     outcome.unwrap_or_else(|_| Err(Error::new(Kind::Server, message).into()))
@@ -21,9 +21,9 @@ mod tests {
     fn work_that_panics_fails_and_other_work_gives_what_it_gives() {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         runtime.block_on(async {
-            let outcome: Result<u8> = contained(async { Ok(1) }).await;
+            let outcome: Result<u8> = catch_panic(async { Ok(1) }).await;
             assert_eq!(outcome, Ok(1));
-            let outcome: Result<u8> = contained(async {
+            let outcome: Result<u8> = catch_panic(async {
                 tokio::task::yield_now().await;
                 panic!("an answer that nobody expects")
             })

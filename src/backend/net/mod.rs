@@ -1,0 +1,6 @@
+//! How every store reaches its server: addresses, sockets, TLS, and the pauses between attempts.
+
+pub mod backoff;
+pub(super) mod bounded;
+pub(super) mod dial;
+pub mod tls;
