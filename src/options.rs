@@ -20,6 +20,17 @@ pub enum Tls {
     Prefer,
 }
 
+/// PostgreSQL: whether the login with SCRAM is bound to the TLS connection, which exposes a proxy that decrypts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+pub enum ChannelBinding {
+    Disable,
+    /// If the server offers it.
+    #[default]
+    Prefer,
+    /// Any other login fails.
+    Require,
+}
+
 /// What the query of an `rpm` URL says, with every default filled in.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct RemoteOptions {
@@ -33,6 +44,7 @@ pub struct RemoteOptions {
     pub crt: Option<PathBuf>,
     /// PEM file with the client's private key.
     pub key: Option<PathBuf>,
+    pub channel_binding: ChannelBinding,
     /// How long a hold lives on the server without renewal. Default 10 s. PostgreSQL: how long a silent connection is
     /// believed to be alive.
     pub ttl: Duration,
@@ -70,6 +82,7 @@ impl Default for RemoteOptions {
             ca: None,
             crt: None,
             key: None,
+            channel_binding: ChannelBinding::Prefer,
             ttl: Duration::from_secs(10),
             connect_timeout: Duration::from_secs(5),
             lock_delay: None,

@@ -6,6 +6,7 @@
 mod authority;
 mod environment;
 mod mask;
+mod protection;
 mod query;
 
 pub use mask::mask;
@@ -177,10 +178,10 @@ pub fn parse(text: &str) -> Result<Parsed> {
         }
     }
     let quoted = mask::shorten(&mask(text));
-    let hint = meant(text).map_or_else(String::new, |meant| format!(": did you mean {meant}?"));
-    Err(invalid(format!("unknown implementation strategy \"{quoted}\"{hint}")).because(
-        "a mutex URL begins with \"spm:\", \"mpm:\", \"lpm:\", \"rpm+redis://\", \"rpm+pgsql://\", \"rpm+consul://\" or \"rpm+etcd://\"",
-    ))
+    let hint = meant(text).map_or_else(String::new, |meant| format!("did you mean {meant}? "));
+    Err(invalid(format!("unknown implementation strategy \"{quoted}\"")).because(format!(
+        "{hint}a mutex URL begins with \"spm:\", \"mpm:\", \"lpm:\", \"rpm+redis://\", \"rpm+pgsql://\", \"rpm+consul://\" or \"rpm+etcd://\"",
+    )))
 }
 
 /// What a URL that begins as other libraries have it would be here.
@@ -224,7 +225,7 @@ fn local_id(id: &str) -> Result<String> {
         return Err(invalid("no mutex id given").because("an id follows the colon, such as \"foo\" in spm:foo"));
     }
     if id.len() > MAX_LENGTH {
-        return Err(invalid(format!("invalid mutex id given: {}", too_long(id.len()))));
+        return Err(invalid("invalid mutex id given").because(too_long(id.len())));
     }
     let ordinary = id.starts_with(|first: char| first.is_ascii_alphabetic())
         && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
@@ -232,10 +233,9 @@ fn local_id(id: &str) -> Result<String> {
         Ok(id.to_owned())
     } else {
         let given = mask::shorten(&mask(id));
-        Err(invalid(
-            "invalid mutex id given: an id starts with a letter a-z or A-Z and continues with letters, digits and hyphens",
-        )
-        .because(format!("\"{given}\" does not; class LockManager accepts any name")))
+        Err(invalid("invalid mutex id given").because(format!(
+            "\"{given}\" is not a letter followed by letters, digits and hyphens; class LockManager accepts any name"
+        )))
     }
 }
 
@@ -267,7 +267,7 @@ fn remote(scheme: Scheme, length: usize, rest: &str) -> Result<Parsed> {
         id,
         mut ignored,
     } = pathname(scheme, path)?;
-    if fragment.contains('=') {
+    if query::is_hidden_in(&format!("&{fragment}")) {
         return Err(invalid(
             "the \"#\" in URL hides the parameters behind it (in a name, write \"%23\")",
         ));

@@ -47,7 +47,7 @@ describe("a connection string", () => {
         "postgres://u@h/d?dbname=e&password=p": "u:p@h/e",
         "postgres://u@h/d?sslmode=disable": "u@h/d tls=false",
         "postgres://u@h/d?sslmode=require": "u@h/d tls=true",
-        "postgres://u@h/d?sslmode=prefer": "u@h/d tls=true",
+        "postgres://u@h/d?sslmode=prefer": "u@h/d",
         "postgres://u@h/d?sslmode=no-verify": "u@h/d tls=insecure",
         "postgres://u@h/d?ssl=true": "u@h/d tls=true",
         "postgres://u@h/d?ssl=no-verify": "u@h/d tls=insecure",
@@ -209,20 +209,21 @@ describe("on a server", () => {
         const server = await postgres(t, { password: true })
         assert.equal(await locks(t, server, conString(server, { sslmode: "disable" })), true)
         assert.equal(await locks(t, server, conString(server)), true)
-        for (const params of [ { sslmode: "require" }, { sslmode: "prefer" }, { ssl: "no-verify" }, { ssl: "true" } ])
+        assert.equal(await locks(t, server, conString(server, { sslmode: "prefer" })), true)
+        for (const params of [ { sslmode: "require" }, { ssl: "no-verify" }, { ssl: "true" } ])
             await assert.rejects(locks(t, server, conString(server, params)), { code: "ERR_TLS" }, JSON.stringify(params))
     })
 
     test("with TLS, each sslmode verifies what it promises", async (t) => {
         const server = await postgres(t, { password: true, tls: true })
         const { ca, unknownCa } = tlsFiles
-        const good = [ {}, { sslmode: "no-verify" }, { ssl: "no-verify" }, { sslmode: "require", sslrootcert: ca }, { sslmode: "prefer", sslrootcert: ca },
+        const good = [ {}, { sslmode: "prefer" }, { sslmode: "no-verify" }, { ssl: "no-verify" }, { sslmode: "require", sslrootcert: ca }, { sslmode: "prefer", sslrootcert: ca },
             { sslmode: "verify-ca", sslrootcert: ca }, { sslmode: "verify-full", sslrootcert: ca } ]
         for (const params of good)
             assert.equal(await locks(t, server, conString(server, params)), true, JSON.stringify(params))
         for (const sslmode of [ "require", "verify-ca", "verify-full" ])
             await assert.rejects(locks(t, server, conString(server, { sslmode, sslrootcert: unknownCa })), { code: "ERR_TLS" }, sslmode)
-        for (const params of [ { sslmode: "verify-full" }, { sslmode: "require" }, { sslmode: "prefer" }, { ssl: "true" } ])
+        for (const params of [ { sslmode: "verify-full" }, { sslmode: "require" }, { ssl: "true" } ])
             await assert.rejects(locks(t, server, conString(server, params)), { code: "ERR_TLS" }, JSON.stringify(params))
         await assert.rejects(locks(t, server, conString(server, { sslmode: "disable" })), { code: "ERR_AUTH" })
     })

@@ -86,6 +86,7 @@ describe("wrong arguments end with code 64 and a line that says what would be ri
         [ [ "ipc-mutex", "exec", "-n", "-w", "1", SECRET, "--", "true" ], /not both/ ],
         [ [ "ipc-mutex", "exec", "spm:foo", "--", "true" ], /rpm\+/ ],
         [ [ "ipc-mutex", "exec", "mpm:foo", "--", "true" ], /rpm\+/ ],
+        [ [ "ipc-mutex", "exec", "lpm:db_backup", "--", "true" ], /invalid mutex id given: "db_backup" is not a letter followed by/ ],
         [ [ "ipc-mutex", "exec", "redis://h/foo", "--", "true" ], /: did you mean rpm\+redis:\/\/\? a mutex URL begins with / ],
         [ [ "ipc-mutex", "exec", "rpm+mysql://x:hunter2@h/foo", "--", "true" ], /unknown implementation strategy "rpm\+mysql:\/\/x:\*\*\*@h\/foo"/ ],
         [ [ "ipc-mutex", "exec", "rpm+redis://x:hunter2@h", "--", "true" ], /missing pathname in URL/ ],

@@ -208,8 +208,12 @@ test("PGSSLMODE protects a URL that says nothing about TLS", async (t) => {
         assert.equal((await refusal(unsaid, { port: server.port })).code, "ERR_TLS", mode)
         await (await opened(t, plain)).close()
     }
-    process.env.PGSSLMODE = "disable"
-    await (await opened(t, unsaid)).close()
+    for (const query of [ { sslmode: "disable" }, { sslmode: "prefer" }, { ssl: "false" } ])
+        await (await opened(t, server.url("foo", query))).close()
+    for (const mode of [ "disable", "allow", "prefer" ]) {
+        process.env.PGSSLMODE = mode
+        await (await opened(t, unsaid)).close()
+    }
 })
 
 test("a certificate of X.509 version 1 is accepted only where any is", async (t) => {

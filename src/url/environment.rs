@@ -1,6 +1,6 @@
 //! What PostgreSQL's environment variables add to a URL.
 
-use super::Server;
+use super::{Server, protection};
 use crate::options::Tls;
 use crate::secret::Secret;
 use std::mem::take;
@@ -26,11 +26,7 @@ impl Server {
         let is_open = !take(&mut options.is_tls_chosen);
         if let Some(mode) = variable("PGSSLMODE").filter(|mode| is_open && mode != "disable") {
             // A value that is not known asks for all there is.
-            options.tls = if mode == "no-verify" {
-                Tls::Insecure
-            } else {
-                Tls::Verify
-            };
+            options.tls = protection::ssl_mode(&mode, variable("PGSSLROOTCERT").is_some()).unwrap_or(Tls::Verify);
             options.ca = variable("PGSSLROOTCERT").filter(|ca| ca != "system").map(Into::into);
             options.crt = variable("PGSSLCERT").map(Into::into);
             options.key = variable("PGSSLKEY").map(Into::into);

@@ -1,8 +1,9 @@
 //! `?<name>=<value>&...`: the options of a remote mutex, and the other way to name a lock.
 
+use super::protection::{self, SSL_MODES, Verdict};
 use super::{Scheme, invalid, mask::shorten};
 use crate::error::Result;
-use crate::options::{RemoteOptions, Span, Tls};
+use crate::options::{ChannelBinding, RemoteOptions, Span, Tls};
 use percent_encoding::percent_decode_str;
 use std::collections::HashSet;
 use std::path::PathBuf;
@@ -21,7 +22,7 @@ pub(super) fn read(scheme: Scheme, query: &str) -> Result<Query> {
     let mut options = RemoteOptions::default();
     let mut tls = None;
     let mut pair = None;
-    let mut unknown = Vec::new();
+    let mut foreign = Vec::new();
     let mut seen = HashSet::new();
     for part in query.split('&').filter(|part| !part.is_empty()) {
         let (name, raw) = named(part);
@@ -32,8 +33,7 @@ pub(super) fn read(scheme: Scheme, query: &str) -> Result<Query> {
             ));
         }
         if !is_known(scheme, name) {
-            refuse_protection(scheme, name)?;
-            unknown.push(shown(name));
+            foreign.push((name.to_owned(), raw));
             continue;
         }
         if !seen.insert(name.to_owned()) {
@@ -41,7 +41,7 @@ pub(super) fn read(scheme: Scheme, query: &str) -> Result<Query> {
         }
         let value = value(name, raw)?;
         match name {
-            "tls" => tls = Some(protection(scheme, &value)?),
+            "tls" => tls = Some(tls_mode(scheme, &value)?),
             "ca" => options.ca = Some(path(name, value)?),
             "crt" => options.crt = Some(path(name, value)?),
             "key" => options.key = Some(path(name, value)?),
@@ -55,7 +55,48 @@ pub(super) fn read(scheme: Scheme, query: &str) -> Result<Query> {
             "application_name" => options.application_name = Some(value),
             "max_waiting" => options.max_waiting = waits(&value)?,
             "pair" => pair = Some(integers(&value)?),
-            _ => unknown.push(shown(name)),
+            "channel_binding" => options.channel_binding = channel_binding(&value)?,
+            _ => foreign.push((name.to_owned(), raw)),
+        }
+    }
+    choose_tls(scheme, tls, &mut foreign, &mut options)?;
+    let mut unknown = Vec::new();
+    for (name, raw) in foreign {
+        match protection::judge(scheme, &name, raw, options.tls) {
+            Verdict::Met => {}
+            Verdict::Ignored => unknown.push(shown(&name)),
+            Verdict::Refused(advice) => {
+                return Err(invalid(format!(
+                    "parameter \"{}\" in URL cannot be obeyed: {advice}",
+                    shown(&name)
+                )));
+            }
+        }
+    }
+    Ok(Query { options, pair, unknown })
+}
+
+/// Decides about TLS. Where our own parameters are silent, those of other clients count, and are taken out of `foreign`.
+fn choose_tls(
+    scheme: Scheme,
+    mut tls: Option<Tls>,
+    foreign: &mut Vec<(String, &str)>,
+    options: &mut RemoteOptions,
+) -> Result<()> {
+    let mut take = |name: &str| {
+        let index = foreign.iter().position(|(given, _)| given == name);
+        index.map(|index| value(name, foreign.remove(index).1)).transpose()
+    };
+    let mut trusts_system = false;
+    for (name, file) in [
+        ("sslrootcert", &mut options.ca),
+        ("sslcert", &mut options.crt),
+        ("sslkey", &mut options.key),
+    ] {
+        match take(name)? {
+            Some(given) if name == "sslrootcert" && given == "system" => trusts_system = true,
+            Some(given) if file.is_none() => *file = Some(path(name, given)?),
+            _ => {}
         }
     }
     if options.crt.is_some() != options.key.is_some() {
@@ -63,15 +104,47 @@ pub(super) fn read(scheme: Scheme, query: &str) -> Result<Query> {
             "parameters crt and key in URL: give both (the client's certificate and its private key) or none",
         ));
     }
-    if tls == Some(Tls::Chain) && options.ca.is_none() {
-        return Err(invalid(
-            "tls=verify-ca in URL needs ca: the system's CAs issue certificates to anybody",
-        ));
+    let has_ca = trusts_system || options.ca.is_some();
+    if tls.is_none()
+        && scheme == Scheme::Pgsql
+        && let Some(mode) = take("sslmode")?
+    {
+        let wrong = || invalid(format!("invalid parameter sslmode in URL: expected one of {SSL_MODES}"));
+        tls = Some(protection::ssl_mode(&mode, has_ca).ok_or_else(wrong)?);
     }
-    let files = options.ca.is_some() || options.crt.is_some();
-    options.is_tls_chosen = files || tls.is_some();
-    options.tls = tls.unwrap_or(if files { Tls::Verify } else { Tls::Off });
-    Ok(Query { options, pair, unknown })
+    let needs_binding = options.channel_binding == ChannelBinding::Require;
+    if has_ca || options.crt.is_some() || needs_binding {
+        tls = tls.or(Some(Tls::Verify));
+    }
+    if tls.is_none()
+        && let Some(ssl) = take("ssl")?
+    {
+        let wrong = || invalid("invalid parameter ssl in URL: expected true, false or no-verify");
+        tls = Some(protection::ssl(&ssl).ok_or_else(wrong)?);
+    }
+    options.is_tls_chosen = tls.is_some();
+    options.tls = match tls.unwrap_or_default() {
+        // The system's CAs issue certificates to anybody, so only the host name proves anything.
+        Tls::Chain if options.ca.is_none() => Tls::Verify,
+        Tls::Off if needs_binding => {
+            return Err(invalid(
+                "parameter \"channel_binding\" in URL needs TLS, which is turned off",
+            ));
+        }
+        tls => tls,
+    };
+    Ok(())
+}
+
+fn channel_binding(value: &str) -> Result<ChannelBinding> {
+    match value {
+        "disable" => Ok(ChannelBinding::Disable),
+        "prefer" => Ok(ChannelBinding::Prefer),
+        "require" => Ok(ChannelBinding::Require),
+        _ => Err(invalid(
+            "invalid parameter channel_binding in URL: expected disable, prefer or require",
+        )),
+    }
 }
 
 /// The parameters that mean nothing to this server, as they are written. They may be the rest of a password.
@@ -116,42 +189,9 @@ fn is_known(scheme: Scheme, name: &str) -> bool {
         "tls" | "ca" | "crt" | "key" | "ttl" | "connect_timeout" | "max_hold" => true,
         "lockdelay" | "readwait" => scheme == Scheme::Consul,
         "user" | "db" => scheme == Scheme::Redis,
-        "application_name" | "pair" | "max_waiting" => scheme == Scheme::Pgsql,
+        "application_name" | "pair" | "max_waiting" | "channel_binding" => scheme == Scheme::Pgsql,
         _ => false,
     }
-}
-
-/// A parameter that asks for protection and is not ours must not end as plain text with a warning. Messages name our own way.
-fn refuse_protection(scheme: Scheme, name: &str) -> Result<()> {
-    let plain: String = name
-        .to_ascii_lowercase()
-        .replace(|char: char| !char.is_alphanumeric(), "");
-    let asks_for = |words: &str| words.split(' ').any(|word| plain.contains(word));
-    // `rejectUnauthorized` and `sslpassword` are about certificates, whatever else they contain.
-    let names_tls = asks_for("ssl tls cert unauthorized authority");
-    let instead = if !names_tls && asks_for("user pass pwd auth token secret credential login apikey sasl") {
-        match scheme {
-            Scheme::Redis => "write rpm+redis://x:<password>@<host>, and user=<name> for an ACL user",
-            Scheme::Consul => "write rpm+consul://x:<token>@<host>",
-            Scheme::Pgsql => "write rpm+pgsql://<user>:<password>@<host>",
-            Scheme::Etcd => "write rpm+etcd://<user>:<password>@<host>",
-        }
-    } else if names_tls
-        || asks_for(
-            "https crt crl x509 verif secur encrypt cipher trust gss krb kerb psk channelbinding peer keystore \
-         jks pem pfx p12 pkcs rootca cafile capath cabundle keyfile",
-        )
-        || plain.ends_with("key")
-        || matches!(plain.as_str(), "ca" | "crt" | "sni" | "servername" | "scheme")
-    {
-        "write tls=true, with ca, crt and key for PEM files"
-    } else {
-        return Ok(());
-    };
-    Err(invalid(format!(
-        "unknown parameter \"{}\" in URL: {instead}",
-        shown(name)
-    )))
 }
 
 fn ttl_span(scheme: Scheme) -> Span {
@@ -202,7 +242,7 @@ fn value(name: &str, raw: &str) -> Result<String> {
     }
 }
 
-fn protection(scheme: Scheme, value: &str) -> Result<Tls> {
+fn tls_mode(scheme: Scheme, value: &str) -> Result<Tls> {
     match (value, scheme) {
         ("true", _) => Ok(Tls::Verify),
         ("false", _) => Ok(Tls::Off),

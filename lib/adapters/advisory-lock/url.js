@@ -131,7 +131,8 @@ function parameters (known, modes) {
     // Who asks for nothing gets what there is; who names certificates wants them used. A root certificate makes libpq's "require" verify.
     const verifying = sslrootcert === "system" ? "verify-full" : "verify-ca"
     const mode = sslmode === "require" && sslrootcert !== undefined ? verifying : sslmode ?? (hasFiles(known) ? "verify-full" : undefined)
-    const tls = mode === undefined ? "prefer" : modes[mode]
+    const isOptional = modes === TLS && sslrootcert === undefined && (mode === "prefer" || mode === "allow")
+    const tls = mode === undefined || isOptional ? "prefer" : modes[mode]
     // Also "false": otherwise PGSSLMODE would count.
     const query = { tls: tls ?? "false" }
     if (tls !== undefined) {

@@ -5,7 +5,7 @@ use crate::backend::Context;
 use crate::backend::net::tls;
 use crate::core::lease::LeaseConfig;
 use crate::error::{Error, Kind, Result, chain};
-use crate::options::{Credentials, RemoteOptions, Tls};
+use crate::options::{ChannelBinding, Credentials, RemoteOptions, Tls};
 use crate::url::{Address, Server};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::HashMap;
@@ -14,7 +14,7 @@ use std::fmt::Display;
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
-use tokio_postgres::config::SslMode;
+use tokio_postgres::config::{self, SslMode};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Config, Error as Failure};
 use tokio_postgres_rustls::MakeRustlsConnect;
@@ -90,6 +90,11 @@ impl Login {
         config
             .dbname(server.database.as_deref().unwrap_or("template1"))
             .application_name(given.unwrap_or(name))
+            .channel_binding(match server.options.channel_binding {
+                ChannelBinding::Disable => config::ChannelBinding::Disable,
+                ChannelBinding::Prefer => config::ChannelBinding::Prefer,
+                ChannelBinding::Require => config::ChannelBinding::Require,
+            })
             .ssl_mode(match server.options.tls {
                 Tls::Off => SslMode::Disable,
                 Tls::Prefer => SslMode::Prefer,

@@ -52,10 +52,7 @@ fn local_ids_are_refused_in_the_words_of_1x() {
     for id in ["1x", "-a", "a_b", "a b", "ä", "a\0", "a.b", "//a", "a?x=1", "a\n"] {
         for model in ["spm", "mpm"] {
             let message = refusal(&format!("{model}:{id}")).message;
-            assert!(
-                message.starts_with("invalid mutex id given: an id starts with a letter"),
-                "{id:?}: {message}"
-            );
+            assert_eq!(message, "invalid mutex id given", "{id:?}");
         }
     }
     for (text, given) in [
@@ -66,10 +63,8 @@ fn local_ids_are_refused_in_the_words_of_1x() {
         assert!(cause.contains(given) && cause.contains("LockManager"), "{cause}");
     }
     let error = refusal(&format!("spm:{}", "a".repeat(10_240)));
-    assert!(
-        error.message.starts_with("invalid mutex id given: 10240 bytes"),
-        "{error}"
-    );
+    assert_eq!(error.message, "invalid mutex id given");
+    assert!(error.cause.unwrap().starts_with("10240 bytes"));
 }
 
 #[test]
@@ -176,6 +171,7 @@ fn what_follows_the_id_is_ignored_and_told() {
     assert_eq!(ignored("rpm+redis://h/orders/1?ttl=5"), "/1");
     assert_eq!(ignored("rpm+etcd://h/0/name/x"), "/name/x");
     assert_eq!(ignored("rpm+redis://h/build#1"), "#1");
+    assert_eq!(ignored("rpm+redis://h/build#step=1"), "***");
     assert_eq!(ignored("rpm+pgsql://h/db/build?ttl=5#1"), "#1");
     assert_eq!(ignored("rpm+redis://h/a/b?ttl=5#c"), "/b#c");
     for text in ["rpm+redis://h/a", "rpm+redis://h/a/", "rpm+pgsql://h/db/a", "spm:a"] {
@@ -198,7 +194,7 @@ fn what_asks_for_protection_is_never_among_what_is_ignored() {
         "build;ttl=5;tls=true",
         "build?%74ls=yes",
         "build?ttl=5&%20%20ca=",
-        "build?ttl=5&+sslmode=require",
+        "build?ttl=5&+gssencmode=require",
     ] {
         for prefix in ["rpm+redis://h", "rpm+pgsql://h/db"] {
             refusal(&format!("{prefix}/{rest}"));
@@ -265,10 +261,8 @@ fn a_url_of_another_library_is_told_what_it_would_be_here() {
     ] {
         let error = refusal(text);
         let shown = text.replace("hunter2", "***");
-        assert_eq!(
-            error.message,
-            format!("unknown implementation strategy \"{shown}\": did you mean {meant}?")
-        );
+        assert_eq!(error.message, format!("unknown implementation strategy \"{shown}\""));
+        assert!(error.cause.unwrap().contains(&format!("did you mean {meant}?")));
     }
 }
 

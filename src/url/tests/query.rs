@@ -125,7 +125,7 @@ fn the_ways_of_libpq_to_use_tls_are_for_pgsql_only() {
         let error = refusal(&format!("rpm+redis://h/x?tls={value}"));
         assert!(error.message.starts_with("invalid parameter tls"));
     }
-    assert!(refusal("rpm+pgsql://h/x?tls=verify-ca").message.contains("needs ca"));
+    assert_eq!(options_of("rpm+pgsql://h/x?tls=verify-ca").tls, Tls::Verify);
     let options = options_of("rpm+pgsql://h/x?application_name=my%20app");
     assert_eq!(
         (options.application_name.as_deref(), options.max_waiting),
@@ -143,9 +143,6 @@ fn a_parameter_that_asks_for_protection_in_other_words_is_refused() {
     for name in [
         "sslmode",
         "ssl",
-        "sslrootcert",
-        "sslcert",
-        "sslkey",
         "tls_ca",
         "TLS",
         "cafile",
@@ -170,24 +167,70 @@ fn a_parameter_that_asks_for_protection_in_other_words_is_refused() {
     ] {
         for scheme in Scheme::ALL {
             let error = refusal(&format!("{}://h/x?{name}=hunter2", scheme.prefix()));
-            assert!(
-                error
-                    .message
-                    .starts_with(&format!("unknown parameter \"{name}\" in URL: write ")),
-                "{error}"
-            );
+            assert!(error.message.contains(name), "{error}");
             assert!(!format!("{error:?}").contains("hunter2"));
         }
     }
-    for name in ["rejectUnauthorized", "sslpassword", "certificate_authority"] {
-        let error = refusal(&format!("rpm+pgsql://h/x?{name}=1"));
-        assert!(error.message.contains("write tls=true"), "{error}");
+    for (query, advice) in [
+        ("rejectUnauthorized=true", "write tls=true"),
+        ("insecure=false", "write tls=true"),
+        ("tls=false&sslmode=require", "write tls=true"),
+        ("tls=insecure&sslmode=verify-full", "write tls=true"),
+        ("sslmode=disable&sslmode=require", "write tls=true"),
+        ("sslmode=disable&channel_binding=require", "needs TLS"),
+        ("sslpassword=a", "decrypt the key"),
+        ("certificate_authority=a", "write ca="),
+        ("tls=true&pfx=a", "crt=<PEM file>"),
+        ("tls=true&sslcrl=a", "not supported"),
+        ("require_auth=none", "not supported"),
+        ("user=a", "<user>:<password>@"),
+    ] {
+        let error = refusal(&format!("rpm+pgsql://h/x?{query}"));
+        assert!(error.message.contains(advice), "{query}: {error}");
     }
-    assert!(
-        refusal("rpm+pgsql://h/x?user=a")
-            .message
-            .contains("rpm+pgsql://<user>:<password>@<host>")
-    );
     let error = refusal("rpm+redis://x:1/foo?ssl-hunter2@h/x");
     assert!(!format!("{error:?}").contains("hunter2"), "{error:?}");
+}
+
+#[test]
+fn the_tls_parameters_of_other_clients_are_obeyed() {
+    for (query, tls) in [
+        ("sslmode=disable", Tls::Off),
+        ("ssl=false", Tls::Off),
+        ("ssl=0&gssencmode=disable&channel_binding=prefer", Tls::Off),
+        ("sslmode=prefer", Tls::Prefer),
+        ("sslmode=allow", Tls::Prefer),
+        ("sslmode=prefer&sslrootcert=ca.pem", Tls::Verify),
+        ("sslmode=require", Tls::Verify),
+        ("ssl=True", Tls::Verify),
+        ("sslrootcert=system", Tls::Verify),
+        ("channel_binding=require", Tls::Verify),
+        ("tls=true&sslmode=verify-full&rejectUnauthorized=true", Tls::Verify),
+        ("sslmode=no-verify", Tls::Insecure),
+        ("tls=insecure&sslmode=require", Tls::Insecure),
+    ] {
+        let text = format!("rpm+pgsql://h/x?{query}");
+        assert_eq!(options_of(&text).tls, tls, "{query}");
+        assert!(parse(&text).unwrap().unknown_parameters.is_empty(), "{query}");
+    }
+    assert_eq!(
+        options_of("rpm+pgsql://h/x?sslrootcert=a&sslcert=b&sslkey=c"),
+        options_of("rpm+pgsql://h/x?ca=a&crt=b&key=c")
+    );
+}
+
+#[test]
+fn a_parameter_that_demands_no_protection_is_accepted_and_weakens_nothing() {
+    for prefix in Scheme::ALL.map(Scheme::prefix) {
+        for query in [
+            "ssl=false",
+            "sslmode=disable",
+            "secure=0",
+            "rejectUnauthorized=false",
+            "tls-skip-verify=true",
+        ] {
+            assert_eq!(options_of(&format!("{prefix}://h/x?{query}")).tls, Tls::Off);
+            assert_eq!(options_of(&format!("{prefix}://h/x?{query}&tls=true")).tls, Tls::Verify);
+        }
+    }
 }
