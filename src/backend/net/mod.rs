@@ -3,4 +3,5 @@
 pub mod backoff;
 pub(super) mod bounded;
 pub(super) mod dial;
+pub mod endpoints;
 pub mod tls;

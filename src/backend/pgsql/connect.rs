@@ -7,18 +7,17 @@ use super::login::{self, Instance, Login, SessionId};
 use super::sql;
 use super::wire::{self, Wire};
 use crate::backend::net::bounded::BytesRead;
+use crate::backend::net::endpoints::{ConnectError, Severity};
 use crate::clock;
 use crate::core::time::Moment;
 use crate::error::{Error, Kind, Result};
 use crate::url::Address;
 use futures_util::TryFutureExt;
-use futures_util::future::{BoxFuture, select_all};
+use futures_util::future::BoxFuture;
 use key_data::pid_told_to;
-use std::future::pending;
-use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, timeout_at};
 use tokio_postgres::config::SslMode;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::tls::MakeTlsConnect;
@@ -48,41 +47,23 @@ pub struct Introduction {
     is_replica: bool,
 }
 
-/// The first session that `open` gets from one of the hosts, each within the time that it is given.
+/// The first session that `open` gets from one of the hosts.
 pub async fn to_any_host<T>(login: &Login, open: impl AsyncFn(&Address, Duration) -> Result<T>) -> Result<T> {
-    let whole = login.options.connect_timeout;
-    let deadline = Instant::now() + whole;
-    let (mut last, mut telling) = (Error::new(Kind::InvalidUrl, "the URL names no server"), None);
+    let limit = login.options.connect_timeout;
+    let at_host = async |host: Address| open(&host, limit).await;
+    // Another host may have other users, or be the primary.
+    let severity = |error: &Error| match error.kind {
+        Kind::Auth | Kind::Tls => Severity::Refused,
+        Kind::Server if !login.was_in.get() => Severity::Refused,
+        _ => Severity::Unavailable,
+    };
     // A refusal says more than that another host is down. Once a host has let us in, waits go on whatever else answers at the others.
     let weight = |error: &Error| match error.kind {
         Kind::Auth | Kind::Tls => 2,
         kind => u8::from(kind == Kind::Connect && login.was_in.get()),
     };
-    let mut hosts: Vec<_> = login.addresses.iter().enumerate().collect();
-    hosts.sort_by_key(|(index, _)| *index != login.last_host.get());
-    let count = u32::try_from(hosts.len()).unwrap_or(u32::MAX);
-    for (left, (index, address)) in (1..=count).rev().zip(hosts) {
-        let begun = Instant::now();
-        // Several hosts share the time, so that dead ones leave some for the next.
-        let share = ((deadline - begun) / left).max(whole / count);
-        match open(address, if left == 1 { whole } else { share }).await {
-            Ok(session) => {
-                // The first place has the smallest share, which a slow host would miss.
-                let is_quick = begun.elapsed() * 2 < whole / count;
-                login.last_host.set(if is_quick { index } else { 0 });
-                return Ok(session);
-            }
-            Err(error) if weight(&error) > telling.as_ref().map_or(0, weight) => telling = Some(error),
-            // The error does not depend on which host was tried first.
-            Err(error) if index + 1 == login.addresses.len() => last = error,
-            Err(_) => {}
-        }
-        if let Some((_, has_failed)) = login.last_addresses.borrow_mut().get_mut(address) {
-            *has_failed = true;
-        }
-    }
-    login.last_host.set(0);
-    Err(telling.unwrap_or(last))
+    let outcome = login.endpoints.any_host(limit, severity, at_host).await;
+    outcome.map_err(|errors| errors.into_iter().max_by_key(weight).unwrap_or_else(|| login.silence()))
 }
 
 /// Connects to `address` within `limit`, and makes sure that locks can be kept there.
@@ -263,80 +244,44 @@ async fn refuse_shared_sessions(
 /// Connects and authenticates, at whichever address of the host answers.
 async fn dial(login: &Login, address: &Address, deadline: Instant, pooled: Option<&Rc<Attempt>>) -> Result<Link> {
     let config = login.current().await?;
-    let found = wire::look_up(address, deadline - Instant::now()).await;
-    let mut found = found.map_err(|error| unreachable(address).because(error))?;
-    if let Some((last, has_failed)) = login.last_addresses.borrow().get(address).copied()
-        && let Some(at) = found.iter().position(|each| *each == last)
-    {
-        found.rotate_left(at + usize::from(has_failed));
+    let unreachable =
+        |error| Error::new(Kind::Connect, format!("PostgreSQL at {address} cannot be reached")).because(error);
+    // A socket in the file system needs no encryption, as everywhere with PostgreSQL.
+    if address.host.starts_with('/') {
+        let wire = wire::unix(address).await.map_err(unreachable)?;
+        return log_in(login, address, wire, None, config, deadline, pooled).await;
     }
-    let from = async |first: usize| {
-        let attempt = |skipped| {
-            log_in(
-                login,
-                address,
-                &found[first + skipped..],
-                config.clone(),
-                deadline,
-                pooled,
-            )
-        };
-        staggered(found.len() - first, deadline - Instant::now(), attempt).await
+    let tls = login.tls().await?;
+    let handshake = |stream, _| {
+        let tls = tls.clone().map(|mut make| {
+            let Ok(connector) = MakeTlsConnect::<Wire>::make_tls_connect(&mut make, &address.host);
+            connector
+        });
+        let wire = wire::tcp(stream, login.options.ttl);
+        log_in(login, address, wire, tls, config.clone(), deadline, pooled)
     };
-    let mut outcome = from(0).await;
-    // Later connections begin behind an address that has failed, but an `open()` that fails has none.
-    for first in (1..found.len()).filter(|_| !login.was_in.get() && Instant::now() < deadline) {
-        let Err(error) = &outcome else { break };
-        if error.kind == Kind::Connect {
-            match from(first).await {
-                Err(error) if error.kind == Kind::Connect => {}
-                better => outcome = better,
-            }
-        }
-    }
-    outcome
-}
-
-/// The outcome of the first of `count` attempts, unless a later one gets an answer sooner. Each begins after its share of `limit`, and the
-/// earlier ones go on beside it: an address that accepts a connection and says nothing may be dead, or only slow.
-async fn staggered<T, F: Future<Output = Result<T>>>(
-    count: usize,
-    limit: Duration,
-    attempt: impl Fn(usize) -> F,
-) -> Result<T> {
-    let number = |n| u32::try_from(n).unwrap_or(u32::MAX);
-    let in_turn = async |turn| {
-        if turn > 0 {
-            sleep(limit / number(count) * number(turn)).await;
-        }
-        match attempt(turn).await {
-            Err(error) if turn > 0 && error.kind == Kind::Connect => pending().await,
-            outcome => outcome,
-        }
+    let severity = |error: &Error| match error.kind {
+        Kind::Connect => Severity::Unavailable,
+        _ => Severity::Final,
     };
-    select_all((0..count.max(1)).map(|turn| Box::pin(in_turn(turn))))
-        .await
-        .0
+    let outcome = login.endpoints.connect(address, deadline, severity, handshake).await;
+    outcome.map_err(|error| match error {
+        ConnectError::Unreachable(error) => unreachable(error),
+        ConnectError::Handshake(error) => error,
+    })
 }
 
-fn unreachable(address: &Address) -> Error {
-    Error::new(Kind::Connect, format!("PostgreSQL at {address} cannot be reached"))
-}
-
-/// Authenticates at the first of the addresses `found` that accepts a connection.
 async fn log_in(
     login: &Login,
     address: &Address,
-    found: &[SocketAddr],
+    wire: Wire,
+    tls: Option<Connector>,
     mut config: Config,
     deadline: Instant,
     pooled: Option<&Rc<Attempt>>,
 ) -> Result<Link> {
     let peer = address.to_string();
-    let tls = connector(login, address).await?;
     let limit = deadline - Instant::now();
-    let wire = wire::open(address, found, limit, login.terms.ttl).await;
-    let (wire, reached) = wire.map_err(|error| unreachable(address).because(error))?;
     let came = wire.came.clone();
     let handshake = async move {
         let Some(tls) = tls else {
@@ -352,8 +297,6 @@ async fn log_in(
         Some(attempt) => timeout_at(deadline, attempt.step(handshake)).await,
         None => timeout_at(deadline, handshake).await,
     };
-    let last = reached.map(|reached| (address.clone(), (reached, !matches!(outcome, Ok(Ok(_))))));
-    login.last_addresses.borrow_mut().extend(last);
     let stranger = came.first().is_some_and(|byte| !wire::is_postgresql(byte));
     match outcome {
         Ok(Ok((client, pump))) => Ok(Link {
@@ -370,17 +313,3 @@ async fn log_in(
 }
 
 type Connector = <tokio_postgres_rustls::MakeRustlsConnect as MakeTlsConnect<Wire>>::TlsConnect;
-
-/// A socket in the file system needs no encryption, as everywhere with PostgreSQL.
-async fn connector(login: &Login, address: &Address) -> Result<Option<Connector>> {
-    if address.host.starts_with('/') {
-        return Ok(None);
-    }
-    Ok(login.tls().await?.map(|mut make| {
-        let Ok(connector) = MakeTlsConnect::<Wire>::make_tls_connect(&mut make, &address.host);
-        connector
-    }))
-}
-
-#[cfg(test)]
-mod tests;

@@ -67,9 +67,9 @@ impl Standing {
     async fn session_or(self: &Rc<Self>, stand_in: impl Fn() -> Option<Rc<Session>>) -> Result<Rc<Session>> {
         let login = &self.login;
         // Another host may have room, and is given its time first.
-        let others = match login.addresses.len() {
-            1 => Duration::ZERO,
-            _ => login.options.connect_timeout * 3 / 4,
+        let others = match login.has_several_hosts {
+            false => Duration::ZERO,
+            true => login.options.connect_timeout * 3 / 4,
         };
         let queued = sleep(others).then(|()| login.attempts.queued());
         tokio::select! {

@@ -2,17 +2,16 @@
 
 use super::abandoned::Attempts;
 use crate::backend::Context;
+use crate::backend::net::endpoints::Endpoints;
 use crate::backend::net::tls;
 use crate::core::lease::LeaseConfig;
 use crate::error::{Error, Kind, Result, chain};
 use crate::options::{ChannelBinding, Credentials, RemoteOptions, Tls};
-use crate::url::{Address, Server};
+use crate::url::Server;
 use std::cell::{Cell, OnceCell, RefCell};
-use std::collections::HashMap;
 use std::error::Error as _;
 use std::fmt::Display;
 use std::io;
-use std::net::SocketAddr;
 use std::time::Duration;
 use tokio_postgres::config::{self, SslMode};
 use tokio_postgres::error::SqlState;
@@ -48,7 +47,8 @@ type OnEnd = Box<dyn Fn(SessionId, &Error)>;
 
 /// Everything that the sessions of one server have in common.
 pub struct Login {
-    pub addresses: Vec<Address>,
+    pub endpoints: Endpoints,
+    pub has_several_hosts: bool,
     pub options: RemoteOptions,
     pub terms: LeaseConfig,
     pub context: Context,
@@ -69,10 +69,6 @@ pub struct Login {
     /// Whether a connection pooler stands between us and the server: found out with the main session.
     pub is_pooled: Cell<bool>,
     pub attempts: Attempts,
-    /// Which of the `addresses` let us in last. It is tried first, so that a dead host costs its time only once.
-    pub last_host: Cell<usize>,
-    /// For each host, its address that was reached last, and whether it failed. The next connection begins there, or behind it.
-    pub last_addresses: RefCell<HashMap<Address, (SocketAddr, bool)>>,
     /// No more sessions are wanted.
     pub is_closed: Cell<bool>,
     /// Whether the server has ever let us in: what was once fit for locks will be so again.
@@ -104,7 +100,8 @@ impl Login {
         // Thieves are seen with the heartbeats as well.
         let renew_every = LONGEST_BEAT.min(ttl / 3);
         Self {
-            addresses: server.addresses.clone(),
+            endpoints: Endpoints::new(&server.addresses),
+            has_several_hosts: server.addresses.len() > 1,
             options: server.options.clone(),
             terms: LeaseConfig { ttl, renew_every },
             context,
@@ -117,8 +114,6 @@ impl Login {
             main: Cell::new(None),
             is_pooled: Cell::new(false),
             attempts: Attempts::default(),
-            last_host: Cell::new(0),
-            last_addresses: RefCell::default(),
             is_closed: Cell::new(false),
             was_in: Cell::new(false),
             is_shared: Cell::new(false),
@@ -169,7 +164,7 @@ impl Login {
 
     /// The error of a server that has not answered within `connect_timeout`.
     pub fn silence(&self) -> Error {
-        silent(&self.addresses[self.last_host.get()], self.options.connect_timeout)
+        silent(self.endpoints.current(), self.options.connect_timeout)
     }
 
     /// Foreign text without the password.

@@ -1,14 +1,12 @@
 //! The socket below a session: how it is opened, what it tells about who answers, and how it ends.
 
 use crate::backend::net::bounded::Bounded;
-use crate::backend::net::dial::{Host, Stream, race};
+use crate::backend::net::dial::Stream;
 use crate::url::Address;
 use socket2::{SockRef, TcpKeepalive};
 use std::io;
-use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::net::TcpStream;
-use tokio::time::timeout;
 
 /// A connection to a server, before TLS.
 pub type Wire = Bounded<Box<dyn Stream>>;
@@ -19,47 +17,22 @@ pub fn is_postgresql(byte: u8) -> bool {
     b"SNREv".contains(&byte)
 }
 
-/// The IP addresses of a host. A directory has none.
-pub async fn look_up(address: &Address, limit: Duration) -> io::Result<Vec<SocketAddr>> {
-    if address.host.starts_with('/') {
-        return Ok(Vec::new());
-    }
-    within(limit, Host::of(&address.host, address.port).resolve()).await
+/// Connects to the socket in the folder `address.host`.
+#[cfg(unix)]
+pub async fn unix(address: &Address) -> io::Result<Wire> {
+    let path = format!("{}/.s.PGSQL.{}", address.host, address.port);
+    Ok(Wire::new(Box::new(tokio::net::UnixStream::connect(path).await?)))
 }
 
-/// Connects to one of the addresses `found` and tells which, or to the socket in a directory if the host begins with a slash. A connection
-/// on which nothing is heard for about `silence` is ended by the operating system.
-pub async fn open(
-    address: &Address,
-    found: &[SocketAddr],
-    limit: Duration,
-    silence: Duration,
-) -> io::Result<(Wire, Option<SocketAddr>)> {
-    let connecting = async {
-        if address.host.starts_with('/') {
-            #[cfg(unix)]
-            {
-                let path = format!("{}/.s.PGSQL.{}", address.host, address.port);
-                let stream = tokio::net::UnixStream::connect(path).await?;
-                return Ok((Wire::new(Box::new(stream)), None));
-            }
-        }
-        let stream = race(found.to_vec()).await?;
-        tune(&stream, silence);
-        let reached = stream.peer_addr().ok();
-        Ok((Wire::new(Box::new(stream)), reached))
-    };
-    within(limit, connecting).await
+#[cfg(not(unix))]
+pub async fn unix(_: &Address) -> io::Result<Wire> {
+    Err(io::Error::other("this system has no Unix sockets"))
 }
 
-async fn within<T>(limit: Duration, work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-    let silent = |_| {
-        Err(io::Error::new(
-            io::ErrorKind::TimedOut,
-            format!("no answer in {limit:?}"),
-        ))
-    };
-    timeout(limit, work).await.unwrap_or_else(silent)
+/// The operating system ends the connection when nothing arrives for about `silence`.
+pub fn tcp(stream: TcpStream, silence: Duration) -> Wire {
+    tune(&stream, silence);
+    Wire::new(Box::new(stream))
 }
 
 /// Where the system refuses that, our own signs of life find out the same.
