@@ -1,7 +1,7 @@
 "use strict"
 
-const { EventEmitter } = require("node:events")
 const { debuglog, inspect } = require("node:util")
+const { ObservedEmitter, beforeListener } = require("./emitter.js")
 const errors = require("./errors.js")
 const settings = require("./settings.js")
 const { createModel } = require("./models/index.js")
@@ -46,7 +46,7 @@ const SPARE = Object.freeze({ spm: 0, mpm: 16, lpm: 16, rpm: 0 }), SPARE_PGSQL =
 const SLACK = 16
 
 /** Locks by name, as far as the URL reaches. See index.d.ts. */
-class LockManager extends EventEmitter {
+class LockManager extends ObservedEmitter {
     #place
     #options
     #detector
@@ -314,23 +314,7 @@ class LockManager extends EventEmitter {
         return `LockManager ${inspect({ model: this.#place.model, state: this.#isClosed ? "closed" : state }, options)}`
     }
 
-    /* As in Mutex. */
-
-    on (...args) {
-        this.#observe()
-        return super.on(...args)
-    }
-
-    addListener (...args) {
-        return this.on(...args)
-    }
-
-    prependListener (...args) {
-        this.#observe()
-        return super.prependListener(...args)
-    }
-
-    #observe () {
+    [beforeListener] () {
         this.#isObserved = true
         this.#endDirect()
         for (const session of this.#sessions ?? [])

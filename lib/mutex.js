@@ -1,7 +1,7 @@
 "use strict"
 
-const { EventEmitter } = require("node:events")
 const { debuglog, inspect } = require("node:util")
+const { ObservedEmitter, beforeListener } = require("./emitter.js")
 const errors = require("./errors.js")
 const settings = require("./settings.js")
 const { createModel, parse } = require("./models/index.js")
@@ -39,7 +39,7 @@ const CLOSED = "closed", OPENING = "opening", OPEN = "open", CLOSING = "closing"
 const DONE = Promise.resolve()
 
 /** Mutual exclusion, as far as the URL reaches. See index.d.ts. */
-class Mutex extends EventEmitter {
+class Mutex extends ObservedEmitter {
     #url
     #target
     #options
@@ -147,7 +147,7 @@ class Mutex extends EventEmitter {
 
     release () {
         // Such a hold began while nobody traced, so there is no span to end.
-        if (this.#fast !== null && this.#fast.taker !== undefined && !this.#session.hasUnreleased)
+        if (this.#fast !== null && this.#fast.fastHold.isTaken && !this.#session.hasUnreleased)
             return this.#fast.free()
         return this.#session?.release() ?? Promise.reject(errors.notOpen(this.id))
     }
@@ -212,23 +212,8 @@ class Mutex extends EventEmitter {
         return `Mutex ${inspect({ id: this.id, model: this.#target.model, state: this.#state }, options)}`
     }
 
-    /* Once somebody listens, every hold is one that can be told of. */
-
-    on (...args) {
-        this.#observe()
-        return super.on(...args)
-    }
-
-    addListener (...args) {
-        return this.on(...args)
-    }
-
-    prependListener (...args) {
-        this.#observe()
-        return super.prependListener(...args)
-    }
-
-    #observe () {
+    /** Once somebody listens, every hold is one that can be told of. */
+    [beforeListener] () {
         this.#isObserved = true
         this.#fast = null
         this.#session?.observe()

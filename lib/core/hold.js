@@ -6,9 +6,6 @@ const { Member } = require("../host/members.js")
 
 const HELD = "held", RELEASED = "released", LOST = "lost", CLOSED = "closed"
 
-/** The key of a hold that stands in the lock's word alone; all others have names in a lock table or at a server. */
-const BY_WORD = -1
-
 /** What all calls that succeed at once resolve to: one promise, made once. */
 const DONE = Promise.resolve()
 
@@ -148,4 +145,4 @@ class Hold extends Member {
     }
 }
 
-module.exports = { BY_WORD, CLOSED, DONE, Hold, LOST, RELEASED }
+module.exports = { CLOSED, DONE, Hold, LOST, RELEASED }

@@ -1,7 +1,7 @@
 "use strict"
 
 const { AsyncResource } = require("node:async_hooks")
-const { Line } = require("../models/process/line.js")
+const { Line } = require("../host/line.js")
 const { microtask, nextTick } = require("../host/timing.js")
 
 /*

@@ -198,7 +198,7 @@ class Request extends Member {
      * @param {bigint} [token] the fencing token, if one was asked for
      */
     granted (key, token) {
-        this.session.verify()
+        this.session.model.fastHold?.verify()
         if (!this.#end(GRANTED))
             return false
         this.hold = new Hold(this.session, key, this.shared, token, this.context)

@@ -4,14 +4,12 @@ const { debuglog } = require("node:util")
 const errors = require("../errors.js")
 const notify = require("./notify.js")
 const trace = require("./trace.js")
-const { BY_WORD, CLOSED, Hold, LOST, RELEASED } = require("./hold.js")
+const { CLOSED, Hold, LOST, RELEASED } = require("./hold.js")
+const { Line } = require("../host/line.js")
 const { Member, Members } = require("../host/members.js")
 const { Request } = require("./request.js")
 
 const debug = debuglog("ipc-mutex")
-
-/** What stands in for a hold that has no object. */
-const WORD = Object.freeze({ key: BY_WORD })
 
 /**
  * What a mutex has between `open()` and `close()`: its requests and its holds. A mutex that opens again has a new one, so nothing of before
@@ -26,6 +24,10 @@ class Session extends Member {
     #idle
     /** The holds that are held, in the order in which they were granted. */
     #holds = new Members()
+    /** This hold and all older ones are being released, so `isHeld` starts behind it. */
+    #lastReleasing
+    /** The last request that `release()` was called for ahead of its grant. The next such call starts behind it. */
+    #lastReleased
 
     /**
      * @param {import("node:events").EventEmitter} owner the mutex
@@ -54,7 +56,7 @@ class Session extends Member {
         /** How many of them do not wait. */
         this.tries       = 0
         /** What `release()` will give back, oldest first; also what was lost, until it has said so. */
-        this.unreleased  = []
+        this.unreleased  = new Line()
     }
 
     get isOpen () {
@@ -68,8 +70,26 @@ class Session extends Member {
 
     /** Whether the caller may believe, now, that this session holds the lock. */
     get isHeld () {
-        this.verify()
-        return this.model.taker !== undefined || [ ...this.#holds ].some((hold) => hold.reason === undefined && hold.isHeld)
+        this.model.fastHold?.promote()
+        for (;;) {
+            const hold = this.#lastReleasing === undefined ? this.#holds.first : this.#lastReleasing.after
+            if (hold === undefined)
+                return false
+            // Reading the reason ends a hold that was lost without notice, and may end others.
+            if (hold.reason === undefined && hold.isHeld)
+                return true
+            if (hold.among === this.#holds)
+                this.#lastReleasing = hold
+        }
+    }
+
+    /** @returns {Hold[]} a copy, oldest first */
+    get holds () {
+        return [ ...this.#holds ]
+    }
+
+    get isObserved () {
+        return this.#isObserved
     }
 
     observe () {
@@ -102,20 +122,11 @@ class Session extends Member {
         this.#holds.add(hold)
         this.detector?.granted(request, hold)
         trace.granted(request, hold)
-        if (this.#isObserved)
-            this.#tell(hold, "acquire")
+        this.announce(hold)
     }
 
-    /** The same for an `acquire()` that was one of the fast path when it was called. */
-    beganBare (request, key) {
-        this.verify()
-        if (key === BY_WORD) {
-            this.model.taker = request
-            if (!this.#isObserved)
-                return
-        }
-        const hold = key === BY_WORD ? this.#wordHold() : request.hold = this.hold(key)
-        this.unreleased.push(hold)
+    /** Emits "acquire" for a new hold. */
+    announce (hold) {
         if (this.#isObserved)
             this.#tell(hold, "acquire")
     }
@@ -131,6 +142,8 @@ class Session extends Member {
 
     /** A hold is over. */
     ended (hold, state, reason) {
+        if (hold === this.#lastReleasing)
+            this.#lastReleasing = hold.before
         this.#holds.delete(hold)
         this.detector?.ended(hold)
         trace.ended(hold, state === CLOSED ? undefined : reason)
@@ -176,23 +189,12 @@ class Session extends Member {
         })
     }
 
-    /**
-     * Ends what stands in the lock's word alone if that is over, whether or not it was heard: also before another hold begins, so that the first
-     * `release()` is that of the older one.
-     */
-    verify () {
-        if (this.model.taker !== undefined)
-            this.model.verify(WORD)
-    }
-
     /** @throws {Error} why a hold that its caller has not heard of yet is over; nobody will release it then */
     check (hold) {
         const { reason } = hold
         if (reason === undefined)
             return
-        const place = this.unreleased.indexOf(hold)
-        if (place >= 0)
-            this.unreleased.splice(place, 1)
+        this.unreleased.delete(hold)
         throw errors.retraced(reason)
     }
 
@@ -202,59 +204,41 @@ class Session extends Member {
     }
 
     release () {
-        const hold = this.unreleased.shift() ?? this.#wordHold()
+        this.model.fastHold?.promote()
+        const hold = this.unreleased.shift()
         if (hold !== undefined)
             return hold.release()
-        for (const request of this.requests)
-            if (request.isReleasable)
+        for (let request = this.#lastReleased?.isAsked ? this.#lastReleased.after : this.requests.first; request !== undefined; request = request.after)
+            if (request.isReleasable) {
+                this.#lastReleased = request
                 return request.release()
+            }
         return Promise.reject(errors.notAcquired(this.id))
     }
 
-    /** The hold that stands in the lock's word, and has been nothing else so far. */
-    #wordHold () {
-        const { taker } = this.model
-        if (taker === undefined)
-            return undefined
-        this.model.taker = undefined
-        const hold = this.hold(BY_WORD)
-        if (taker !== true)
-            taker.hold = hold
-        return hold
-    }
-
-    /** An exclusive hold that no request of this session has got. */
+    /**
+     * An exclusive hold that no request of this session has got.
+     * @param {number} key
+     * @param {bigint} [token]
+     */
     hold (key, token) {
         const hold = new Hold(this, key, false, token)
         this.#holds.add(hold)
         return hold
     }
 
-    /** Enters the hold that stands in the lock's word alone in the books, as any other. */
-    enterWord () {
-        const hold = this.#wordHold()
-        if (hold !== undefined)
-            this.unreleased.push(hold)
-    }
-
-    /** The hold with this key is lost. */
+    /** The hold with this key is lost. A theft ends thousands of readers one by one, oldest first. */
     lose (key, error) {
-        if (key === BY_WORD)
-            this.enterWord()
-        for (const hold of key === BY_WORD ? [ ...this.#holds ] : this.#holds)
-            if (hold.key === key) {
-                hold.lose(error)
-                // A theft ends thousands of readers one by one, oldest first. Only by the word, one may be there that was stolen before.
-                if (key !== BY_WORD)
-                    return
-            }
+        for (const hold of this.#holds)
+            if (hold.key === key)
+                return void hold.lose(error)
     }
 
     /** Every hold is lost, as when the coordinator is out of reach. */
     lost (error) {
-        this.enterWord()
+        this.model.fastHold?.promote()
         // A release that is under way answers its call.
-        for (const each of [ ...this.#holds ].filter((one) => one.isHeld))
+        for (const each of this.holds.filter((one) => one.isHeld))
             each.lose(error)
     }
 
@@ -269,8 +253,9 @@ class Session extends Member {
     /** Withdraws all that is asked, and releases all that is held. The caller flushes `notify` when its own state is whole. */
     close () {
         this.end()
+        this.model.fastHold?.promote()
         // A release that is under way answers its call.
-        const holds = [ ...this.#holds ].filter((hold) => hold.isHeld)
+        const holds = this.holds.filter((hold) => hold.isHeld)
         if (holds.length > 0) {
             const error = this.closed()
             for (const hold of holds)

@@ -1,7 +1,8 @@
 "use strict"
 
 const errors = require("../../errors.js")
-const { BY_WORD, DONE } = require("../../core/hold.js")
+const { BY_WORD, FastHold } = require("../../core/fast-hold.js")
+const { DONE } = require("../../core/hold.js")
 const { MachineLock } = require("./machine.js")
 
 /** A lock of all processes of the machine that use the same folder, or of a cluster. */
@@ -13,8 +14,7 @@ class LpmModel extends MachineLock {
     constructor (session, label, place = session.url) {
         super(place, session.id, label, session.name)
         this.session = session
-        /** True while a hold of `acquire()` stands in the word and has no other trace. */
-        this.taker = undefined
+        this.fastHold = new FastHold(session)
     }
 
     async open () {
@@ -23,17 +23,17 @@ class LpmModel extends MachineLock {
 
     /** Takes the lock if nobody has it and nobody waits. */
     take () {
-        return this.#takeWord() && (this.taker = true)
+        return this.#takeWord() && this.fastHold.begin()
     }
 
     /** What this object has itself may have been stolen, which it has not heard: the table knows. */
     #takeWord () {
-        return this.taker === undefined && !this.session.hasHolds && this.word.take()
+        return !this.fastHold.isTaken && !this.session.hasHolds && this.word.take()
     }
 
     /** Gives back what `take` took. */
     free () {
-        this.taker = undefined
+        this.fastHold.end()
         return this.word.free() ? DONE : this.#end(() => { this.finishWord() })
     }
 
@@ -41,7 +41,7 @@ class LpmModel extends MachineLock {
         if (!request.shared && !request.fenced && !request.steal && this.#takeWord())
             return request.granted(BY_WORD)
         // Else its end might be heard between the next grant and its entry in the books, together with the theft of that.
-        this.session.enterWord()
+        this.fastHold.promote()
         const granted = (ticket) => request.granted(ticket, request.fenced ? this.token(ticket) : undefined)
         let ticket
         try {
@@ -83,7 +83,11 @@ class LpmModel extends MachineLock {
     }
 
     stolen (ticket) {
-        this.session.lose(ticket === 0 ? BY_WORD : ticket, errors.stolen(this.session.name))
+        const error = errors.stolen(this.session.name)
+        if (ticket === 0)
+            this.fastHold.lose(error)
+        else
+            this.session.lose(ticket, error)
     }
 
     ended (why) {

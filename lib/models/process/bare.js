@@ -2,6 +2,7 @@
 
 const errors = require("../../errors.js")
 const port = require("../../addon/port.js")
+const { BY_WORD } = require("../../core/fast-hold.js")
 
 let resolveIt
 const capture = (resolve) => { resolveIt = resolve }
@@ -35,7 +36,15 @@ class BareRequest {
 
     granted (key) {
         port.letGo()
-        this.session.beganBare(this, key)
+        const { session } = this, { fastHold } = session.model
+        fastHold.verify()
+        if (key === BY_WORD && !session.isObserved)
+            fastHold.begin(this)
+        else {
+            this.hold = session.hold(key)
+            session.unreleased.push(this.hold)
+            session.announce(this.hold)
+        }
         this.#answer(this)
         return true
     }
@@ -58,7 +67,7 @@ class BareRequest {
             throw errors.retraced(this.#error)
         if (!session.isOpen)
             throw session.closed()
-        session.verify()
+        session.model.fastHold.verify()
         if (this.hold !== undefined)
             session.check(this.hold)
     }

@@ -68,6 +68,8 @@ class Direct {
     #tokens
     #places = []
     #free = []
+    /** The newest hold of each name. Kept from the first `holds()` on, because a map slows `take()` down. */
+    #byName
 
     /**
      * @param {number} handle of a mutex that is open as long as this is used
@@ -112,7 +114,9 @@ class Direct {
         if (Atomics.compareExchange(this.#buckets, bucket, 0, place.number) !== 0)
             return undefined
         this.#free.pop()
-        return place.hold = new NameHold(this, place, name, bucket, Atomics.add(this.#tokens, 0, 1n))
+        place.hold = new NameHold(this, place, name, bucket, Atomics.add(this.#tokens, 0, 1n))
+        this.#byName?.set(name, place.hold)
+        return place.hold
     }
 
     /** @returns {boolean} whether the lock of this bucket is free now; false: the lock table decides about it */
@@ -124,6 +128,8 @@ class Direct {
     }
 
     #rest (place) {
+        if (this.#byName?.get(place.hold.name) === place.hold)
+            this.#byName.delete(place.hold.name)
         place.hold = undefined
         this.#free.push(place)
     }
@@ -142,7 +148,9 @@ class Direct {
 
     /** Whether the name is held here. A hold of it that was stolen may still have its place. */
     holds (name) {
-        return this.#places.some(({ hold }) => hold?.name === name && hold.isHeld)
+        // `isHeld` moves a contended or stolen hold to its session, which empties the place.
+        this.#byName ??= new Map(this.#places.filter((place) => place.hold?.isHeld && place.hold !== undefined).map(({ hold }) => [ hold.name, hold ]))
+        return this.#byName.get(name)?.isHeld === true
     }
 
     /** Makes everything that is held one of a session. */

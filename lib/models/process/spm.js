@@ -4,10 +4,11 @@ const native = require("../../addon/native.js")
 const port = require("../../addon/port.js")
 const errors = require("../../errors.js")
 const snapshot = require("../../addon/snapshot.js")
-const { BY_WORD, DONE } = require("../../core/hold.js")
+const { BY_WORD, FastHold } = require("../../core/fast-hold.js")
+const { DONE } = require("../../core/hold.js")
 const { Direct } = require("./direct.js")
 const { BareRequest } = require("./bare.js")
-const { Line } = require("./line.js")
+const { Line } = require("../../host/line.js")
 
 /** The answers of the lock table that are not a cookie; see `src/binding/local.rs`. */
 const UNKNOWN = -1, MANY = -2, GRANTED_ALREADY = -3
@@ -82,8 +83,7 @@ class SpmModel {
         this.words   = INFLATED
         this.offset  = 0
         this.handle  = 0
-        /** Who has a hold of `acquire()` that stands in the word and has no other trace: a `BareRequest`, or true for a call that got it at once. */
-        this.taker   = undefined
+        this.fastHold = new FastHold(session)
         /**
          * Bare requests that came while this object had the lock by the word. A release hands the hold on within the line, with no
          * change to the word. See `src/local/mod.rs` for why that keeps the order.
@@ -120,13 +120,13 @@ class SpmModel {
     take () {
         if (Atomics.compareExchange(this.words, this.offset, 0, this.handle) !== 0)
             return false
-        return this.taker !== undefined || this.session.hasHolds ? this.#takeAnew() : this.taker = true
+        return this.fastHold.isTaken || this.session.hasHolds ? this.#takeAnew() : this.fastHold.begin()
     }
 
     /** The lock was free, so what this object had was stolen, which has not been heard. Those who waited for it in the line come first. */
     #takeAnew () {
         this.session.lost(errors.stolen(this.session.name))
-        return !this.#handOn() && (this.taker = true)
+        return !this.#handOn() && this.fastHold.begin()
     }
 
     /**
@@ -148,7 +148,7 @@ class SpmModel {
 
     /** Gives back what `take` took. */
     free () {
-        this.taker = undefined
+        this.fastHold.end()
         // Says itself whether the hold was still this object's.
         if (this.line.length === 0 && Atomics.compareExchange(this.words, this.offset, this.handle, 0) === this.handle)
             return DONE
@@ -249,7 +249,7 @@ class SpmModel {
             return this.session.lose(ticket, error)
         if (this.#hasWord())
             return
-        this.session.lose(BY_WORD, error)
+        this.fastHold.lose(error)
         const moved = []
         let request
         while ((request = this.line.shift()) !== undefined) {
@@ -325,10 +325,6 @@ class SpmModel {
         for (const request of [ ...this.moved ].reverse()) {
             this.cancel(request)
             request.close()
-        }
-        if (this.taker !== undefined && this.#hasWord()) {
-            this.taker = undefined
-            this.#freeWord()
         }
         for (const hold of holds)
             // Nobody waits for a loss that comes to light now.

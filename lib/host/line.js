@@ -19,11 +19,21 @@ class Line {
             return undefined
         const item = this.#items[this.#first]
         this.#items[this.#first++] = undefined
-        if (this.#first === this.#items.length || this.#first === 1024) {
+        // Moving the rest costs no more than the shifts since the last move.
+        if (this.length === 0 || this.#first >= Math.max(1024, this.length)) {
             this.#items.splice(0, this.#first)
             this.#first = 0
         }
         return item
+    }
+
+    /** Removes an item if it is there; quick for the first one. */
+    delete (item) {
+        const at = this.#items.indexOf(item, this.#first)
+        if (at === this.#first)
+            this.shift()
+        else if (at >= 0)
+            this.#items.splice(at, 1)
     }
 }
 
