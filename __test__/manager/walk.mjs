@@ -2,7 +2,7 @@
 // coordinator must come to a state that the rules allow.
 import { test } from "node:test"
 import assert from "node:assert/strict"
-import { pgsqlKey } from "../../lib/manager/order.js"
+import { legacyNumber as pgsqlKey } from "../support/legacy.mjs"
 import { randomness } from "../model/reference.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { fresh, manager } from "./world.mjs"

@@ -57,6 +57,16 @@ for (const url of [ "spm:", "mpm:", `lpm:?dir=${encodeURIComponent(lockFolder())
         }
     })
 
+for (const url of [ "spm:", "mpm:", `lpm:?dir=${encodeURIComponent(lockFolder())}` ])
+    test(`${url.slice(0, 4)} the signal of a set shows a theft that its thread has not heard of`, async (t) => {
+        const worker = await thread(t, url)
+        const set = await manager(t, { url: () => url }).lock([ fresh(), fresh(), fresh() ])
+        assert.equal(set.signal.aborted, false)
+        unheard(worker, "rob", set.names[1])
+        assert.equal(set.signal.reason.code, "ERR_LOCK_LOST")
+        unheard(worker, "giveBack")
+    })
+
 /** Lets this thread hear all that another one has done: its next grant comes behind that. */
 async function hear (worker, locks) {
     const name = fresh()

@@ -6,6 +6,7 @@ import { Reference } from "./reference.mjs"
 const require = createRequire(import.meta.url)
 const path = require.resolve("../../lib/addon/native.js")
 const real = require(path)
+const { REQUEST } = require("../../lib/addon/codes.js")
 
 /** As in `src/binding/event.rs`. */
 const GRANTED = 0, BUSY = 1, DONE = 2, SNAPSHOT = 3, FAILED = 4, LOST = 5
@@ -47,7 +48,8 @@ export class FakeServer {
                 later(() => this.#say(call, DONE))
                 return mutex
             },
-            remoteRequest: (_env, number, mutex, shared, wait, fenced) => {
+            remoteRequest: (_env, number, mutex, flags) => {
+                const [ shared, wait, fenced ] = [ REQUEST.SHARED, REQUEST.WAIT, REQUEST.FENCED ].map((bit) => (flags & bit) !== 0)
                 const request = { number, mutex, shared, fenced, state: "asked", believed: false, call: this.onrequest() }
                 this.#requests.set(number, request)
                 later(() => this.#request(request, wait))

@@ -3,7 +3,7 @@
 import { connect, createServer } from "node:net"
 import { after, test } from "node:test"
 import assert from "node:assert/strict"
-import { pgsqlKey } from "../../lib/manager/order.js"
+import { legacyNumber as pgsqlKey } from "../support/legacy.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { freshId, opened, watch } from "../conformance/world.mjs"

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict"
 import { test } from "node:test"
 import { isDeepStrictEqual } from "node:util"
-import { pgsqlKey } from "../../lib/manager/order.js"
+import { legacyNumber as pgsqlKey } from "../support/legacy.mjs"
 import { fastest } from "../servers/fastest.mjs"
 import { testSteal } from "../servers/steal.mjs"
 import { startChild } from "../support/children.mjs"

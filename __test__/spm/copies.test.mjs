@@ -38,8 +38,17 @@ async function run (code, a, b, ...options) {
     return { printed: stdout.trim(), warned: stderr.trim() }
 }
 
-test("two copies of one version have one lock table, in every thread, whichever was loaded first", { skip: !isUnix }, async () => {
-    const a = copy("a"), b = copy("b")
+/** Like a copy, with another version in its addon and its package.json. */
+function otherVersion (name) {
+    const other = version.replace(/.$/, (last) => last === "9" ? "8" : "9")
+    const change = (bytes) => Buffer.from(bytes.toString("latin1").replaceAll(version, other), "latin1")
+    const index = copy(name, change), manifest = join(index, "../package.json")
+    writeFileSync(manifest, change(readFileSync(manifest)))
+    return index
+}
+
+test("two versions of one protocol have one lock table, in every thread, whichever was loaded first", { skip: !isUnix }, async () => {
+    const a = copy("a"), b = otherVersion("b")
     for (const model of [ "spm", "mpm" ]) {
         const { printed } = await run(`
             const { Worker } = require("node:worker_threads")
@@ -67,14 +76,27 @@ test("two copies of one version have one lock table, in every thread, whichever 
     }
 })
 
-/** Like a copy, with an addon of another version. */
-const otherVersion = (name) => copy(name, (bytes) => {
-    const other = version.replace(/.$/, (last) => last === "9" ? "8" : "9")
-    return Buffer.from(bytes.toString("latin1").replaceAll(version, other), "latin1")
+/** Like a copy, with an addon that reports the next protocol. Its JavaScript accepts that addon. */
+function otherProtocol (name) {
+    const index = copy(name)
+    writeFileSync(join(index, "../lib/addon/protocol.js"), "exports.checkProtocol = (addon, expected) => { addon.protocol = () => expected + 1 }")
+    return index
+}
+
+test("JavaScript that finds an addon of another protocol says so, at load or at the first open()", async () => {
+    const { printed } = await run(`
+        const Mutex = require(A), addon = require(A + "/../lib/addon/native.js")
+        const show = ({ code, message }) => console.log(code, /restart the process/.test(message))
+        addon.protocol = () => -1
+        await new Mutex("spm:x").open().catch(show)
+        delete addon.protocol
+        Object.keys(require.cache).filter((path) => !path.endsWith(".node")).forEach((path) => delete require.cache[path])
+        try { require(A) } catch (error) { show(error) }`, copy("upgraded"))
+    assert.equal(printed, "ERR_IPC_MUTEX_VERSION true\nERR_IPC_MUTEX_VERSION true")
 })
 
-test("of two versions in a cluster's primary, one serves the workers", { skip: !isUnix }, async () => {
-    const a = copy("first"), b = otherVersion("second")
+test("of two protocols in a cluster's primary, one serves the workers", { skip: !isUnix }, async () => {
+    const a = copy("first"), b = otherProtocol("second")
     for (const load of [ "", "require('node:cluster')" ]) {
         const { printed } = await run(`
             ${load}
@@ -94,8 +116,8 @@ test("of two versions in a cluster's primary, one serves the workers", { skip: !
     }
 })
 
-test("a copy of another version says so at load and refuses what would not exclude", { skip: !isUnix }, async () => {
-    const a = copy("old"), b = otherVersion("new")
+test("a copy of another protocol says so at load and refuses what would not exclude", { skip: !isUnix }, async () => {
+    const a = copy("old"), b = otherProtocol("new")
     const { printed, warned } = await run(`
         const One = require(A), Two = require(B)
         const one = new One("spm:x")

@@ -6,6 +6,7 @@ const { existsSync } = require("node:fs")
 const { createRequire } = require("node:module")
 const path = require("node:path")
 const { platformId } = require("./platform.js")
+const { checkProtocol } = require("./protocol.js")
 
 const id = platformId()
 /** What bundlers leave alone: the binary is found when the program runs. */
@@ -91,10 +92,11 @@ function load () {
 }
 
 /**
- * A program may have this package twice, in two folders, and then two addons with a lock table each. All copies of one version use the addon that
- * was loaded first. Copies of other versions cannot; they say so, and refuse the locks that would not exclude each other.
+ * A program may have this package twice, in two folders, and then two addons with a lock table each. All copies of one protocol use the addon that
+ * was loaded first. Copies of other protocols cannot; they say so, and refuse the locks that would not exclude each other.
  */
 function common (own) {
+    checkProtocol(own, 1)
     const file = own.firstCopy()
     if (file === undefined)
         return own
@@ -105,7 +107,7 @@ function common (own) {
     catch (error) {
         first = error
     }
-    if (first.version?.() === own.version())
+    if (first.protocol?.() === own.protocol())
         return first
     const { name, version } = names()
     const conflict = `this process has loaded another version of ${name} from ${file}; install one version only`

@@ -2,6 +2,8 @@
 
 const { hostname } = require("node:os")
 const native = require("./native.js")
+const { EVENT } = require("./codes.js")
+const { checkProtocol } = require("./protocol.js")
 const { Context } = require("../core/notify.js")
 const { process } = require("../host/realm.js")
 const { nextTick } = require("../host/timing.js")
@@ -13,9 +15,10 @@ const { MutexError } = require("../errors.js")
  * of our choice, answers come back here under the same number.
  */
 
-/** What an answer means; the numbers are those of `src/binding/event.rs`. */
-const GRANTED = 0, BUSY = 1, DONE = 2, SNAPSHOT = 3, FAILED = 4, LOST = 5, RECONNECTED = 6, LOCAL = 7, RELAY = 8, CLUSTER = 9,
-    DISCONNECTED = 10, CREDENTIALS = 11, STOLEN = 12, CLUSTER_STOLEN = 13
+// This file loads with the first open(), so it may be of a later release than the native.js that the process has loaded.
+checkProtocol(native, 1)
+
+const { GRANTED, BUSY, DONE, SNAPSHOT, FAILED, LOST, RECONNECTED, LOCAL, RELAY, CLUSTER, DISCONNECTED, CREDENTIALS, STOLEN, CLUSTER_STOLEN } = EVENT
 
 /** What is forgotten with the connection. */
 const detached = []
@@ -63,7 +66,7 @@ function answer (kind, number, a, b, c) {
 }
 
 /** Marks a process that gives back at its exit what it holds at servers; one listener does it for all copies of this module. */
-const EXITS = Symbol.for(`ipc-mutex: gives back at exit, ${native.version()}`)
+const EXITS = Symbol.for(`ipc-mutex: gives back at exit, protocol ${native.protocol()}`)
 
 /**
  * Connects this thread with the addon, if it is not. A normal end of the process gives back at once what remote servers would otherwise

@@ -39,6 +39,8 @@ class Hold extends Member {
         /** What trace.js and deadlock.js know of it. */
         this.span    = undefined
         this.flow    = undefined
+        /** Called with the reason when the hold ends without release. Runs within the transition, so never a user's code. */
+        this.onLoss  = undefined
     }
 
     get id () {
@@ -137,6 +139,7 @@ class Hold extends Member {
         this.#state = state
         if (state !== RELEASED) {
             this.#reason = reason
+            this.onLoss?.(reason)
             if (this.#controller !== undefined)
                 notify.abort(this.#controller, reason)
         }

@@ -50,6 +50,7 @@ class Session extends Member {
         this.target      = target
         this.id          = target.id
         this.detector    = detector
+        /** @type {import("../models/model.js").Model} set by the owner before any call */
         this.model       = undefined
         /** Those that are asked, in this order. */
         this.requests    = new Members()

@@ -30,6 +30,10 @@ class LockSet {
     #locks
     #controller
     #releasing
+    /** Why the first hold ended that was lost or closed. */
+    #loss
+    /** The model's `lossEpoch()` when all holds were last verified. */
+    #epoch
 
     /** @param {Array<{ names: string[], lock: object }>} taken */
     constructor (taken) {
@@ -37,6 +41,9 @@ class LockSet {
         this.names  = Object.freeze(taken.flatMap(({ names }) => names))
         this.tokens = new Map(taken.flatMap(({ names, lock }) => names.map((name) => [ name, lock.token ])))
         this.mode   = this.#locks[0].mode
+        const onLoss = (reason) => { this.#loss ??= reason }
+        for (const lock of this.#locks)
+            holdOf(lock).onLoss = onLoss
     }
 
     get signal () {
@@ -49,9 +56,20 @@ class LockSet {
         return reason === undefined ? this.#controller.signal : notify.abortOnRead(this.#controller, reason)
     }
 
-    /** Why one of the holds is over. */
+    /** Why one of the holds is over. A batch asks before each record, so the holds are verified only when one may have been lost. */
     #reason () {
-        return this.#locks.map((lock) => holdOf(lock).reason).find((reason) => reason !== undefined)
+        if (this.#loss !== undefined)
+            return this.#loss
+        const first = holdOf(this.#locks[0])
+        // The model of a hold that has ended may be closed.
+        if (!first.isHeld)
+            return first.reason
+        const epoch = first.session.model.lossEpoch()
+        if (epoch !== this.#epoch) {
+            this.#epoch = epoch
+            this.#loss = this.#locks.map((lock) => holdOf(lock).reason).find((reason) => reason !== undefined)
+        }
+        return this.#loss
     }
 
     release () {

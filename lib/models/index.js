@@ -34,21 +34,10 @@ const warn = (message, code) => process.emitWarning(message, { type: "MutexWarni
 let spm, mpm, lpm, rpm
 
 /**
- * The model behind a session's URL. A model has no state of a request or a hold: it asks and releases at its coordinator, and tells the requests what
- * they are answered.
- *
- * - `openWith(other)`: opens at once where a model of the same coordinator is open already, for requests that follow in the same step
- * - `open()` and `close(holds)`, which also releases these holds, resolve when that is done; `open()` to another model, if that is to take its place
- * - `ask(request)` calls `request.granted()`, `busy()` or `failed()`, now or later
- * - `cancel(request, isClosing)`: the request is withdrawn. A promise, if it is not forgotten at once
- * - `release(hold)`: a promise; `DONE` if it is free at once
- * - `verify(hold)`, optional: calls `hold.lose()` if the hold is over by now, whether or not that has been heard
- * - `query()`
- * - `take()`, `taker` and `free()`, optional: for `acquire()` without options and its release, as long as nothing but the lock's word changes;
- *   and `join()`, to wait for this object's own hold
- *
+ * The model behind a session's URL.
  * @param {import("../core/session.js").Session} session
  * @param {{ label?: string, credentials?: Function }} options of the mutex
+ * @returns {import("./model.js").Model}
  */
 function createModel (session, { label, credentials }) {
     const { model } = session.target

@@ -298,6 +298,14 @@ pub async fn connect(server: &Server, context: Context) -> Result<Rc<dyn Backend
     .await
 }
 
+/// The number by which a call for several names orders the lock `id`; `None` if the server knows locks by their ids. Ids with one number are one lock.
+pub fn order_key(server: &Server, id: &str) -> Option<u64> {
+    match server.scheme {
+        Scheme::Pgsql => Some(pgsql::order_key(id)),
+        Scheme::Redis | Scheme::Consul | Scheme::Etcd => None,
+    }
+}
+
 /// What the express lane of `server` speaks; `None` if it has none.
 pub fn express(server: &Server, identity: &Arc<Identity>) -> Option<Box<dyn express::Wire>> {
     // The lane's connections are opened in one step, with no time to ask for credentials.

@@ -3,11 +3,16 @@
 use super::raw::{Function, entry};
 use std::ptr;
 
-pub const FUNCTIONS: &[Function] = &[("version", version), ("firstCopy", first_copy)];
+// No function may be called `version`: 2.0.0-beta.1 adopts an addon by that function's result.
+pub const FUNCTIONS: &[Function] = &[("protocol", protocol), ("firstCopy", first_copy)];
+
+/// Copies with the same number share the addon that was loaded first, whatever their versions. A release raises the number only if one addon
+/// cannot serve the JavaScript of both: a function, a code or a URL that it accepts has changed. `checkProtocol` in `lib/addon/` expects it.
+const PROTOCOL: i32 = 1;
 
 entry! {
-    /// `version()`: addons of one version can stand in for each other.
-    version(0) |js, _args| js.text(env!("CARGO_PKG_VERSION"))
+    /// `protocol()`: see [`PROTOCOL`].
+    protocol(0) |js, _args| js.int(PROTOCOL)
 }
 
 entry! {

@@ -1,13 +1,7 @@
 //! The JavaScript threads of the process that use the addon, and what all of them share.
 
-use super::cluster;
 use super::event::Event;
 use super::inbox::Inbox;
-use super::local;
-#[cfg(unix)]
-use super::lock_file;
-use super::machine;
-use crate::core::ids::OwnerId;
 use crate::core::lease::Leases;
 use crate::core::spread::BuildSpread;
 use crate::core::time::Moment;
@@ -37,10 +31,9 @@ static RUNTIME: OnceLock<Runtime> = OnceLock::new();
 /// How long the process may take at its end for what it holds at servers.
 const LONGEST_GOODBYE: Duration = Duration::from_millis(800);
 
-/// Makes an environment known, as an owner in the lock table too; it is forgotten by [`end`].
-pub fn begin(thread: u32, host: String, inbox: Arc<Inbox>) -> EnvId {
+/// Makes an environment known; it is forgotten by [`end`].
+pub fn begin(id: EnvId, thread: u32, host: String, inbox: Arc<Inbox>) {
     HOST.get_or_init(|| host);
-    let id = local::TABLE.new_owner().0;
     let environment = Environment {
         thread,
         inbox,
@@ -48,7 +41,6 @@ pub fn begin(thread: u32, host: String, inbox: Arc<Inbox>) -> EnvId {
         os_thread: os_thread(),
     };
     ENVIRONMENTS.write().insert(id, Arc::new(environment));
-    id
 }
 
 /// A number of the calling thread. `std::thread::current` may panic in a handler of atexit(3), when the thread's data has been dropped.
@@ -78,18 +70,10 @@ pub fn tell_others(but: EnvId, event: impl Fn() -> Event) {
     }
 }
 
-/// Forgets an environment and frees everything of it, wherever it is.
+/// Forgets an environment and closes its inbox.
 pub fn end(id: EnvId) {
     if let Some(environment) = ENVIRONMENTS.write().remove(&id) {
         environment.inbox.end();
-    }
-    local::TABLE.owner_gone(OwnerId(id));
-    cluster::environment_ended(id);
-    #[cfg(unix)]
-    lock_file::environment_ended(id);
-    machine::environment_ended(id);
-    if let Some(runtime) = RUNTIME.get() {
-        runtime.express.environment_ended(id);
     }
 }
 
@@ -170,7 +154,10 @@ impl Sink for Answers {
             Notice::Snapshot(snapshot) => Event::Snapshot(number, snapshot),
             Notice::Snapshots(snapshots) => Event::Snapshots(number, snapshots),
             Notice::Failed(error) => Event::Failed(number, error),
-            Notice::Lost(error) => Event::Lost(number, error),
+            Notice::Lost(error) => {
+                environment.leases.lock().note_loss();
+                Event::Lost(number, error)
+            }
             Notice::Disconnected => Event::Disconnected(number),
             Notice::Reconnected => Event::Reconnected(number),
         };

@@ -1,5 +1,6 @@
-//! What a JavaScript environment is told, and in which form. The numbers are those of `lib/addon/port.js`.
+//! What a JavaScript environment is told, and in which form.
 
+use super::codes::event;
 use super::raw::{Js, Value};
 use crate::error::Error;
 use crate::runtime::{Info, Snapshot, Snapshots};
@@ -51,57 +52,57 @@ impl Event {
             ]
         };
         let text = |number: u32, text: &str| {
-            let mut arguments = plain(3, number);
+            let mut arguments = plain(event::SNAPSHOT, number);
             arguments[2] = js.text(text);
             arguments
         };
         match self {
             Event::Granted(number, token) => {
-                let mut arguments = plain(0, *number);
+                let mut arguments = plain(event::GRANTED, *number);
                 if let Some(token) = token {
                     arguments[2] = js.bigint(*token);
                 }
                 arguments
             }
-            Event::Busy(number) => plain(1, *number),
-            Event::Done(number) => plain(2, *number),
+            Event::Busy(number) => plain(event::BUSY, *number),
+            Event::Done(number) => plain(event::DONE, *number),
             Event::Snapshot(number, snapshot) => text(*number, &snapshot_json(snapshot)),
             Event::Snapshots(number, snapshots) => text(*number, &snapshots_json(snapshots)),
-            Event::Failed(number, error) => failure(4, *number, error),
-            Event::Lost(number, error) => failure(5, *number, error),
-            Event::Reconnected(number) => plain(6, *number),
-            Event::Disconnected(number) => plain(10, *number),
+            Event::Failed(number, error) => failure(event::FAILED, *number, error),
+            Event::Lost(number, error) => failure(event::LOST, *number, error),
+            Event::Reconnected(number) => plain(event::RECONNECTED, *number),
+            Event::Disconnected(number) => plain(event::DISCONNECTED, *number),
             Event::Credentials(number, question) => {
-                let mut arguments = plain(11, *number);
+                let mut arguments = plain(event::CREDENTIALS, *number);
                 arguments[2] = js.number(f64::from(*question));
                 arguments
             }
             Event::Local(number, ticket) => {
-                let mut arguments = plain(7, *number);
+                let mut arguments = plain(event::LOCAL, *number);
                 // Tickets are numbers from 1 to 2^53.
                 arguments[2] = js.number(*ticket as f64);
                 arguments
             }
             Event::Stolen(handle, ticket) => {
-                let mut arguments = plain(12, *handle);
+                let mut arguments = plain(event::STOLEN, *handle);
                 arguments[2] = js.number(*ticket as f64);
                 arguments
             }
             Event::Relay(from, text) => {
-                let mut arguments = plain(8, *from);
+                let mut arguments = plain(event::RELAY, *from);
                 if let Some(text) = text {
                     arguments[2] = js.text(text);
                 }
                 arguments
             }
             Event::ClusterStolen(owner, handle, cookie) => {
-                let mut arguments = plain(13, *owner);
+                let mut arguments = plain(event::CLUSTER_STOLEN, *owner);
                 arguments[2] = js.number(f64::from(*handle));
                 arguments[3] = js.number(f64::from(*cookie));
                 arguments
             }
             Event::Cluster(owner, cookie, ticket) => {
-                let mut arguments = plain(9, *owner);
+                let mut arguments = plain(event::CLUSTER, *owner);
                 arguments[2] = js.number(f64::from(*cookie));
                 arguments[3] = js.number(*ticket as f64);
                 arguments

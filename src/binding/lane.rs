@@ -1,5 +1,7 @@
 //! The express lane's connections: JavaScript owns the sockets and moves the bytes. See `runtime/express`.
 
+use super::codes::event::{BUSY, DONE, GRANTED};
+use super::codes::lane::{DEPARTING, FENCED};
 use super::environment::{self, find};
 use super::raw::{Function, entry};
 use crate::runtime::express::{Express, Told};
@@ -14,15 +16,6 @@ pub const FUNCTIONS: &[Function] = &[
     ("laneRead", read),
     ("laneClosed", closed),
 ];
-
-/// What an answer means in `answers`, the numbers of `lib/addon/port.js`.
-const GRANTED: f64 = 0.0;
-const BUSY: f64 = 1.0;
-const DONE: f64 = 2.0;
-/// Granted, with a token.
-const FENCED: f64 = 16.0;
-/// Added to the number of answers: something is to be written now.
-const DEPARTING: f64 = 4096.0;
 
 fn express() -> Option<&'static Express> {
     environment::running().map(|runtime| &*runtime.express)
@@ -79,7 +72,7 @@ entry! {
         let mut count = 0_usize;
         let outcome = express.read(js.u32(args[1]), bytes, most, &mut |call: Call, told| {
             answers[2 * count] = f64::from(call.cookie);
-            answers[2 * count + 1] = match told {
+            answers[2 * count + 1] = f64::from(match told {
                 Told::Granted(token, lease) => {
                     // Under the lane's lock, so that the runtime can have told of no loss before.
                     environment.leases.lock().insert(call.cookie, lease);
@@ -88,11 +81,11 @@ entry! {
                 }
                 Told::Busy => BUSY,
                 Told::Done => DONE,
-            };
+            });
             count += 1;
         });
         match outcome {
-            Ok(departing) => js.number(count as f64 + if departing { DEPARTING } else { 0.0 }),
+            Ok(departing) => js.number(count as f64 + if departing { f64::from(DEPARTING) } else { 0.0 }),
             Err(_) => js.number(-1.0 - count as f64),
         }
     }

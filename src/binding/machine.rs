@@ -2,16 +2,14 @@
 //! thread's listener is called, and asks for the news: an array of numbers, in which a ticket says that its request was granted, and minus a handle that
 //! a hold of this mutex was stolen, the one whose ticket follows, or that by the word if 0 follows. Calls that may bring news give them as well.
 
+use super::codes::RequestFlags;
 use super::environment::{self, find};
 use super::event::{snapshot_json, snapshots_json};
-use super::local::ticket;
-use super::memberships::{PRIVATE, member_at};
+use super::memberships::{PRIVATE, is_off, member_at};
 use super::raw::{Function, Js, Value, entry};
+use super::table::{outcome_number, ticket};
 use super::wakeup::Wakeup;
-use crate::core::attempt::Attempt;
 use crate::core::ids::Ticket;
-use crate::core::mode::Mode;
-use crate::core::table::Outcome;
 use crate::error::{Error, Kind, Result};
 use crate::runtime;
 use crate::shared_table::{Crowd, Handle, News, Seen, Session};
@@ -56,11 +54,6 @@ struct Sessions {
 }
 
 static SESSIONS: LazyLock<Mutex<Sessions>> = LazyLock::new(Mutex::default);
-
-/// Whether this process does without shared memory in JavaScript, and the event loop: for tests of what happens where they cannot be had.
-pub fn is_off() -> bool {
-    std::env::var_os("IPC_MUTEX_SHARED_TABLE").is_some_and(|value| value == "off")
-}
 
 /// Frees all that a thread has.
 pub fn environment_ended(id: u32) {
@@ -199,15 +192,11 @@ entry! {
 }
 
 entry! {
-    /// `machineRequest(session, handle, shared, wait)`: the ticket if granted, minus the ticket if queued, 0 if neither, or an error as an object.
-    request(4) |js, args| {
-        let mode = if js.bool(args[2]) { Mode::Shared } else { Mode::Exclusive };
-        let attempt = if js.bool(args[3]) { Attempt::Wait } else { Attempt::Try };
+    /// `machineRequest(session, handle, flags)`: the ticket if granted, minus the ticket if queued, 0 if neither, or an error as an object.
+    request(3) |js, args| {
+        let RequestFlags { mode, attempt, .. } = RequestFlags::decode(js.u32(args[2]));
         match find_session(js, args[0]).and_then(|joined| joined.session.request(Handle(js.u32(args[1])), mode, attempt)) {
-            // Tickets are numbers from 1 to 2^53.
-            Ok(Outcome::Granted(ticket, _)) => js.number(ticket.to_u64() as f64),
-            Ok(Outcome::Queued(ticket)) => js.number(-(ticket.to_u64() as f64)),
-            Ok(Outcome::Busy) => js.int(0),
+            Ok(outcome) => js.number(outcome_number(outcome)),
             Err(error) => js.error(&error),
         }
     }

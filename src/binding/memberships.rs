@@ -10,11 +10,16 @@ use std::sync::{Arc, LazyLock};
 
 static MEMBERS: LazyLock<Mutex<HashMap<Place, Arc<Member>>>> = LazyLock::new(Mutex::default);
 
+/// Whether this process does without shared memory in JavaScript, and the event loop: for tests of what happens where they cannot be had.
+pub fn is_off() -> bool {
+    std::env::var_os("IPC_MUTEX_SHARED_TABLE").is_some_and(|value| value == "off")
+}
+
 /// The folder of the table that this process shares with its cluster's workers. Decided once, as two tables would not exclude each other; `None` where
 /// there is no such table.
 pub static PRIVATE: LazyLock<Option<String>> = LazyLock::new(|| {
     #[cfg(target_os = "linux")]
-    if !super::machine::is_off() {
+    if !is_off() {
         let (folder, member) = Member::join_new()?;
         let path = folder.to_str()?.to_owned();
         keep(&mut MEMBERS.lock(), Place::Private(folder), &member);

@@ -7,6 +7,7 @@
 #[cfg(unix)]
 mod child;
 mod cluster;
+mod codes;
 mod copies;
 mod environment;
 mod event;
@@ -14,7 +15,6 @@ mod inbox;
 #[cfg(any(windows, test))]
 mod job;
 mod lane;
-mod local;
 #[cfg(unix)]
 mod lock_file;
 #[cfg(any(target_os = "linux", target_os = "macos", windows))]
@@ -28,6 +28,7 @@ mod parse;
 mod questions;
 mod raw;
 mod remote;
+mod table;
 mod thread;
 #[cfg(any(target_os = "linux", target_os = "macos", windows))]
 mod wakeup;
@@ -42,7 +43,8 @@ const FUNCTIONS: &[&[Function]] = &[
     parse::FUNCTIONS,
     thread::FUNCTIONS,
     copies::FUNCTIONS,
-    local::FUNCTIONS,
+    codes::FUNCTIONS,
+    table::FUNCTIONS,
     cluster::FUNCTIONS,
     machine::FUNCTIONS,
     remote::FUNCTIONS,

@@ -22,9 +22,9 @@ pub struct Js {
 
 /// Declares the entry point of a function with a fixed number of arguments.
 macro_rules! entry {
-    ($(#[$doc:meta])* $name:ident($count:literal) |$js:ident, $args:ident| $body:expr) => {
+    ($(#[$doc:meta])* $name:ident $(<$param:ident: $bound:ident>)? ($count:literal) |$js:ident, $args:ident| $body:expr) => {
         $(#[$doc])*
-        pub unsafe extern "C" fn $name(env: napi::sys::napi_env, info: napi::sys::napi_callback_info) -> napi::sys::napi_value {
+        pub unsafe extern "C" fn $name $(<$param: $bound>)? (env: napi::sys::napi_env, info: napi::sys::napi_callback_info) -> napi::sys::napi_value {
             let body = |$js: $crate::binding::raw::Js, $args: [$crate::binding::raw::Value; $count]| $body;
             // SAFETY: Node-API calls this with the environment and the information of the running call.
             unsafe { $crate::binding::raw::guard::<$count>(env, info, body) }

@@ -1,24 +1,18 @@
 //! Locks on servers: each function hands a command to the runtime; answers come through the inbox.
 
+use super::codes::RequestFlags;
+use super::codes::lane::{NO_LINE, TOGETHER};
 use super::environment::{self, find, runtime};
 use super::event::Event;
 use super::questions;
 use super::raw::{Function, Js, Value, entry};
 use crate::clock;
-use crate::core::mode::Mode;
 use crate::error::{Error, Kind};
 use crate::runtime::express::{Departure, Express, Way};
-use crate::runtime::{Attempt, Call, Command, MutexId, Wanted};
+use crate::runtime::{Call, Command, MutexId, Wanted};
 use crate::secret::Secret;
 use crate::url::{self, Target};
 use std::ptr;
-
-/// Which way a call went, for `lib/models/server/rpm.js`: nothing for the runtime, text for the express lane to be written at once, or this.
-const TOGETHER: i32 = 0;
-const NO_LINE: i32 = 1;
-/// How much a request insists; anything else is a try.
-const WAIT: u32 = 1;
-const STEAL: u32 = 2;
 
 pub const FUNCTIONS: &[Function] = &[
     ("remoteRoots", roots),
@@ -29,6 +23,8 @@ pub const FUNCTIONS: &[Function] = &[
     ("remoteAnswered", answered),
     ("remoteRelease", release),
     ("remoteBelieved", believed),
+    ("remoteLossEpoch", loss_epoch),
+    ("remoteOrderKeys", order_keys),
     ("remoteQuery", query),
     ("remoteList", list),
     ("remoteClose", close),
@@ -110,19 +106,14 @@ entry! {
 }
 
 entry! {
-    /// `remoteRequest(env, call, mutex, shared, attempt, fenced, line, id)`: which way it went. `line` is the number of the thread's connection
+    /// `remoteRequest(env, call, mutex, flags, line, id)`: which way it went. `line` is the number of the thread's connection
     /// in the lane, 0 for none; `id` that of the lock if it is not the mutex's own.
-    request(8) |js, args| {
+    request(6) |js, args| {
         let call = call(js, args[0], args[1]);
-        let mode = if js.bool(args[3]) { Mode::Shared } else { Mode::Exclusive };
-        let attempt = match js.u32(args[4]) {
-            WAIT => Attempt::Wait,
-            STEAL => Attempt::Steal,
-            _ => Attempt::Try,
-        };
-        let line = line(js, args[6]);
-        let lock = wanted(js, args[2], args[7]);
-        express(js, |express| express.request(lock, call, mode, attempt, js.bool(args[5]), line))
+        let RequestFlags { mode, attempt, fenced } = RequestFlags::decode(js.u32(args[3]));
+        let line = line(js, args[4]);
+        let lock = wanted(js, args[2], args[5]);
+        express(js, |express| express.request(lock, call, mode, attempt, fenced, line))
     }
 }
 
@@ -171,6 +162,26 @@ fn forget(request: Call) {
 entry! {
     /// `remoteBelieved(env, request)`: whether the lease of the hold is not over yet, now.
     believed(2) |js, args| js.flag(environment::is_valid(js.u32(args[0]), js.u32(args[1]), clock::now()))
+}
+
+entry! {
+    /// `remoteLossEpoch(env)`: a number that changes when a hold of this thread may have been lost.
+    loss_epoch(1) |js, args| {
+        let epoch = find(js.u32(args[0])).map(|environment| environment.leases.lock().loss_epoch(clock::now()));
+        js.number(epoch.map_or(-1.0, f64::from))
+    }
+}
+
+entry! {
+    /// `remoteOrderKeys(url, ids)`: for each of the ids, which are separated by spaces, the BigInt by which a call for several names orders that lock.
+    /// Undefined if the URL's server knows locks by their ids.
+    order_keys(2) |js, args| {
+        let target = url::parse(&js.string(args[0]).unwrap_or_default()).map(|parsed| parsed.target);
+        let Ok(Target::Remote(remote)) = target else { return ptr::null_mut() };
+        let ids = js.string(args[1]).unwrap_or_default();
+        let keys: Option<Vec<_>> = ids.split(' ').map(|id| crate::runtime::order_key(&remote.server, id)).collect();
+        keys.map_or(ptr::null_mut(), |keys| js.array(keys.into_iter().map(|key| js.bigint(key))))
+    }
 }
 
 entry! {

@@ -1,8 +1,9 @@
 //! The life of a JavaScript thread: how it gets to know the addon, and what happens when it ends.
 
-use super::environment;
 use super::inbox::Inbox;
 use super::raw::{Function, entry};
+use super::{cluster, environment, machine, table};
+use crate::runtime::EnvId;
 use napi::sys;
 use std::os::raw::c_void;
 use std::ptr;
@@ -43,7 +44,8 @@ entry! {
     attach(3) |js, args| {
         // SAFETY: the listener is an argument of the running call.
         let Ok(inbox) = (unsafe { Inbox::new(js, args[0]) }) else { return js.int(0) };
-        let id = environment::begin(js.u32(args[1]), js.string(args[2]).unwrap_or_default(), inbox);
+        let id = table::new_environment();
+        environment::begin(id, js.u32(args[1]), js.string(args[2]).unwrap_or_default(), inbox);
         // Registered after the inbox's thread-safe function and therefore run before that one ends.
         // SAFETY: the hook gets the number itself, not a pointer.
         unsafe { sys::napi_add_env_cleanup_hook(js.env, Some(ended), id as usize as *mut c_void) };
@@ -59,14 +61,27 @@ entry! {
             // SAFETY: on the environment's own thread; the same arguments as when it was added.
             unsafe { sys::napi_remove_env_cleanup_hook(js.env, Some(ended), id as usize as *mut c_void) };
             environment.inbox.release();
-            environment::end(id);
+            end(id);
         }
         ptr::null_mut()
     }
 }
 
+/// Forgets an environment and frees everything of it, wherever it is.
+fn end(id: EnvId) {
+    environment::end(id);
+    table::environment_ended(id);
+    cluster::environment_ended(id);
+    #[cfg(unix)]
+    super::lock_file::environment_ended(id);
+    machine::environment_ended(id);
+    if let Some(runtime) = environment::running() {
+        runtime.express.environment_ended(id);
+    }
+}
+
 unsafe extern "C" fn ended(id: *mut c_void) {
-    environment::end(id as usize as u32);
+    end(id as usize as u32);
 }
 
 entry! {

@@ -146,27 +146,48 @@ impl Lease {
 ///
 /// A lease that is over says the same as one that is missing. So nobody has to remove it, however its hold has ended: it makes room for later ones.
 #[derive(Debug, Default)]
-pub struct Leases(HashMap<u32, Lease, BuildSpread>);
+pub struct Leases {
+    by_hold: HashMap<u32, Lease, BuildSpread>,
+    loss_epoch: u32,
+    /// No lease expires before this moment. Renewals only move expiries later, so they need not update it.
+    earliest_expiry: Option<Moment>,
+}
 
 impl Leases {
     /// Keeps the lease of a hold that was granted.
     pub fn insert(&mut self, hold: u32, lease: Lease) {
-        if self.0.len() == self.0.capacity() {
-            self.0.retain(|_, lease| lease.state() != State::Over);
+        if self.by_hold.len() == self.by_hold.capacity() {
+            self.by_hold.retain(|_, lease| lease.state() != State::Over);
             // As many insertions again pay for the next pass.
-            self.0.reserve(self.0.len());
+            self.by_hold.reserve(self.by_hold.len());
         }
-        self.0.insert(hold, lease);
+        self.earliest_expiry = self.earliest_expiry.into_iter().chain(lease.valid_until()).min();
+        self.by_hold.insert(hold, lease);
+    }
+
+    /// Records that a hold was lost, perhaps before its expiry.
+    pub fn note_loss(&mut self) {
+        self.loss_epoch = self.loss_epoch.wrapping_add(1);
+    }
+
+    /// A number that changes when a hold may have been lost. While it stays the same, a holder of many locks need not check each lease.
+    pub fn loss_epoch(&mut self, now: Moment) -> u32 {
+        if self.earliest_expiry.is_some_and(|expiry| now >= expiry) {
+            self.by_hold.retain(|_, lease| !lease.expire(now));
+            self.earliest_expiry = self.by_hold.values().filter_map(Lease::valid_until).min();
+            self.note_loss();
+        }
+        self.loss_epoch
     }
 
     /// Forgets a hold whose lease may not be over yet.
     pub fn remove(&mut self, hold: u32) {
-        self.0.remove(&hold);
+        self.by_hold.remove(&hold);
     }
 
     /// Whether the hold may still be believed in. Once it may not, it never may again.
     pub fn is_valid(&self, hold: u32, now: Moment) -> bool {
-        self.0.get(&hold).is_some_and(|lease| !lease.expire(now))
+        self.by_hold.get(&hold).is_some_and(|lease| !lease.expire(now))
     }
 }
 
@@ -200,7 +221,7 @@ mod tests {
                 lease.end();
             }
         }
-        assert!(leases.0.len() < 100, "{} are kept", leases.0.len());
+        assert!(leases.by_hold.len() < 100, "{} are kept", leases.by_hold.len());
         assert!((0..10_000).all(|hold| leases.is_valid(hold, at(2)) == stays(hold)));
     }
 
@@ -248,6 +269,17 @@ mod tests {
         let lease = Lease::new(TERMS);
         assert!(!lease.begin(at(0), at(11)));
         assert!(lease.begin(at(11), at(12)));
+    }
+
+    #[test]
+    fn the_loss_epoch_changes_at_each_expiry_and_not_between() {
+        let (mut leases, renewed) = (Leases::default(), begun(at(1)));
+        leases.insert(1, renewed.clone());
+        leases.insert(2, begun(at(0)));
+        leases.insert(3, begun(at(3)));
+        renewed.confirm(at(6), at(6));
+        let epochs = [9, 10, 12, 13, 15, 16, 99].map(|now| leases.loss_epoch(at(now)));
+        assert_eq!(epochs, [0, 1, 1, 2, 2, 3, 3]);
     }
 
     #[test]

@@ -38,5 +38,8 @@ pub fn next_holder<S: Storage>(lock: &S) -> Result<Option<S::Request>, S::Fault>
 }
 
 fn permits(held: Option<Mode>, mode: Mode) -> bool {
-    held.is_none_or(|held| held == Mode::Shared && mode == Mode::Shared)
+    held.is_none_or(|held| match (held, mode) {
+        (Mode::Shared, Mode::Shared) => true,
+        (Mode::Exclusive, _) | (_, Mode::Exclusive) => false,
+    })
 }

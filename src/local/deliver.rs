@@ -1,6 +1,6 @@
 //! How a grant reaches an owner other than the one whose call brought it about.
 
-use super::handles::Handle;
+use super::words::Handle;
 use crate::core::ids::{OwnerId, Ticket, Token};
 
 /// A request that waited was granted.

@@ -1,15 +1,11 @@
 //! The open mutex objects of a process.
 
 use super::who::{Tag, Who};
+use super::words::Handle;
 use crate::core::ids::{LockKey, OwnerId, Ticket};
 use crate::core::spread::BuildSpread;
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-
-/// An open mutex object, in a number from 1 to 2^31 - 1 that fits the word of its lock. Not used again while the object is
-/// open, and after that only when all other numbers have been used.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
-pub struct Handle(pub u32);
 
 /// What is known about a handle.
 #[derive(Debug)]

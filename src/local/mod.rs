@@ -49,6 +49,6 @@ pub mod who;
 pub mod words;
 
 pub use deliver::{Deliver, Granted, Stolen};
-pub use handles::Handle;
 pub use table::{LocalTable, Opened, Unknown};
 pub use who::{Info, Snapshot, Tag, Who};
+pub use words::Handle;

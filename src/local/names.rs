@@ -15,9 +15,8 @@
 //!
 //! The place is read after the word was taken away from it: from then on its thread waits for the table before it writes there again.
 
-use super::handles::Handle;
 use super::sync::{AtomicU32, Ordering};
-use super::words::Chunk;
+use super::words::{Chunk, Handle};
 use crate::core::ids::{LockKey, Ticket};
 
 /// How many buckets there are, a power of two.

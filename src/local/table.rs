@@ -1,13 +1,12 @@
 //! The lock table of a process, for all its threads.
 
 use super::deliver::{Deliver, Granted, Stolen};
-use super::handles::Handle;
 use super::names::Place;
 use super::state::{NOBODY, State};
 pub use super::state::{Opened, Unknown};
 use super::sync::Mutex;
 use super::who::{Snapshot, Who};
-use super::words::Chunk;
+use super::words::{Chunk, Handle};
 use crate::core::attempt::Attempt;
 use crate::core::ids::{OwnerId, Ticket, Token};
 use crate::core::mode::Mode;

@@ -1,6 +1,6 @@
 //! Who asks, and what is shown of it to whoever asks who holds a lock.
 
-use super::handles::Handle;
+use super::words::Handle;
 use crate::core::ids::{OwnerId, Ticket, Token};
 use crate::core::mode::Mode;
 use std::sync::Arc;

@@ -1,10 +1,14 @@
 //! The words that JavaScript and this crate share, one per lock. See [`super`] for their meaning.
 
-use super::handles::Handle;
 pub use super::sync::AtomicU32;
 use super::sync::Ordering;
 use crate::core::ids::LockKey;
 use std::sync::Arc;
+
+/// An open mutex object, in a number from 1 to 2^31 - 1 that fits the word of its lock. Not used again while the object is
+/// open, and after that only when all other numbers have been used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+pub struct Handle(pub u32);
 
 /// The word of a lock that the table knows more about.
 pub const INFLATED: u32 = 0x8000_0000;

@@ -34,7 +34,7 @@ use crate::backend::Identity;
 use crate::backend::net::tls;
 /// What the words of a call and its answer mean; whoever makes calls need not know the backends for that.
 pub use crate::backend::net::tls::system::complete as complete_roots;
-pub use crate::backend::{Attempt, Info, Snapshot, Snapshots};
+pub use crate::backend::{Attempt, Info, Snapshot, Snapshots, order_key};
 use crate::options::Tls;
 use crate::url::Server;
 pub use commands::{Call, Command, EnvId, MutexId, Notice, Sink, Wanted};

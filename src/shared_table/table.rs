@@ -118,7 +118,11 @@ impl Table {
         let at = memory.record(REQUEST, request)?;
         memory.store(at + REQUEST_SLOT, slot)?;
         memory.store(at + REQUEST_HANDLE, handle)?;
-        memory.store(at + REQUEST_MODE, if mode == Mode::Shared { SHARED } else { EXCLUSIVE })?;
+        let stored_mode = match mode {
+            Mode::Shared => SHARED,
+            Mode::Exclusive => EXCLUSIVE,
+        };
+        memory.store(at + REQUEST_MODE, stored_mode)?;
         memory.store(at + REQUEST_STATE, WAITING)?;
         memory.store(at + REQUEST_PLACE, place)?;
         // 0 means that it is not known.

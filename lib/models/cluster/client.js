@@ -126,6 +126,7 @@ class Client {
             this.#ended(CUT)
     }
 
+    /** Does not wait to share a frame with the next request: a holder that computes after its release would delay the waiter. */
     release (number) {
         this.#holds.delete(number)
         return this.#call(number, [ ASK.RELEASE, number ], (why) => lost(why.message))

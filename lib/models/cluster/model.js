@@ -11,7 +11,7 @@ class MpmModel {
      * @param {() => import("./client.js").Client} connect gives the way from this thread to the lock table
      * @param {import("../../core/session.js").Session} session
      * @param {string} [label]
-     * @param {(place: string) => object} shared the model where the table turns out to be shared
+     * @param {(place: string) => import("../machine/lpm.js").LpmModel} shared the model where the table turns out to be shared
      */
     constructor (connect, session, label, shared) {
         this.connect = connect
@@ -61,6 +61,12 @@ class MpmModel {
 
     verify (_hold) {
         this.client.verify()
+    }
+
+    /** Never changes: one check covers all locks of the table. */
+    lossEpoch () {
+        this.verify()
+        return 0
     }
 
     /** @param {number} request whose hold was stolen */

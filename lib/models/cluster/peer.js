@@ -1,23 +1,14 @@
 "use strict"
 
 const native = require("../../addon/native.js")
+const { TABLE, encodeRequest } = require("../../addon/codes.js")
 const port = require("../../addon/port.js")
 const { VERSION, ASK, ANSWER, SHARED, WAIT, STEAL, isFenced } = require("./frames.js")
 
-/** The addon's answers that are not numbers of grants; see `src/binding/cluster.rs`. */
-const UNKNOWN = -1, GRANTED_ALREADY = -3
+const { UNKNOWN, GRANTED_ALREADY } = TABLE
 
 /** By the table's numbers of owners. */
 const peers = new Map()
-
-/** Tells those whom a call of the table let in. */
-function handOut (grants) {
-    if (grants <= 0)
-        return
-    const granted = native.clusterGrants()
-    for (let at = 0; at < granted.length; at += 3)
-        peers.get(granted[at])?.granted(granted[at + 1], granted[at + 2])
-}
 
 // Let in by another thread; the owner may have gone meanwhile, and then so has the hold.
 port.onClusterGrant((owner, request, ticket) => peers.get(owner)?.granted(request, ticket))
@@ -29,7 +20,6 @@ port.onDetach(() => { peers.clear() })
 
 /** The table's side of one client: does what its frames ask, in the client's name, and answers. */
 class Peer {
-    #env = port.attach()
     #owner
     #pid
     #answer
@@ -42,7 +32,7 @@ class Peer {
      * @param {(words: Array<number | string>) => void} answer says something to the client
      */
     constructor (pid, answer) {
-        this.#owner = native.clusterOwner(this.#env)
+        this.#owner = native.clusterOwner(port.attach())
         this.#pid = pid
         this.#answer = answer
         peers.set(this.#owner, this)
@@ -91,7 +81,16 @@ class Peer {
     end () {
         peers.delete(this.#owner)
         this.#answer = () => {}
-        handOut(native.clusterGone(this.#env, this.#owner))
+        this.#handOut(native.clusterGone(this.#owner))
+    }
+
+    /** Notifies the waiters that a call of the table let in. @param {import("../../addon/native.js").Grants} grants */
+    #handOut (grants) {
+        if (typeof grants !== "number")
+            for (let at = 0; at < grants.length; at += 3)
+                peers.get(grants[at])?.granted(grants[at + 1], grants[at + 2])
+        else if (grants > 0 && this.#tickets.has(grants))
+            this.#tellGrant(grants, this.#tickets.get(grants))
     }
 
     #tellGrant (request, ticket) {
@@ -100,7 +99,7 @@ class Peer {
         const token = native.clusterToken(ticket)
         // Without one, another thread has stolen the hold, which is the next thing that this one hears.
         if (token !== undefined)
-            this.#answer([ ANSWER.FENCED, request, token ])
+            this.#answer([ ANSWER.FENCED, request, String(token) ])
     }
 
     #open (mutex, id, label, thread) {
@@ -108,15 +107,15 @@ class Peer {
             const opened = native.clusterOpen(this.#owner, id, label, this.#pid, thread)
             if (opened === undefined)
                 return this.#answer([ ANSWER.UNOPENED, mutex ])
-            this.#handles.set(mutex, opened)
+            this.#handles.set(mutex, opened.handle)
         }
         this.#answer([ ANSWER.OPENED, mutex ])
     }
 
     #request (mutex, request, flags) {
         const handle = this.#handleOf(mutex)
-        const wait = (flags & WAIT) !== 0
-        const ticket = (flags & STEAL) !== 0 ? this.#steal(handle, request) : native.clusterRequest(handle, (flags & SHARED) !== 0, wait, request)
+        const shared = (flags & SHARED) !== 0, wait = (flags & WAIT) !== 0
+        const ticket = (flags & STEAL) !== 0 ? this.#steal(handle, request) : native.clusterRequest(handle, encodeRequest({ shared, wait }), request)
         if (ticket === 0)
             return this.#answer([ wait ? ANSWER.FULL : ANSWER.BUSY, request ])
         this.#tickets.set(request, Math.abs(ticket))
@@ -126,21 +125,20 @@ class Peer {
 
     /** Those who lose the lock are told before the thief is. */
     #steal (handle, request) {
-        const ticket = native.clusterSteal(this.#env, handle, request)
-        const stolen = native.clusterStolen()
-        for (let at = 0; at < stolen.length; at += 3)
+        const [ ticket, ...stolen ] = native.clusterSteal(this.#owner, handle, request)
+        for (let at = 0; at < stolen.length; at += 4)
             peers.get(stolen[at])?.stolen(stolen[at + 1], stolen[at + 2])
         return ticket
     }
 
     #release (request) {
         const ticket = this.#tickets.get(request)
-        const grants = ticket === undefined ? UNKNOWN : native.clusterRelease(this.#env, this.#owner, ticket)
+        const grants = ticket === undefined ? UNKNOWN : native.clusterRelease(this.#owner, ticket)
         if (grants === UNKNOWN)
             return this.#answer([ ANSWER.REFUSED, request ])
         this.#tickets.delete(request)
         this.#answer([ ANSWER.RELEASED, request ])
-        handOut(grants)
+        this.#handOut(grants)
     }
 
     #query (call, id) {
@@ -155,9 +153,9 @@ class Peer {
         const ticket = this.#tickets.get(request)
         if (ticket !== undefined) {
             this.#tickets.delete(request)
-            const grants = native.clusterCancel(this.#env, this.#owner, ticket)
+            const grants = native.clusterCancel(this.#owner, ticket)
             // The grant and the cancel have crossed each other on the way.
-            handOut(grants === GRANTED_ALREADY ? native.clusterRelease(this.#env, this.#owner, ticket) : grants)
+            this.#handOut(grants === GRANTED_ALREADY ? native.clusterRelease(this.#owner, ticket) : grants)
         }
         this.#answer([ ANSWER.WITHDRAWN, request ])
     }
@@ -165,7 +163,7 @@ class Peer {
     #close (call, mutex) {
         const handle = this.#handleOf(mutex)
         if (this.#handles.delete(mutex))
-            handOut(native.clusterClose(this.#env, handle))
+            this.#handOut(native.clusterClose(this.#owner, handle))
         this.#answer([ ANSWER.CLOSED, call ])
     }
 }

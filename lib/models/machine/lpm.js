@@ -82,6 +82,12 @@ class LpmModel extends MachineLock {
         this.hear()
     }
 
+    /** Never changes: one check covers all locks of the table. */
+    lossEpoch () {
+        this.verify()
+        return 0
+    }
+
     stolen (ticket) {
         const error = errors.stolen(this.session.name)
         if (ticket === 0)

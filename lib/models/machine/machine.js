@@ -1,6 +1,7 @@
 "use strict"
 
 const native = require("../../addon/native.js")
+const { encodeRequest } = require("../../addon/codes.js")
 const port = require("../../addon/port.js")
 const snapshot = require("../../addon/snapshot.js")
 const errors = require("../../errors.js")
@@ -244,7 +245,7 @@ class MachineLock {
      * @throws {MutexError}
      */
     request (waiter, shared, wait) {
-        const answer = this.#call((table, handle) => native.machineRequest(table, handle, shared, wait))
+        const answer = this.#call((table, handle) => native.machineRequest(table, handle, encodeRequest({ shared, wait })))
         if (answer < 0)
             this.#table.waiters.set(-answer, waiter)
         return answer

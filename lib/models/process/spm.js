@@ -1,19 +1,20 @@
 "use strict"
 
 const native = require("../../addon/native.js")
+const { TABLE, encodeRequest } = require("../../addon/codes.js")
 const port = require("../../addon/port.js")
 const errors = require("../../errors.js")
 const snapshot = require("../../addon/snapshot.js")
+const { threadId } = require("../../addon/thread.js")
 const { BY_WORD, FastHold } = require("../../core/fast-hold.js")
 const { DONE } = require("../../core/hold.js")
 const { Direct } = require("./direct.js")
 const { BareRequest } = require("./bare.js")
 const { Line } = require("../../host/line.js")
 
-/** The answers of the lock table that are not a cookie; see `src/binding/local.rs`. */
-const UNKNOWN = -1, MANY = -2, GRANTED_ALREADY = -3
+const { UNKNOWN, GRANTED_ALREADY } = TABLE
 
-/** Cookies are below 2^31, see `src/binding/local.rs`. */
+/** Cookies are below 2^31, see `src/binding/table.rs`. */
 const LAST_COOKIE = 2 ** 31 - 1
 
 /** The requests of this thread that the table has not answered, by the cookie that its answer will name. */
@@ -39,11 +40,11 @@ function grant (cookie, ticket) {
 
 /** Grants the requests of this thread that a call of the table let in. */
 function admit (answer) {
-    if (answer > 0)
+    if (typeof answer !== "number")
+        for (let at = 0; at < answer.length; at += 3)
+            grant(answer[at + 1])
+    else if (answer > 0)
         grant(answer)
-    else if (answer === MANY)
-        for (const cookie of native.localGrants())
-            grant(cookie)
 }
 
 // Let in by another thread.
@@ -103,7 +104,7 @@ class SpmModel {
         if (native.conflict !== undefined)
             throw new errors.MutexError("ERR_SERVER", native.conflict)
         this.env = port.enter()
-        const opened = native.localOpen(this.env, this.id, this.label)
+        const opened = native.localOpen(this.env, this.id, this.label, process.pid, threadId)
         if (opened === undefined) {
             port.leave()
             throw full()
@@ -173,7 +174,7 @@ class SpmModel {
         if (this.line.length > 0 && this.#handOn())
             return
         if (Atomics.compareExchange(this.words, this.offset, this.handle, 0) !== this.handle)
-            admit(native.localReleaseFast(this.handle))
+            admit(native.localReleaseFast(this.env, this.handle))
     }
 
     /** @returns {boolean} whether the hold by the word is that of the next in the line now */
@@ -196,7 +197,7 @@ class SpmModel {
 
     #askTable (request, shared, wait) {
         const cookie = freeCookie()
-        const answer = native.localRequest(this.handle, shared, wait, cookie)
+        const answer = native.localRequest(this.handle, encodeRequest({ shared, wait }), cookie)
         if (answer < 0) {
             request.key    = cookie
             request.ticket = -answer
@@ -213,13 +214,12 @@ class SpmModel {
     }
 
     #steal (request) {
-        const ticket = native.localSteal(this.handle, freeCookie())
+        const [ ticket, ...lost ] = native.localSteal(this.env, this.handle, freeCookie())
         if (ticket === 0)
             return request.failed(full())
         // Nobody of this thread believes in a hold that is over when the new one begins.
-        const lost = native.localStolen()
-        for (let at = 0; at < lost.length; at += 2)
-            models.get(lost[at])?.stolen(lost[at + 1])
+        for (let at = 0; at < lost.length; at += 4)
+            models.get(lost[at + 1])?.stolen(lost[at + 3])
         this.granted(request, ticket)
     }
 
@@ -269,6 +269,10 @@ class SpmModel {
     verify (hold) {
         if (hold.key === BY_WORD ? !this.#hasWord() : !native.localIsHeld(hold.key))
             this.stolen(hold.key === BY_WORD ? 0 : hold.key)
+    }
+
+    lossEpoch () {
+        return native.localLossEpoch()
     }
 
     /** At once. What it may have been granted without having heard is given back. One in the line is passed over there. */
@@ -330,7 +334,7 @@ class SpmModel {
             // Nobody waits for a loss that comes to light now.
             this.release(hold).catch(() => {})
         models.delete(this.handle)
-        admit(native.localClose(this.handle))
+        admit(native.localClose(this.env, this.handle))
         this.words = INFLATED
         port.leave()
     }

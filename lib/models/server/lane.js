@@ -2,6 +2,7 @@
 
 const { connect } = require("node:net")
 const native = require("../../addon/native.js")
+const { EVENT, LANE } = require("../../addon/codes.js")
 const port = require("../../addon/port.js")
 const { now, setImmediate } = require("../../host/timing.js")
 
@@ -14,12 +15,7 @@ const { now, setImmediate } = require("../../host/timing.js")
  * both end in `end()`, together. Each call to the addon names the line that it may use, so bytes only come for a connection that is there.
  */
 
-/** Which way a call went; text means: write this at once. The numbers are those of src/binding/remote.rs. */
-const TOGETHER = 0, NO_LINE = 1
-/** What an answer means; the numbers are those of src/binding/lane.rs. */
-const GRANTED = 0, FENCED = 16
-/** Added to a number of answers: there is something to write. */
-const DEPARTING = 4096
+const { TOGETHER, NO_LINE, FENCED, DEPARTING } = LANE
 
 /** A connection that was silent for so long is closed (milliseconds): it may be dead, and the next call must not find that out. */
 const IDLE = 30_000
@@ -169,7 +165,7 @@ class Lane {
 function tell (kind, call, at) {
     try {
         if (kind === FENCED)
-            port.answer(GRANTED, call, tokens[at])
+            port.answer(EVENT.GRANTED, call, tokens[at])
         else
             port.answer(kind, call)
     }

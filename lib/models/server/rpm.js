@@ -1,15 +1,13 @@
 "use strict"
 
 const native = require("../../addon/native.js")
+const { encodeRequest } = require("../../addon/codes.js")
 const port = require("../../addon/port.js")
 const credentials = require("./credentials.js")
 const { MutexError } = require("../../errors.js")
 const lanes = require("./lane.js")
 const { Place, Sequence } = require("./sequence.js")
 const snapshot = require("../../addon/snapshot.js")
-
-/** How much a request insists; the numbers are those of src/binding/remote.rs. */
-const TRY = 0, WAIT = 1, STEAL = 2
 
 const VARIABLES = [ "PGUSER", "PGPASSWORD", "PGSSLMODE", "PGSSLROOTCERT", "PGSSLCERT", "PGSSLKEY" ]
 
@@ -85,9 +83,7 @@ class RpmModel {
         request.key = port.listen(request.inOrder ? new AskingInOrder(request, this.order) : new Asking(request))
         if (request.inOrder)
             request.ticket = new Place(request.key)
-        const attempt = request.steal ? STEAL : request.wait ? WAIT : TRY
-        const step = native.remoteRequest(port.attach(), request.key, this.mutex, request.shared, attempt, request.fenced,
-            this.lane?.line ?? 0, this.id)
+        const step = native.remoteRequest(port.attach(), request.key, this.mutex, encodeRequest(request), this.lane?.line ?? 0, this.id)
         if (step !== undefined)
             this.lane?.go(step)
         // Last, as it may run the program's async hooks.
@@ -123,6 +119,10 @@ class RpmModel {
             return
         port.forget(hold.key)
         hold.lose(new MutexError("ERR_LOCK_LOST", `lock "${this.session.name}" was lost: it was not renewed in time, was stolen, or reached max_hold`))
+    }
+
+    lossEpoch () {
+        return native.remoteLossEpoch(port.attach())
     }
 
     /** @param {string} [id] of another lock of the server */

@@ -22,6 +22,11 @@ pub enum Shape {
     Pair,
 }
 
+/// See [`crate::backend::order_key`].
+pub fn order_key(id: &str) -> u64 {
+    folded(id).cast_unsigned()
+}
+
 impl Key {
     /// The key of the lock called `id`: for a name what ipc-mutex 1.x computes, so that old and new programs exclude each
     /// other, for a pair the pair.

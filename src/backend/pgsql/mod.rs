@@ -35,6 +35,7 @@ mod tokens;
 mod waiting;
 mod wire;
 
+pub use self::key::order_key;
 use self::key::{Key, Shape};
 use self::locks::Locks;
 use self::login::Purpose;

@@ -1,6 +1,6 @@
 //! The thread's own event loop polls its event, so that no other thread has to wake it.
 
-use crate::binding::machine::is_off;
+use crate::binding::memberships::is_off;
 use crate::binding::raw::{Js, Value};
 use crate::shared_table::Session;
 use napi::sys;

@@ -1,0 +1,22 @@
+// @ts-check
+"use strict"
+
+/* The numbers that JavaScript and the addon exchange. `src/binding/codes.rs` explains them, and a test compares the two files' values. */
+
+const EVENT = Object.freeze({
+    GRANTED: 0, BUSY: 1, DONE: 2, SNAPSHOT: 3, FAILED: 4, LOST: 5, RECONNECTED: 6, LOCAL: 7, RELAY: 8, CLUSTER: 9,
+    DISCONNECTED: 10, CREDENTIALS: 11, STOLEN: 12, CLUSTER_STOLEN: 13
+})
+const TABLE   = Object.freeze({ UNKNOWN: -1, GRANTED_ALREADY: -3 })
+const LANE    = Object.freeze({ TOGETHER: 0, NO_LINE: 1, FENCED: 16, DEPARTING: 4096 })
+const REQUEST = Object.freeze({ SHARED: 1, WAIT: 2, STEAL: 4, FENCED: 8 })
+
+/**
+ * Packs what a request asks for into one number.
+ * @param {{ shared?: boolean, wait?: boolean, steal?: boolean, fenced?: boolean }} request
+ * @returns {import("./native.js").RequestFlags}
+ */
+const encodeRequest = ({ shared, wait, steal, fenced }) =>
+    (shared ? REQUEST.SHARED : 0) | (wait ? REQUEST.WAIT : 0) | (steal ? REQUEST.STEAL : 0) | (fenced ? REQUEST.FENCED : 0)
+
+module.exports = { EVENT, TABLE, LANE, REQUEST, encodeRequest }

@@ -1,0 +1,52 @@
+import type { FastHold } from "../core/fast-hold.js"
+import type { Hold } from "../core/hold.js"
+import type { Request } from "../core/request.js"
+
+/** Connects a session with the coordinator of its lock. A model passes calls and answers; requests and holds keep their own states. */
+export interface Model {
+    /** May resolve to another model, which is open and replaces this one. */
+    open (): Promise<Model | void>
+    /** Opens at once, because `other`, a model of the same class, is open at the same coordinator. Requests may follow in the same step. */
+    openWith (other: object): void
+    /** Releases `holds` as well. Returns nothing if there is nothing to wait for. */
+    close (holds: Hold[]): Promise<void> | undefined
+
+    /** Calls `request.granted()`, `busy()` or `failed()`, now or later. */
+    ask (request: Request): void
+    /** Withdraws a request. Returns a promise unless the coordinator forgets the request at once. */
+    cancel (request: Request, isClosing: boolean): Promise<unknown> | void
+    /** Returns `DONE` of hold.js if the lock is free at once. Rejects with ERR_LOCK_LOST if the hold was lost. */
+    release (hold: Hold): Promise<void>
+
+    /** Ends the hold if it is lost, even if the notice has not reached this thread. */
+    verify (hold: Pick<Hold, "key">): void
+    /** While this number stays the same, `verify()` would end no hold that it has passed before, of any lock at this coordinator. May end holds. */
+    lossEpoch (): number
+
+    query (): Promise<object>
+    /** Lists all locks of the coordinator. `ids` are those in use here, for a server that knows locks only by number. */
+    queryAll (ids: string[]): Promise<Array<[ id: string, seen: object ]>>
+
+    readonly fastHold?: FastHold
+}
+
+/** A model whose lock has a word in shared memory: a plain `acquire()` and its `release()` need no `Request` and no `Hold`. */
+export interface WordModel extends Model {
+    readonly fastHold: FastHold
+    /** Begins the fast hold if the lock has no holder and no waiter. */
+    take (): boolean
+    /** Ends the fast hold. */
+    free (): Promise<void>
+    /** Waits for this object's own hold, if that is why `take()` failed. */
+    join? (): Promise<void> | undefined
+}
+
+type Implements<Interface, Class extends Interface> = Class
+
+/** Makes the compiler check each model against its interface. */
+export type Models = [
+    Implements<WordModel, import("./process/spm.js").SpmModel>,
+    Implements<WordModel, import("./machine/lpm.js").LpmModel>,
+    Implements<Model, import("./cluster/model.js").MpmModel>,
+    Implements<Model, import("./server/rpm.js").RpmModel>
+]

@@ -1,0 +1,97 @@
+//! The numbers that JavaScript and the addon exchange. `lib/addon/codes.js` has the same ones, and a test compares them.
+
+use super::raw::{Function, entry};
+use crate::core::attempt::Attempt;
+use crate::core::mode::Mode;
+
+pub const FUNCTIONS: &[Function] = &[("codes", codes)];
+
+/// Declares groups of constants, and the function that lists them.
+macro_rules! groups {
+    ($($(#[$about:meta])* $group:ident: $type:ty { $($(#[$doc:meta])* $name:ident = $value:literal,)* })*) => {
+        $($(#[$about])* pub mod $group {
+            $($(#[$doc])* pub const $name: $type = $value;)*
+        })*
+
+        entry! {
+            /// `codes()`: all groups, as `{ GROUP: { NAME: number } }`.
+            codes(0) |js, _args| js.object(&[$((
+                &stringify!($group).to_uppercase(),
+                js.object(&[$((stringify!($name), js.number(f64::from($group::$name))),)*]),
+            ),)*])
+        }
+    };
+}
+
+groups! {
+    /// The kind of an event in an inbox.
+    event: i32 {
+        GRANTED = 0,
+        BUSY = 1,
+        DONE = 2,
+        SNAPSHOT = 3,
+        FAILED = 4,
+        LOST = 5,
+        RECONNECTED = 6,
+        LOCAL = 7,
+        RELAY = 8,
+        CLUSTER = 9,
+        DISCONNECTED = 10,
+        CREDENTIALS = 11,
+        STOLEN = 12,
+        CLUSTER_STOLEN = 13,
+    }
+    /// Why a lock table refused a call.
+    table: i32 {
+        /// There is no such hold or request.
+        UNKNOWN = -1,
+        /// The request was granted before it could be withdrawn.
+        GRANTED_ALREADY = -3,
+    }
+    /// The express lane.
+    lane: i32 {
+        /// The call's bytes leave with the next write.
+        TOGETHER = 0,
+        /// The call could have used the lane if it had a connection.
+        NO_LINE = 1,
+        /// An answer besides those of `event`: granted, with a token.
+        FENCED = 16,
+        /// Added to a number of answers: there are bytes to write now.
+        DEPARTING = 4096,
+    }
+    /// The bits of a request's flags.
+    request: u32 {
+        SHARED = 1,
+        WAIT = 2,
+        STEAL = 4,
+        FENCED = 8,
+    }
+}
+
+/// What a request asks for.
+pub struct RequestFlags {
+    pub mode: Mode,
+    pub attempt: Attempt,
+    /// Whether the grant must carry a fencing token.
+    pub fenced: bool,
+}
+
+impl RequestFlags {
+    /// Reads the result of `encodeRequest` in `lib/addon/codes.js`.
+    pub fn decode(flags: u32) -> Self {
+        let has = |bit: u32| flags & bit != 0;
+        Self {
+            mode: if has(request::SHARED) {
+                Mode::Shared
+            } else {
+                Mode::Exclusive
+            },
+            attempt: match (has(request::STEAL), has(request::WAIT)) {
+                (true, _) => Attempt::Steal,
+                (false, true) => Attempt::Wait,
+                (false, false) => Attempt::Try,
+            },
+            fenced: has(request::FENCED),
+        }
+    }
+}
