@@ -90,7 +90,9 @@ test("requests made before the opening begin in their order, with or without a s
 
 test("wrong options are named, with what is accepted", async (t) => {
     const locks = manager(t, cluster)
-    await assert.rejects(locks.withLock("a", { rejectOnLose: true }, assert.fail), /"rejectOnLose", expected .*rejectOnLoss/)
+    const { mock } = t.mock.method(process, "emitWarning", () => {})
+    await locks.withLock("a", { rejectOnLose: true }, () => {})
+    assert.match(mock.calls[0].arguments[0], /"rejectOnLose" is ignored, expected .*rejectOnLoss/)
     await assert.rejects(locks.request("a", { mode: "read" }, assert.fail), /must be "exclusive" or "shared", not "read"/)
 })
 
