@@ -97,7 +97,8 @@ pub fn sort(error: &etcd_client::Error, peer: &str, credentials: &Credentials) -
             Fault::Forbidden(error(Kind::Auth, message))
         }
         Code::Unauthenticated => refused(peer, text),
-        Code::InvalidArgument if says("authentication failed") || says("user name is empty") => refused(peer, text),
+        // For a user that has no password, the code is Unknown.
+        _ if says("authentication failed") || says("user name is empty") => refused(peer, text),
         // A learner, or a node that is not ready, says so by this code from version 3.6 on.
         Code::FailedPrecondition => unreachable(peer, text),
         Code::ResourceExhausted if says("database space exceeded") => {
@@ -105,6 +106,7 @@ pub fn sort(error: &etcd_client::Error, peer: &str, credentials: &Credentials) -
             Fault::Full(error(Kind::Server, message))
         }
         Code::InvalidArgument if says("too many operations") || says("request is too large") => too_much(peer, text),
+        Code::ResourceExhausted if says("message larger than max") => too_much(peer, text),
         // What the gRPC library says of an answer.
         Code::OutOfRange if says("message length too large") => too_much(peer, text),
         // Version 3.4 has no code for that.

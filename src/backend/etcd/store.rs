@@ -236,13 +236,13 @@ impl Etcd {
             let was_unsure = unsure.replace(lease) == Some(lease);
             let (result, again) = etcd.send(Some(&id), txn_or_nothing).await;
             drop(turn);
-            let is_forbidden = matches!(result, Err(Fault::Forbidden(_)));
+            let is_rejected = matches!(result, Err(Fault::Forbidden(_) | Fault::TooMuch(_)));
             // What a full server refuses has arrived, though maybe with effect. A tombstone would have to wait until there is room.
             let is_full = matches!(result, Err(Fault::Full(_)));
-            if (result.is_ok() || is_forbidden || is_full) && !again && !was_unsure {
+            if (result.is_ok() || is_rejected || is_full) && !again && !was_unsure {
                 *unsure = None;
-                // It has nothing at the server, which would forbid clearing away as well, for ever.
-                if is_forbidden && is_first {
+                // It has nothing at the server, which would reject clearing away as well, for ever.
+                if is_rejected && is_first {
                     etcd.messages.borrow_mut().remove(&owner);
                 }
             }

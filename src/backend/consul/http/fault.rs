@@ -66,13 +66,34 @@ pub fn foreign(reply: &Reply) -> Option<&'static str> {
     }
 }
 
+fn says(reply: &Reply, words: &str) -> bool {
+    reply.body.windows(words.len()).any(|part| part == words.as_bytes())
+}
+
+/// Whether a rate limit has stopped the request. Consul sends no text up to version 1.14. Too many connections have the same status, with another text.
+pub fn is_rate_limited(reply: &Reply) -> bool {
+    reply.status == StatusCode::TOO_MANY_REQUESTS && (reply.body.is_empty() || says(reply, "rate limit"))
+}
+
+/// Why a request with this status can never succeed, whether Consul or a proxy has answered.
+fn final_refusal(status: StatusCode) -> Option<&'static str> {
+    match status {
+        StatusCode::PAYLOAD_TOO_LARGE | StatusCode::URI_TOO_LONG | StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE => {
+            Some("too large: shorten the lock's name or label")
+        }
+        StatusCode::BAD_REQUEST => Some("invalid"),
+        _ => None,
+    }
+}
+
 /// Whether the answer is that of an agent which works, so that another address would give the same.
 pub fn is_of_use(reply: &Reply) -> bool {
-    let says = |words: &str| reply.body.windows(words.len()).any(|part| part == words.as_bytes());
+    let says = |words| says(reply, words);
     match reply.status {
         StatusCode::OK | StatusCode::NOT_FOUND | StatusCode::CONFLICT => foreign(reply).is_none(),
         StatusCode::FORBIDDEN => says("ACL") || says("Permission denied"),
-        StatusCode::TOO_MANY_REQUESTS => reply.body.is_empty() || says("concurrent connections"),
+        StatusCode::TOO_MANY_REQUESTS => is_rate_limited(reply) || says("concurrent connections"),
+        StatusCode::PAYLOAD_TOO_LARGE => true,
         _ => false,
     }
 }
@@ -106,14 +127,27 @@ impl Peer {
                 (Kind::Server, format!("Consul at {peer} does not accept the ttl"))
             }
             StatusCode::TOO_MANY_REQUESTS => {
-                let message = format!("Consul at {peer} has too many connections from here (status {code})");
+                let what = if text.contains("connections") {
+                    "connections"
+                } else {
+                    "requests"
+                };
+                let message = format!("Consul at {peer} has too many {what} from here (status {code})");
                 (Kind::Connect, message)
             }
-            _ if status.is_server_error() || self.is_consul.get() => {
-                let message = format!("Consul at {peer} is not available (status {code})");
-                return Fault::unanswered(Error::new(Kind::Connect, message).because(text));
-            }
-            _ => (Kind::Server, format!("unexpected answer from {peer} (status {code})")),
+            _ => match (final_refusal(status), self.is_consul.get()) {
+                (Some(why), true) => (
+                    Kind::Server,
+                    format!("Consul at {peer} refused the request (status {code}) as {why}"),
+                ),
+                (_, false) if !status.is_server_error() => {
+                    (Kind::Server, format!("unexpected answer from {peer} (status {code})"))
+                }
+                _ => {
+                    let message = format!("Consul at {peer} is not available (status {code})");
+                    return Fault::unanswered(Error::new(Kind::Connect, message).because(text));
+                }
+            },
         };
         Fault::without_effect(kind, message).because(text)
     }

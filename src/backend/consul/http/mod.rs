@@ -291,9 +291,8 @@ impl Link {
                 }
                 Ok(reply)
             }
-            // The agent lets only so many requests pass in a second (`limits.rpc_rate`). It says so without a word, unlike when it has too many
-            // connections. What a renewal has done so far must not be in vain.
-            StatusCode::TOO_MANY_REQUESTS if body.is_empty() && begun.elapsed() + LIMITED < limit => {
+            // The agent lets only so many requests pass in a second (`limits.rpc_rate`). What a renewal has done so far must not be in vain.
+            _ if fault::is_rate_limited(&reply) && begun.elapsed() + LIMITED < limit => {
                 clock::sleep(LIMITED).await;
                 let limit = limit.saturating_sub(begun.elapsed());
                 Box::pin(self.exchange_as(token, way, method, path, asked, limit)).await
