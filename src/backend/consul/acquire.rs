@@ -133,10 +133,11 @@ impl<'a> Asking<'a> {
             Role::Holder { .. } if turn.is_some() => return Ok(None),
             Role::Holder { index, group } => {
                 let is_enough = self.is_alone || group.is_none() && !view.queue.is_empty();
+                let slot = view.reader_slot(&ask.owner).unwrap_or_else(|| self.slot.clone());
                 trace.view.replace(Some(view).filter(|_| is_enough));
                 trace.hold.replace(Some(Hold {
                     ask: ask.clone(),
-                    slot: self.slot.clone(),
+                    slot,
                     index,
                     since: clock::now(),
                     group,

@@ -27,13 +27,14 @@ pub struct Entries {
 }
 
 impl Entry {
-    /// A key without a live session or a readable value is nobody's.
-    pub fn new(pair: &Pair) -> Option<Self> {
+    /// A key without a live session is nobody's. A key with an unreadable value counts, with the mode `assumed`.
+    pub fn new(pair: &Pair, assumed: Mode) -> Option<Self> {
+        let session = pair.session()?;
         Some(Self {
             key: pair.key.clone(),
             index: pair.modify_index,
-            session: pair.session()?.to_owned(),
-            record: Record::parse(&pair.value())?,
+            session: session.to_owned(),
+            record: Record::parse(&pair.value()).unwrap_or_else(|| Record::unreadable(&pair.key, session, assumed)),
             created: pair.create_index,
         })
     }
@@ -47,7 +48,7 @@ impl Entry {
     fn rank(&self) -> Duration {
         match self.record.info.mode {
             Mode::Exclusive => Duration::MAX,
-            Mode::Shared => Duration::from_millis(self.record.ttl),
+            Mode::Shared => Duration::from_millis(self.record.ttl.unwrap_or(0)),
         }
     }
 }

@@ -9,6 +9,7 @@
 
 use crate::backend::Info;
 use crate::backend::slots::Slot;
+use crate::core::mode::Mode;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -93,13 +94,18 @@ pub fn path(key: &str) -> String {
 }
 
 /// The value of a place in the queue, of a reader's key, and of the leader key under an exclusive hold.
+///
+/// Format 1 (2.0.0-alpha.1) has `leads`, and neither `session` nor `ttl`. A format 1 process also drops those two from a record that it hands the lock to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
     pub owner: String,
     /// The session of the owner's process that the leader key is locked with for this ask; a releaser hands the lock over to it.
-    pub session: String,
+    pub session: Option<String>,
     /// The time to live of that session, in milliseconds.
-    pub ttl: u64,
+    pub ttl: Option<u64>,
+    /// The session that locks the leader keys of the process's exclusive holds. Format 1 processes ignore a record without this field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub leads: Option<String>,
     /// The key of the owner's process.
     pub process: String,
     #[serde(flatten)]
@@ -140,9 +146,27 @@ impl Record {
         serde_json::from_slice(value).ok()
     }
 
-    /// Whether the session of this one lives as long as one with this time to live.
+    /// Stands in for an unreadable value of `key`, which `session` has locked.
+    pub fn unreadable(key: &str, session: &str, mode: Mode) -> Self {
+        Self {
+            owner: slot_of(key).0.to_string(),
+            session: None,
+            ttl: None,
+            leads: None,
+            process: process(session),
+            info: Info {
+                mode,
+                ..Info::default()
+            },
+            unbroken: None,
+            first: false,
+        }
+    }
+
+    /// Whether the record's session lives as long as one with this time to live. A format 1 reader counts as lasting: it loses its hold when the
+    /// leader key moves to another session.
     pub fn lasts(&self, ttl: Duration) -> bool {
-        Duration::from_millis(self.ttl) >= ttl
+        self.ttl.is_none_or(|own| Duration::from_millis(own) >= ttl)
     }
 
     pub fn shown(&self, token: Option<u64>) -> Info {

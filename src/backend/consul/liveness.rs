@@ -62,11 +62,12 @@ impl Consul {
     ) -> Vec<Rc<Suspect>> {
         let mut processes = HashSet::from([own]);
         let others = others.filter(|other| processes.insert(&other.process)).take(MOST);
-        others.map(|other| self.suspect(other, place < 2)).collect()
+        others.filter_map(|other| self.suspect(other, place < 2)).collect()
     }
 
-    fn suspect(&self, other: &Record, is_urgent: bool) -> Rc<Suspect> {
-        let ttl = Duration::from_millis(other.ttl);
+    /// `None` for a record without a time to live: only Consul can tell when that process is dead.
+    fn suspect(&self, other: &Record, is_urgent: bool) -> Option<Rc<Suspect>> {
+        let ttl = Duration::from_millis(other.ttl?);
         let calm = if is_urgent { CALM } else { ttl / 4 };
         let mut suspects = self.suspects.borrow_mut();
         if suspects.is_empty() {
@@ -85,9 +86,9 @@ impl Consul {
         let suspect = suspects.entry(other.process.clone()).or_insert_with(new).clone();
         suspect.calm.set(calm.min(suspect.calm.get()));
         if other.info.mode == Mode::Exclusive {
-            suspect.leads.replace(Some(other.session.clone()));
+            suspect.leads.replace(other.session.clone());
         }
-        suspect
+        Some(suspect)
     }
 
     /// Sends pings, sees which were answered, and ends the sessions of those who did not answer in time.

@@ -131,7 +131,7 @@ impl Backend for Consul {
     }
 
     async fn release(&self, ask: Rc<LockRequest>) -> Result<Released> {
-        self.leave(&ask).await.inspect(|_| self.slots.leave(&ask.owner))
+        self.give_back(&ask).await
     }
 
     async fn renew(&self, asks: Vec<Rc<LockRequest>>) -> Result<Vec<Owner>> {

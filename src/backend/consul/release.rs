@@ -12,32 +12,77 @@ use super::view::{Leader, Role, View};
 use crate::backend::slots::Slot;
 use crate::backend::{LockRequest, Released, Stage};
 use crate::clock;
-use crate::error::Result;
-use std::rc::Rc;
+use crate::error::{Kind, Result};
+use std::rc::{Rc, Weak};
+use std::time::Duration;
 
 /// After so many refusals in a row, others come and go faster than this process can ask. Then it leaves without handing anything over. The first
 /// waiter takes an unlocked leader key itself. Readers renew the session that locks theirs, also if that is ours, and the last of them closes.
 const OUTRUN: u32 = 3;
 
+/// Pause of [`outstay`] after a failure.
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// Removes the key of a released reader once the format 1 readers have left, see [`View::must_outstay`].
+async fn outstay(me: Weak<Consul>, ask: Rc<LockRequest>) {
+    let readers = keys::path(&keys::readers(&ask.id));
+    while let Some(consul) = me.upgrade().filter(|consul| !consul.closed.get()) {
+        let has_left = async {
+            let view = consul.sights.of(&ask.id, &consul.link).view().await?;
+            if view.has_format_1_reader() {
+                consul.link.change(&readers, view.index, 0).await?;
+                return Ok(false);
+            }
+            consul.give_back(&ask).await.map(|_| true)
+        };
+        match has_left.await {
+            Ok(true) => return,
+            Ok(false) => {}
+            Err(_) => clock::sleep(PAUSE).await,
+        }
+    }
+}
+
 impl Consul {
+    /// Ends a request for good.
+    pub async fn give_back(&self, ask: &Rc<LockRequest>) -> Result<Released> {
+        let must_stay = |view: &View, sessions: &Sessions| view.must_outstay(&ask.owner, &sessions.readers);
+        let Some(released) = self.leave_unless(ask, must_stay).await? else {
+            self.trace(ask).hold.take();
+            tokio::task::spawn_local(outstay(self.me.clone(), ask.clone()));
+            return Ok(Released::Freed);
+        };
+        self.slots.leave(&ask.owner);
+        Ok(released)
+    }
+
     /// Undoes whatever the ask has left at the server.
-    pub async fn leave(&self, ask: &LockRequest) -> Result<Released> {
+    pub async fn leave(&self, ask: &LockRequest) -> Result<()> {
+        self.leave_unless(ask, |_, _| false).await.map(drop)
+    }
+
+    /// `None` if the request's keys `must_stay`.
+    async fn leave_unless(
+        &self,
+        ask: &LockRequest,
+        must_stay: impl Fn(&View, &Sessions) -> bool,
+    ) -> Result<Option<Released>> {
         let trace = self.trace(ask);
         trace.leaving.set(true);
         let Some((sessions, slot)) = self.present_sessions().zip(self.slots.of(&ask.owner)) else {
             // What a session locked, it leaves when it ends; and an ask without a slot has sent nothing.
             self.forget(ask);
-            return Ok(Released::NotHeld);
+            return Ok(Some(Released::NotHeld));
         };
         self.settle(&trace, &sessions).await?;
         // As after an outage or a denial, which would stop clearing away as well.
         if !trace.is_known.get() {
             self.forget(ask);
-            return Ok(Released::NotHeld);
+            return Ok(Some(Released::NotHeld));
         }
-        if self.leave_to_others(ask, &slot, &trace).await? {
+        if self.leave_to_others(ask, &trace).await? {
             self.forget(ask);
-            return Ok(Released::Freed);
+            return Ok(Some(Released::Freed));
         }
         let (sight, mut known) = (self.sights.of(&ask.id, &self.link), trace.view.take());
         let (mut is_freed, mut in_vain) = (false, 0);
@@ -54,6 +99,9 @@ impl Consul {
                     sight.look(&ask.owner, sight.now(), false).await?
                 }
             };
+            if must_stay(&view, &sessions) {
+                return Ok(None);
+            }
             let is_outrun = in_vain >= OUTRUN;
             let (mut ops, is_open) = self.way_out(ask, &slot, &view, &sessions, is_freed, is_outrun).await?;
             if is_stolen {
@@ -74,7 +122,15 @@ impl Consul {
                 break;
             }
             let kind = if is_known { Write::LeaveWithOthers } else { Write::Leave };
-            let after = match self.write(&trace, ops, kind).await? {
+            let outcome = match self.write(&trace, ops, kind).await {
+                // A hand-over carries the waiter's record, and may be too large for the server.
+                Err(fault) if fault.error.kind == Kind::Server && !is_outrun => {
+                    in_vain = OUTRUN;
+                    continue;
+                }
+                outcome => outcome?,
+            };
+            let after = match outcome {
                 Outcome::Done(pairs) => View::new(&ask.id, &pairs),
                 Outcome::Refused(why) => {
                     self.end_remains(&view, &why).await?;
@@ -97,18 +153,18 @@ impl Consul {
             }
         }
         self.forget(ask);
-        Ok(if is_freed { Released::Freed } else { Released::NotHeld })
+        Ok(Some(if is_freed { Released::Freed } else { Released::NotHeld }))
     }
 
     /// One of several readers of this process just goes, without a look at the lock: another one closes behind them, and waits for that.
-    async fn leave_to_others(&self, ask: &LockRequest, slot: &Slot, trace: &Rc<Trace>) -> Result<bool> {
-        let Some((index, Some(group))) = trace.hold().map(|hold| (hold.index, hold.group)) else {
+    async fn leave_to_others(&self, ask: &LockRequest, trace: &Rc<Trace>) -> Result<bool> {
+        let Some((slot, index, Some(group))) = trace.hold().map(|hold| (hold.slot, hold.index, hold.group)) else {
             return Ok(false);
         };
         if self.other_readers(ask, false, 1).is_empty() {
             return Ok(false);
         }
-        let mut ops = Vec::from(txn::delete(&keys::reader(&ask.id, slot), index));
+        let mut ops = Vec::from(txn::delete(&keys::reader(&ask.id, &slot), index));
         ops.push(Op::CheckSession(keys::leader(&ask.id), group));
         Ok(matches!(
             self.write(trace, ops, Write::LeaveWithOthers).await?,
@@ -138,7 +194,8 @@ impl Consul {
         is_freed: bool,
         is_outrun: bool,
     ) -> Result<(Vec<Op>, bool)> {
-        let reader = |index| Vec::from(txn::delete(&keys::reader(&ask.id, slot), index));
+        let own = keys::reader(&ask.id, view.reader_slot(&ask.owner).as_ref().unwrap_or(slot));
+        let reader = |index| Vec::from(txn::delete(&own, index));
         let (all, leader) = (Op::Tree(keys::folder(&ask.id)), Op::Tree(keys::leader(&ask.id)));
         Ok(match view.role(&ask.owner, sessions.names()) {
             Role::Holder { index, group: Some(_) } if is_outrun => ([reader(index), vec![all]].concat(), true),
@@ -161,6 +218,10 @@ impl Consul {
             // Whoever left as one of many, or whose session it is, closes behind the readers. So does it where somebody has edited the leader key: it
             // stays locked, and nobody else would unlock it as long as this process lives.
             Role::Nobody => {
+                // An edited value counts as a holder, so its key must not stay.
+                if let Some(edited) = view.readers.iter().find(|reader| reader.key == own) {
+                    return Ok(([reader(edited.index), vec![all]].concat(), true));
+                }
                 if view.is_left_by(&sessions.readers)
                     && !is_outrun
                     && let (Some(heir), Some(leader)) = (view.heir(&ask.owner), &view.leader)
@@ -200,11 +261,13 @@ impl Consul {
         group: String,
         sessions: &Sessions,
     ) -> Result<Vec<Op>> {
-        let (leader, next) = (keys::leader(&ask.id), &heir.record.session);
+        let leader = keys::leader(&ask.id);
         let is_same = Op::CheckSession(leader.clone(), group.clone());
-        if group != sessions.readers || *next == group {
+        // A format 1 reader would lose its hold.
+        let moves = |next: &&String| group == sessions.readers && **next != group && !view.has_format_1_reader();
+        let Some(next) = heir.record.session.as_ref().filter(moves) else {
             return Ok(vec![is_same]);
-        }
+        };
         session::renew(&self.link, Lane::Call, next).await?;
         let value = view.readers_value(&ask.owner.0, view.unbroken());
         let others = view.holders().filter(|other| other.process != sessions.key);
@@ -227,7 +290,8 @@ impl Consul {
     /// A process that has lost one of its sessions has lost all: the lock is not handed to it, and what is left of it must not be in the way.
     async fn end_remains(&self, view: &View, why: &[Objection]) -> Result<()> {
         for entry in view.queue.iter().chain(view.readers.iter()) {
-            let invalid = format!("invalid session \"{}\"", entry.record.session);
+            let Some(session) = &entry.record.session else { continue };
+            let invalid = format!("invalid session \"{session}\"");
             if why.iter().any(|why| why.what.contains(&invalid)) {
                 session::destroy(&self.link, &entry.session).await?;
             }
@@ -238,15 +302,17 @@ impl Consul {
     /// Moves the leader key to the first in line, or unlocks it.
     async fn pass_on(&self, ask: &LockRequest, view: &View, is_outrun: bool) -> Vec<Op> {
         let next = view.queue.first().filter(|_| !is_outrun);
+        // A waiter that names no session takes the unlocked key itself.
+        let next = next.and_then(|next| Some((next, next.record.session.as_deref()?)));
         let unbroken = match next {
             Some(_) => legacy::unbroken(&self.link, &ask.id, view).await,
             None => None,
         };
-        if let (Some(next), Some(_)) = (next, unbroken) {
+        if let (Some((next, session)), Some(_)) = (next, unbroken) {
             let mut ops = view.unlock(&ask.id, b"");
             ops.extend(next.delete());
             let to = (&next.record, &keys::slot_of(&next.key));
-            ops.extend(view.grant(&ask.id, to, &next.record.session, &next.session, unbroken));
+            ops.extend(view.grant(&ask.id, to, session, &next.session, unbroken));
             return ops;
         }
         let room = next.map(|_| keys::to_bytes(&Occupant::Room { room: clock::wall_ms() }));

@@ -108,19 +108,28 @@ impl Sessions {
         format!("{}&recurse", keys::path(&self.key))
     }
 
-    /// What the server is told of an ask of this process.
-    pub fn record(&self, ask: &LockRequest, identity: &Identity) -> Record {
-        let session = match ask.mode {
+    /// The session that locks the leader key for a hold of this mode.
+    pub fn locking(&self, mode: Mode) -> &str {
+        match mode {
             Mode::Exclusive => &self.leads,
             Mode::Shared => {
                 self.is_shared.set(true);
                 &self.readers
             }
-        };
+        }
+    }
+
+    pub fn ttl_ms(&self) -> u64 {
+        u64::try_from(self.ttl.as_millis()).unwrap_or(u64::MAX)
+    }
+
+    /// What the server is told of an ask of this process.
+    pub fn record(&self, ask: &LockRequest, identity: &Identity) -> Record {
         Record {
             owner: ask.owner.0.to_string(),
-            session: session.clone(),
-            ttl: u64::try_from(self.ttl.as_millis()).unwrap_or(u64::MAX),
+            session: Some(self.locking(ask.mode).to_owned()),
+            ttl: Some(self.ttl_ms()),
+            leads: Some(self.leads.clone()),
             process: self.key.clone(),
             info: Info::of(ask, identity),
             unbroken: None,
@@ -159,6 +168,8 @@ impl Sessions {
             "host": identity.host,
             "pid": identity.pid,
             "leads": self.leads,
+            // Without this field, a format 1 waiter declares the process dead after the waiter's own time to live.
+            "ttl": self.ttl_ms(),
             // Consul does not count a write that changes nothing.
             "fence": self.fence.get() + 1,
         });

@@ -29,7 +29,7 @@ impl Consul {
     ) -> Result<Vec<Op>, Error> {
         let record = sessions.record(ask, &self.context.identity);
         let mut ops = vec![sessions.fence()];
-        let mut session = &*record.session;
+        let mut session = sessions.locking(ask.mode);
         let group = view.group().filter(|_| ask.mode == Mode::Shared);
         let lasts = |reader: &Entry| reader.record.lasts(sessions.ttl);
         if let Some(group) = group.filter(|group| *group == session || view.readers.iter().any(lasts)) {

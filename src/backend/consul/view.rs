@@ -78,8 +78,8 @@ impl View {
         Self {
             index: txn::written_at(pairs),
             leader,
-            queue: entries(&latest, &keys::queue(id)),
-            readers: entries(&latest, &keys::readers(id)),
+            queue: entries(&latest, &keys::queue(id), Mode::Exclusive),
+            readers: entries(&latest, &keys::readers(id), Mode::Shared),
         }
     }
 
@@ -131,7 +131,32 @@ impl View {
 
     /// Whether this session has the leader key locked for readers, none of whom is of its process.
     pub fn is_left_by(&self, session: &str) -> bool {
-        self.group() == Some(session) && self.readers.iter().all(|reader| reader.record.session != session)
+        self.group() == Some(session)
+            && self
+                .readers
+                .iter()
+                .all(|reader| reader.record.session.as_deref() != Some(session))
+    }
+
+    /// The slot in the key of `owner`'s shared hold. A format 1 process that hands the lock over names that key after the owner.
+    pub fn reader_slot(&self, owner: &Owner) -> Option<Slot> {
+        Some(keys::slot_of(&self.readers[self.readers.position(owner)?].key))
+    }
+
+    pub fn has_format_1_reader(&self) -> bool {
+        self.readers.iter().any(|reader| reader.record.session.is_none())
+    }
+
+    /// Whether `owner` is its process's last reader, and a format 1 reader stays under that process's session `group`. The last format 1 reader
+    /// destroys the session of the leader key, which would end all holds of the process.
+    pub fn must_outstay(&self, owner: &Owner, group: &str) -> bool {
+        let own = self
+            .readers
+            .iter()
+            .filter(|reader| reader.record.session.as_deref() == Some(group));
+        self.group() == Some(group)
+            && self.has_format_1_reader()
+            && own.map(|reader| &*reader.record.owner).eq([&*owner.0])
     }
 
     /// When the leader key was left unlocked for 1.1.2 processes, if it was.
@@ -280,9 +305,9 @@ impl View {
     }
 }
 
-fn entries(latest: &BTreeMap<&str, &Pair>, prefix: &str) -> Entries {
+fn entries(latest: &BTreeMap<&str, &Pair>, prefix: &str, assumed: Mode) -> Entries {
     let below = latest.range(prefix..).take_while(|(key, _)| key.starts_with(prefix));
-    below.filter_map(|(_, pair)| Entry::new(pair)).collect()
+    below.filter_map(|(_, pair)| Entry::new(pair, assumed)).collect()
 }
 
 #[cfg(test)]

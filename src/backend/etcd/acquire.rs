@@ -151,7 +151,8 @@ impl Asking<'_> {
                 conditions.push(keys.main_is(SHARED));
                 conditions.push(Compare::lease(&*keys.main, CompareOp::Equal, readers.lease));
                 if readers.lease != session.lease {
-                    let common = etcd.common_with(&ask.id, readers.lease).await?;
+                    let is_common = keys.only_main_is_under(readers.lease);
+                    let common = etcd.common_with(&ask.id, readers.lease, is_common).await?;
                     lease = common.lease;
                     self.common = Some(common);
                 }

@@ -8,6 +8,7 @@ use super::fault::Fault;
 use super::lease::{self, Purpose, Renewal, granted_ttl, keep_alive, keys_under};
 use super::store::Etcd;
 use crate::clock;
+use etcd_client::{Compare, Txn};
 use futures_util::{StreamExt, stream};
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -43,10 +44,16 @@ pub struct Commons {
 impl Etcd {
     /// The lease under which the main key is to live when this process joins its readers, renewed just now. `theirs` is the one under which it
     /// lives: it stays there if all readers keep that alive, and it lasts for this process.
-    pub async fn common_with(&self, id: &Arc<str>, theirs: i64) -> Result<Renewal, Fault> {
-        let theirs = match Purpose::of(theirs) {
-            Purpose::Session => self.ttl_of(theirs).await?,
-            Purpose::Common => {
+    ///
+    /// The number of a format 1 lease tells nothing, and its readers lose their holds when the main key moves. The conditions `is_common` recognize it.
+    pub async fn common_with(&self, id: &Arc<str>, theirs: i64, is_common: Vec<Compare>) -> Result<Renewal, Fault> {
+        let session_ttl = match Purpose::of(theirs) {
+            Purpose::Session => self.session_ttl(theirs, is_common).await?,
+            Purpose::Common => None,
+        };
+        let theirs = match session_ttl {
+            Some(ttl) => ttl,
+            None => {
                 let renewal = self.renew_common(theirs).await?;
                 if renewal.ttl >= self.ttl {
                     return Ok(renewal);
@@ -96,18 +103,25 @@ impl Etcd {
         Ok(renewal)
     }
 
-    async fn ttl_of(&self, lease: i64) -> Result<Duration, Fault> {
-        let known = move |etcd: &Etcd| etcd.commons.known.borrow().get(&lease).map(|known| known.ttl);
+    /// The time to live of another process's session. `None` if the lease `is_common` after all.
+    async fn session_ttl(&self, lease: i64, is_common: Vec<Compare>) -> Result<Option<Duration>, Fault> {
+        let known = move |etcd: &Etcd| {
+            let known = etcd.commons.known.borrow().get(&lease).copied();
+            known.filter(Renewal::is_grant).map(|known| known.ttl)
+        };
         let ask = async move |etcd: &Etcd| {
             if let Some(ttl) = known(etcd) {
-                return Ok(ttl);
+                return Ok(Some(ttl));
+            }
+            if etcd.read(Txn::new().when(is_common)).await?.response.succeeded() {
+                return Ok(None);
             }
             let ttl = granted_ttl(&etcd.link, lease).await?;
             etcd.commons.remember(Renewal::granted(lease, clock::now(), ttl));
-            Ok(ttl)
+            Ok(Some(ttl))
         };
         match known(self) {
-            Some(ttl) => Ok(ttl),
+            Some(ttl) => Ok(Some(ttl)),
             None => self.for_all(self.commons.line(lease), ask).await,
         }
     }

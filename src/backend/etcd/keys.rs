@@ -78,9 +78,39 @@ impl Keys {
     /// Two ranges around the one key, because a comparison cannot count. The server loads all keys of a range, but stops at the first comparison that
     /// fails: so among many readers (`is_crowded`) narrow ranges come first, those of the slots with the nearest numbers.
     pub fn nobody_else_reads(&self, slot: &Slot, is_crowded: bool) -> Vec<Compare> {
+        self.only_reader(&self.readers, slot, is_crowded)
+    }
+
+    /// The same among the readers of the slot's process.
+    pub fn nobody_else_reads_here(&self, slot: &Slot, is_crowded: bool) -> Vec<Compare> {
+        let own = self.reader(slot);
+        self.only_reader(own.trim_end_matches(|digit| digit != '-'), slot, is_crowded)
+    }
+
+    /// No reader is of 2.0.0-alpha.1 or 2.0.0-beta.1, see [`Note`].
+    pub fn no_early_release_reads(&self) -> Compare {
+        Compare::value(&*self.readers, CompareOp::Less, "{\"owner\"").with_prefix()
+    }
+
+    /// The main key lives under `lease`, and no reader's key does: the lease is no reader's session.
+    pub fn only_main_is_under(&self, lease: i64) -> Vec<Compare> {
+        vec![
+            self.main_is(SHARED),
+            Compare::lease(&*self.main, CompareOp::Equal, lease),
+            Compare::lease(&*self.readers, CompareOp::NotEqual, lease).with_prefix(),
+        ]
+    }
+
+    /// Format 1 (2.0.0-alpha.1) names a reader's key after its owner, not after a slot.
+    pub fn is_format_1(&self, reader: &Pair) -> bool {
+        let name = reader.key.strip_prefix(&self.readers);
+        serde_json::from_slice(&reader.value).is_ok_and(|note: Note| name == Some(&note.owner))
+    }
+
+    fn only_reader(&self, prefix: &str, slot: &Slot, is_crowded: bool) -> Vec<Compare> {
         let own = self.reader(slot);
         let digits = if is_crowded { slot.0.len().min(3) } else { 0 };
-        let stems = (1..=digits).map(|cut| &own[..own.len() - cut]).chain([&*self.readers]);
+        let stems = (1..=digits).map(|cut| &own[..own.len() - cut]).chain([prefix]);
         let around = |stem: &str| {
             [
                 absent(stem).with_range(&*own),
@@ -212,13 +242,15 @@ impl Pair {
 pub const SHARED: &[u8] = b"{\"mode\":\"shared\"}";
 
 /// One waiter or holder. The same ask always gives the same text, which therefore tells whose key it is.
+///
+/// The text begins with `mode`. That of the first two releases begins with `owner`, so one comparison tells whether any of them reads.
 #[derive(Serialize, Deserialize)]
 struct Note {
+    #[serde(flatten)]
+    info: Info,
     owner: String,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     steals: bool,
-    #[serde(flatten)]
-    info: Info,
 }
 
 /// The value of `ask`'s keys.

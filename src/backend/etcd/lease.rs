@@ -45,6 +45,10 @@ impl Renewal {
         }
     }
 
+    pub fn is_grant(&self) -> bool {
+        self.term.is_none()
+    }
+
     /// Whether the leader renewed the lease, as shown by the `header` of a linearizable read or a write that was sent later.
     pub fn is_proven_by(&self, header: Option<&ResponseHeader>) -> bool {
         self.term.is_none() || self.term == header.map(ResponseHeader::raft_term)

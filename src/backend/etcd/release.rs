@@ -1,8 +1,11 @@
 //! Giving back: frees the lock, hands it over, or leaves the queue; whichever it is, the server decides.
+//!
+//! A format 1 reader (2.0.0-alpha.1) that leaves last revokes the main key's lease, which may carry other locks of this process. So the key of a
+//! process's last reader outstays the format 1 readers.
 
-use super::bundle::pair;
+use super::bundle::{pair, pairs};
 use super::fault::{Fault, unreachable};
-use super::keys::{Keys, Pair, SHARED, delete, is_thiefs, mode_of, present, put, value_of};
+use super::keys::{self, Keys, Pair, SHARED, delete, is_thiefs, mode_of, present, put, value_of};
 use super::lease::Purpose;
 use super::legacy;
 use super::store::{Etcd, NewLease};
@@ -12,8 +15,10 @@ use crate::backend::{Attempt, LockRequest, Released};
 use crate::clock;
 use crate::core::mode::Mode;
 use crate::error::Error;
-use etcd_client::{Compare, GetOptions, Txn, TxnOp, TxnOpResponse};
+use etcd_client::{Compare, GetOptions, Txn, TxnOp, TxnOpResponse, TxnResponse};
+use std::rc::{Rc, Weak};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
@@ -21,6 +26,8 @@ use tokio::time::timeout;
 const OUTRUN: u32 = 3;
 /// With more holds than this, a process may have many readers of one lock.
 const CROWD: usize = 16;
+/// Pause of [`outstay`] after a failure.
+const PAUSE: Duration = Duration::from_millis(500);
 
 /// What becomes of the lock when its holder leaves.
 enum Heir {
@@ -47,7 +54,7 @@ impl Heir {
 impl Etcd {
     /// Idempotent: what an ask left is recognised by its owner. A repeated message that finds nothing any more means
     /// success, if nothing else has taken the hold away.
-    pub async fn give_back(&self, ask: &LockRequest) -> Result<Released, Fault> {
+    pub async fn give_back(&self, ask: &Rc<LockRequest>) -> Result<Released, Fault> {
         let last = self.messages.borrow().get(&ask.owner).cloned();
         let Some((last, slot)) = last.zip(self.slots.to_release(&ask.owner)) else {
             // No message of it can have had an effect.
@@ -63,7 +70,7 @@ impl Etcd {
             held = Some(begun.since(hold.since));
             revision = Some(hold.revision);
         }
-        let mut is_crowded = self.holds.borrow().len() > CROWD;
+        let is_crowded = self.holds.borrow().len() > CROWD;
         let value = value_of(ask, &self.context.identity);
         let mut leaving = Leaving::of(ask, &slot, &value, is_crowded);
         let mut heir = successor.map_or(Heir::Nobody, Heir::Waiter);
@@ -110,8 +117,9 @@ impl Etcd {
                 // Newer servers want rights on all keys of a lease, and the waiter may have other locks. It takes this one itself then.
                 Err(Fault::Forbidden(_)) if heir.spare_lease() => continue,
                 // A server that takes only few operations at a time.
-                Err(Fault::TooMuch(_)) if std::mem::take(&mut is_crowded) => {
+                Err(Fault::TooMuch(_)) if leaving.last_here.is_some() => {
                     leaving = Leaving::of(ask, &slot, &value, false);
+                    leaving.last_here = None;
                     continue;
                 }
                 other => other?,
@@ -141,8 +149,21 @@ impl Etcd {
                 };
                 continue;
             }
+            let cleared = innermost(otherwise);
+            if let readers @ [_, ..] = pairs(&cleared, 0) {
+                let Some(other) = readers
+                    .iter()
+                    .map(Pair::from)
+                    .find(|reader| leaving.keys.is_format_1(reader))
+                else {
+                    leaving.last_here = None;
+                    continue;
+                };
+                self.holds.borrow_mut().remove(&ask.owner);
+                tokio::task::spawn_local(outstay(self.me.clone(), ask.clone(), other.key, answer.revision()));
+                return Ok(Released::Freed);
+            }
             // A reader has left the lock to the others if its key was there.
-            let cleared = otherwise.op_responses();
             let has_deleted = matches!(cleared.first(), Some(TxnOpResponse::Delete(gone)) if gone.deleted() > 0);
             break (ask.mode == Mode::Shared && has_deleted, full, answer.revision());
         };
@@ -220,6 +241,29 @@ impl Etcd {
     }
 }
 
+/// Releases a reader once more when the key of the `other` reader has changed after `revision`.
+async fn outstay(me: Weak<Etcd>, ask: Rc<LockRequest>, other: String, revision: i64) {
+    let watch = async {
+        let etcd = me.upgrade()?;
+        etcd.hub.watch_from(revision + 1, &etcd.link, &other).await.ok()
+    };
+    if async { watch.await?.next().await }.await.is_none() {
+        clock::sleep(PAUSE).await;
+    }
+    while async { me.upgrade()?.give_back(&ask).await.err() }.await.is_some() {
+        clock::sleep(PAUSE).await;
+    }
+}
+
+/// The answers of the branch that nested transactions have taken.
+fn innermost(response: &TxnResponse) -> Vec<TxnOpResponse> {
+    let answers = response.op_responses();
+    match answers.first() {
+        Some(TxnOpResponse::Txn(inner)) => innermost(inner),
+        _ => answers,
+    }
+}
+
 /// What an ask that leaves may have at the server.
 struct Leaving<'a> {
     ask: &'a LockRequest,
@@ -227,24 +271,38 @@ struct Leaving<'a> {
     keys: Keys,
     /// The conditions under which the main key goes with it: it is the holder, or the last reader.
     held: Vec<Compare>,
+    /// The conditions under which it is its process's last reader. Beside readers of an early release, it then only reads who they are.
+    last_here: Option<Vec<Compare>>,
 }
 
 impl<'a> Leaving<'a> {
     fn of(ask: &'a LockRequest, slot: &'a Slot, value: &[u8], is_crowded: bool) -> Self {
         let keys = Keys::new(&ask.id);
-        let held = match ask.mode {
-            Mode::Exclusive => vec![keys.main_is(value)],
+        let (held, last_here) = match ask.mode {
+            Mode::Exclusive => (vec![keys.main_is(value)], None),
             Mode::Shared => {
                 let is_in = vec![keys.main_is(SHARED), present(keys.reader(slot))];
-                [is_in, keys.nobody_else_reads(slot, is_crowded)].concat()
+                let last_here = [is_in.clone(), keys.nobody_else_reads_here(slot, is_crowded)].concat();
+                (
+                    [is_in, keys.nobody_else_reads(slot, is_crowded)].concat(),
+                    Some(last_here),
+                )
             }
         };
-        Self { ask, slot, keys, held }
+        Self {
+            ask,
+            slot,
+            keys,
+            held,
+            last_here,
+        }
     }
 
     /// Leaves the lock to `heir`. If there is somebody else to leave it to, shows who; and if it is not to be left, clears away what there is.
     fn txn(&self, heir: &Heir, harmful: Option<i64>) -> Txn {
-        let Self { ask, slot, keys, held } = self;
+        let Self {
+            ask, slot, keys, held, ..
+        } = self;
         let reader = (ask.mode == Mode::Shared).then(|| delete(keys.reader(slot)));
         let tombstone = match harmful {
             Some(_) if matches!(heir, Heir::Whoever(_)) => None,
@@ -263,14 +321,21 @@ impl<'a> Leaving<'a> {
             Heir::Anybody | Heir::Whoever(_) => (None, vec![free]),
         };
         let leave = pass.into_iter().chain(reader.clone()).chain(tombstone.clone());
-        let rest = reader
-            .into_iter()
-            .chain([delete(keys.place(slot, ask.mode))])
-            .chain(tombstone);
+        let place = delete(keys.place(slot, ask.mode));
+        let mut rest = Vec::from_iter(reader.into_iter().chain([place]).chain(tombstone));
+        if let Some(last_here) = self.last_here.clone() {
+            let checked = Txn::new()
+                .when([keys.no_early_release_reads()])
+                .and_then(rest.clone())
+                .or_else([keys::all(&keys.readers)]);
+            rest = vec![TxnOp::txn(
+                Txn::new().when(last_here).and_then([TxnOp::txn(checked)]).or_else(rest),
+            )];
+        }
         let otherwise = Txn::new()
             .when(held.clone())
             .and_then([keys.first_waiter()])
-            .or_else(rest.collect::<Vec<_>>());
+            .or_else(rest);
         Txn::new()
             .when(held.iter().cloned().chain(condition).collect::<Vec<_>>())
             .and_then(leave.collect::<Vec<_>>())

@@ -26,8 +26,9 @@ fn pair(key: String, value: &[u8], session: Option<&str>, index: u64) -> Pair {
 fn record(owner: &str, mode: Mode, ttl: u64) -> Record {
     Record {
         owner: owner.into(),
-        session: "leads".into(),
-        ttl,
+        session: Some("leads".into()),
+        ttl: Some(ttl),
+        leads: None,
         process: format!("process of {owner}"),
         info: Info {
             mode,

@@ -1,0 +1,55 @@
+// Requests that Consul, or a proxy before it, refuses: for a moment, or for good.
+import assert from "node:assert/strict"
+import { test } from "node:test"
+import { Mutex } from "../../index.mjs"
+import { opened } from "../support/contenders.mjs"
+import { watchLeaks } from "../support/leaks.mjs"
+import { consul } from "../support/servers.mjs"
+import { waitFor } from "../support/waiting.mjs"
+import { startFront } from "./front.mjs"
+
+watchLeaks()
+
+test("refused requests", async (t) => {
+    const server = await consul(t, { config: { limits: { kv_max_value_size: 1500, txn_max_req_len: 1500 } }, params: { ttl: 300, connect_timeout: 30 } })
+    let refuse
+    const port = await startFront(t, server, () => {}, (body, url) => url.includes("/txn") ? refuse?.(body) : undefined)
+
+    for (const body of [ "", "RPC rate limit exceeded", "rate limit exceeded, try again with a different server" ])
+        await t.test(`a try outlasts a rate limit that says "${body}"`, async (t) => {
+            const mutex = await opened(t, server.url("limited", {}, port))
+            const refusals = Array(4).fill({ status: 429, body })
+            refuse = () => refusals.pop()
+            assert.equal(await mutex.tryAcquire(), true)
+            assert.deepEqual(refusals, [])
+        })
+
+    for (const status of [ 400, 413, 414, 431 ])
+        await t.test(`status ${status} ends a wait, and leaves nothing in the way`, async (t) => {
+            const mutex = await opened(t, server.url("refused", {}, port))
+            refuse = () => ({ status, body: "no" })
+            await assert.rejects(mutex.lock({ timeout: 60_000 }), { code: "ERR_SERVER", message: new RegExp(`refused the request \\(status ${status}\\)`) })
+            refuse = undefined
+            assert.equal(await mutex.tryAcquire(), true)
+        })
+
+    await t.test("a label that is too large for the server ends a wait", async (t) => {
+        const mutex = new Mutex(server.url("labeled"), { label: "x".repeat(1000) })
+        await mutex.open()
+        t.after(() => mutex.close())
+        await assert.rejects(mutex.lock({ timeout: 60_000 }), { code: "ERR_SERVER", message: /too large: shorten the lock's name or label/ })
+    })
+
+    await t.test("a release whose hand-over is too large still frees the lock", async (t) => {
+        const first = await opened(t, server.url("handed", {}, port)), second = await opened(t, server.url("handed"))
+        // A thief reads the queue before it releases.
+        const lock = await first.lock({ steal: true })
+        const waiting = second.lock()
+        await waitFor(async () => (await server.admin.keys()).some(({ key }) => key.includes("handed/queue/")), { what: "the waiter's key" })
+        const refusals = []
+        refuse = (body) => body.includes("\"lock\"") && refusals.push(body) ? { status: 413, body: "" } : undefined
+        await lock.release()
+        await waiting
+        assert.equal(refusals.length, 1)
+    })
+})
