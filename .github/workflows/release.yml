@@ -13,8 +13,32 @@ jobs:
     ci:
         uses: ./.github/workflows/ci.yml
 
+    upgrade:
+        name: mixed fleets with earlier releases
+        runs-on: ubuntu-latest
+        container:
+            image: rust:bookworm
+            options: --init
+        timeout-minutes: 45
+        steps:
+            - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+              with:
+                  persist-credentials: false
+                  fetch-depth: 0
+            - uses: actions/setup-node@249970729cb0ef3589644e2896645e5dc5ba9c38 # v6.5.0
+              with:
+                  node-version: 24
+                  package-manager-cache: false
+            - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+            - name: 2.0.0-beta.1
+              run: npm run test:upgrade -- 3ddc72f
+            - name: The latest release since then
+              run: |
+                  previous=$(git tag --list 'v*' --contains 3ddc72f --merged HEAD^ --sort=-creatordate | head -n 1)
+                  if [ -n "$previous" ]; then npm run test:upgrade -- "$previous"; fi
+
     publish:
-        needs: ci
+        needs: [ ci, upgrade ]
         runs-on: ubuntu-24.04
         environment: npm
         permissions:

@@ -7,6 +7,8 @@ mod fuse;
 mod joined;
 #[cfg(unix)]
 mod killed;
+#[cfg(unix)]
+mod recorded;
 mod stealing;
 mod steps;
 mod words;
