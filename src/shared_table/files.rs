@@ -88,20 +88,33 @@ pub fn open(given: Option<&Path>) -> Result<Files> {
     let folder = given.map_or_else(system::own_folder, |given| Ok(given.to_path_buf()));
     let folder =
         folder.map_err(|error| Error::new(Kind::Server, "cannot look up this user's home folder").because(error))?;
-    let failed = |what: &str, error: io::Error| refused(&folder, what).because(error);
+    let examples = if given.is_none() && cfg!(target_os = "linux") {
+        " (in a read-only container ?dir=/dev/shm, under ProtectHome ?dir=/run/<RuntimeDirectory>)"
+    } else {
+        ""
+    };
+    let refused = |what: &str| {
+        let folder = folder.display();
+        let advice = "to use another folder, set ?dir=<folder> in all processes";
+        Error::new(Kind::Server, format!("lock folder {folder} {what}; {advice}{examples}"))
+    };
+    let failed = |what: &str, error: io::Error| refused(what).because(error);
     if given.is_none() {
         Folder::make(&folder, 0o700).map_err(|error| failed("cannot be created", error))?;
+        #[cfg(unix)]
+        Folder::repair(&folder).map_err(|error| failed("cannot be given mode 0700", error))?;
     }
     let opened = Folder::open(&folder).map_err(|error| match error.kind() {
         io::ErrorKind::NotFound => failed("does not exist: create it", error),
         _ => failed("cannot be opened", error),
     })?;
     if given.is_none() && !opened.is_private() {
-        return Err(refused(&folder, "must belong to this user and have mode 0700"));
+        return Err(refused(
+            "must belong to this user and have mode 0700, and not be a link",
+        ));
     }
     if !opened.is_coherent {
         return Err(refused(
-            &folder,
             "is on a file system that cannot share memory, such as a network drive",
         ));
     }
@@ -217,12 +230,4 @@ impl Drop for Locked<'_> {
     fn drop(&mut self) {
         let _ = system::lock(self.0, system::NONE, ENTRY);
     }
-}
-
-fn refused(folder: &Path, what: &str) -> Error {
-    let message = format!(
-        "lock folder {} {what}; to use another folder, set ?dir=<folder> in all processes",
-        folder.display()
-    );
-    Error::new(Kind::Server, message)
 }

@@ -205,7 +205,7 @@ fn folders_that_cannot_be_trusted_or_shared_are_refused() {
     let refusal = |path: &Path| files::open(Some(path)).err().map(|error| error.kind);
     assert_eq!(refusal(&folder.0.join("missing")), Some(Kind::Server));
     let link = folder.0.join("link");
-    std::os::unix::fs::symlink(&folder.0, &link).unwrap();
+    symlink(&link, &link).unwrap();
     assert_eq!(refusal(&link), Some(Kind::Server));
     assert_eq!(refusal(Path::new("/proc/self")), Some(Kind::Server));
     // Another layout lives.

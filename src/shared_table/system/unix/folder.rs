@@ -34,9 +34,22 @@ impl Folder {
         }
     }
 
+    /// Gives a folder of this user the mode 0700 again. Kubernetes' `fsGroup` and `chmod -R` change the modes of a whole home.
+    pub fn repair(folder: &Path) -> io::Result<()> {
+        let status = folder.symlink_metadata()?;
+        if status.is_dir() && status.uid() == effective_user() && status.mode() & 0o777 != 0o700 {
+            fs::set_permissions(folder, Permissions::from_mode(0o700))?;
+        }
+        Ok(())
+    }
+
+    /// Opens a folder, also by a symbolic link of root or of this user.
     pub fn open(path: &Path) -> io::Result<Self> {
         let flags = libc::O_DIRECTORY | libc::O_NOFOLLOW;
-        let opened = OpenOptions::new().read(true).custom_flags(flags).open(path)?;
+        let opened = OpenOptions::new()
+            .read(true)
+            .custom_flags(flags)
+            .open(follow_trusted_links(path)?)?;
         Ok(Self {
             path: path.to_path_buf(),
             is_coherent: kernel::is_coherent(&opened)?,
@@ -46,7 +59,7 @@ impl Folder {
 
     /// Whether only this process's user can use it.
     pub fn is_private(&self) -> bool {
-        self.status.uid() == effective_user() && self.status.mode() & 0o077 == 0
+        self.status.uid() == effective_user() && self.status.mode() & 0o077 == 0 && !self.path.is_symlink()
     }
 
     /// Opens one of its files, and makes it if there is none.
@@ -108,6 +121,26 @@ impl Folder {
         }
         Ok(())
     }
+}
+
+/// Where the links at the end of a path lead. Another user could point a link at any folder in which this process may create files.
+fn follow_trusted_links(path: &Path) -> io::Result<PathBuf> {
+    const MOST_LINKS: usize = 40;
+    let mut path = path.to_path_buf();
+    for _ in 0..MOST_LINKS {
+        let status = path.symlink_metadata()?;
+        if !status.is_symlink() {
+            return Ok(path);
+        }
+        if ![0, effective_user()].contains(&status.uid()) {
+            let message = format!("{} is a symbolic link of another user", path.display());
+            return Err(io::Error::new(io::ErrorKind::PermissionDenied, message));
+        }
+        let target = path.read_link()?;
+        path.pop();
+        path.extend(target.components());
+    }
+    Err(io::Error::from_raw_os_error(libc::ELOOP))
 }
 
 /// Whether a path leads to this file.

@@ -53,10 +53,25 @@ pub(super) fn is_coherent(folder: &File) -> io::Result<bool> {
 pub fn own_folder() -> io::Result<PathBuf> {
     let user = effective_user();
     let home = if user >= 1000 { home_of(user)? } else { None };
-    Ok(match home {
-        Some(home) => home.join(".local/state/ipc-mutex"),
-        None => PathBuf::from(format!("/dev/shm/ipc-mutex-{user}")),
-    })
+    let in_home = home.and_then(|home| {
+        let folder = home.join(".local/state/ipc-mutex");
+        // Some images make `/.local` writable, and 2.0.0-beta.1 keeps its table there.
+        let is_homeless = NO_HOME.map(Path::new).contains(&&*home) && is_out_of_reach(&folder);
+        (!is_homeless).then_some(folder)
+    });
+    Ok(in_home.unwrap_or_else(|| PathBuf::from(format!("/dev/shm/ipc-mutex-{user}"))))
+}
+
+/// What user databases name as the home of a user who has none.
+const NO_HOME: [&str; 4] = ["/", "/nonexistent", "/dev/null", "/var/empty"];
+
+/// Whether this user neither owns a folder nor may create it. A failure that can pass, such as a full disk, does not count.
+fn is_out_of_reach(folder: &Path) -> bool {
+    use io::ErrorKind::{NotADirectory, PermissionDenied, ReadOnlyFilesystem};
+    match super::Folder::make(folder, 0o700).and_then(|()| folder.symlink_metadata()) {
+        Ok(status) => status.uid() != effective_user(),
+        Err(error) => matches!(error.kind(), NotADirectory | PermissionDenied | ReadOnlyFilesystem),
+    }
 }
 
 /// The number of this process's pid namespace: pids of others mean nothing here.
