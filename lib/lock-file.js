@@ -21,6 +21,7 @@ const hashOf = (text) => createHash("sha256").update(text).digest("hex")
  */
 class FolderLock {
     #folder
+    #id
     #lock
     /** Of the request, from its start to the end of the hold. */
     #ticket = 0
@@ -48,7 +49,8 @@ class FolderLock {
         this.#folder = folder
         // A new folder often gets the number of one that was deleted, in which somebody may still try to lock the file. The note is found without the time,
         // which changes when a container writes to a folder of its image for the first time.
-        this.#lock   = new MachineLock("lpm:files", `file-${hash}-${which}`, folder)
+        this.#id     = `file-${hash}-${which}`
+        this.#lock   = new MachineLock("lpm:files", this.#id, folder)
         this.#lock.ended = () => this.#forgetRequest()
         this.#lock.openNow()
         this.#note   = path.join(path.dirname(this.#lock.path), "files", hash)
@@ -60,6 +62,11 @@ class FolderLock {
         if (!this.isHeld && this.#ticket !== 0)
             this.#lock.hear()
         return this.isHeld || this.#ticket === 0 && this.#ask(false)
+    }
+
+    /** Whether this request has been granted the lock that `other` wants. @param {FolderLock} other */
+    excludes (other) {
+        return this.#id === other.#id && this.#ticket !== 0 && this.take()
     }
 
     /**

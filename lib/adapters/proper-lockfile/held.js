@@ -3,13 +3,14 @@
 const { AsyncResource } = require("node:async_hooks")
 const nodeFs = require("node:fs")
 const { FolderLock, keepFresh } = require("../../lock-file.js")
+const { beforeFatalSignal } = require("./signals.js")
 const { failure, give, refresh, runSync } = require("./steps.js")
 
 /** The locks of this thread, by the path of the folder: with `lockfilePath`, one file may have several. */
 const locks = new Map()
 
-/** Those whose folder is there, and that the addon would not remove. */
-const unkept = new Set()
+/** Those whose folder is there, also while they are being released. */
+const present = new Set()
 
 /** The lock of the machine for a folder. There is none if the program brings its own file system along. */
 const machineOf = (folder, options) => options.fs === nodeFs ? FolderLock.open(folder) : undefined
@@ -35,6 +36,7 @@ class Held {
         this.hasMissed = false
         /** Whether the file system was told to remove the folder. */
         this.isRemoved = false
+        watchSignals()
     }
 
     /**
@@ -52,15 +54,14 @@ class Held {
             return false
         }
         locks.set(folder, this)
+        present.add(this)
         this.isKept = stop !== undefined
         if (this.isKept) {
             this.#stop = stop
             this.machine?.remember()
         }
-        else {
-            unkept.add(this)
+        else
             this.#updateAfter(this.#untilUpdate(), performance.now())
-        }
         watchExit(this.isKept)
         return true
     }
@@ -73,7 +74,7 @@ class Held {
     }
 
     left () {
-        unkept.delete(this)
+        present.delete(this)
         this.#stop()
         this.machine?.forget()
         this.machine?.close()
@@ -124,22 +125,36 @@ function watchExit (isKept) {
     if (watched.has(isKept))
         return
     watched.add(isKept)
-    const giveBack = () => {
-        for (const held of isKept ? [ ...locks.values() ].filter((each) => each.isKept) : unkept)
-            try {
-                // Do not remove twice: a removal that still waits in the thread pool would delete the next holder's folder.
-                if (!isKept && !held.isRemoved)
-                    runSync(give(held), held.options.fs)
-                held.machine?.forget()
-            }
-            catch {
-                // It is stale after a while.
-            }
-    }
+    const remaining = () => [ ...present ].filter((held) => held.isKept === isKept)
     if (isKept)
-        process.on("exit", giveBack)
+        process.on("exit", () => remaining().forEach((held) => held.machine?.forget()))
     else
-        afterExitListeners(giveBack)
+        afterExitListeners(() => remaining().forEach(giveBack))
+}
+
+/** A signal ends the process without its exit listeners, and without those of the addon. */
+function watchSignals () {
+    if (watched.has("signals"))
+        return
+    watched.add("signals")
+    beforeFatalSignal(() => {
+        present.forEach(giveBack)
+        return present.size > 0
+    })
+}
+
+/** Removes the folder of a lock at the end of the process. */
+function giveBack (held) {
+    try {
+        // Do not remove twice: a removal that still waits in the thread pool would delete the next holder's folder.
+        if (held.isRemoved)
+            return
+        runSync(give(held), held.options.fs)
+        held.machine?.forget()
+    }
+    catch {
+        // It is stale after a while.
+    }
 }
 
 /** The program's own listeners still need its locks. No listener can be sure to be the last, so this wraps `emit`, as the original does. */

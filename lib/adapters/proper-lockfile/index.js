@@ -37,6 +37,9 @@ function checkOptions (given) {
 /** With the file system of Node.js a try is synchronous: no answer gets old while it waits for the event loop, and all of the work is within a slice. */
 const runTry = (steps, fs) => fs === nodeFs ? runSync(steps, fs) : run(steps, fs)
 
+/** The calls of `lock()` in this thread that have no folder yet. */
+const waiters = new Set()
+
 /** @returns a function that releases the lock */
 async function lock (file, given) {
     const options = lockOptions(given)
@@ -49,6 +52,7 @@ async function lock (file, given) {
     const began = performance.now()
     /** When the pause is over. A try before that, because the holder has released, does not count. */
     let until = began
+    waiters.add(held)
     try {
         for (;;) {
             try {
@@ -82,6 +86,9 @@ async function lock (file, given) {
         machine?.close()
         throw error
     }
+    finally {
+        waiters.delete(held)
+    }
     return () => release(held, options)
 }
 
@@ -109,7 +116,9 @@ function lockSync (file, given) {
     const options = lockOptions(given)
     const held = new Held(runSync(locate(file, options), options.fs), options, runLater)
     try {
-        runSync(enter(held), options.fs)
+        // A waiter of this thread cannot use its turn while synchronous code runs.
+        const isTurnOfThread = () => [ ...waiters ].some(({ machine }) => machine?.excludes(held.machine))
+        runSync(enter(held, isTurnOfThread), options.fs)
     }
     catch (error) {
         held.machine?.close()

@@ -50,8 +50,12 @@ function* look (folder, { stale }, machine) {
     }
 }
 
-/** Makes the folder of a lock, or throws. @param {import("./held.js").Held} lock */
-function* enter (lock) {
+/**
+ * Makes the folder of a lock, or throws.
+ * @param {import("./held.js").Held} lock
+ * @param {() => boolean} [mayBorrowTurn] whether the folder alone decides, although another call has the lock of the machine
+ */
+function* enter (lock, mayBorrowTurn) {
     const { file, folder, machine, options } = lock
     const taken = () => failure("ELOCKED", "Lock file is already being held", { file })
     const missed = () => {
@@ -59,7 +63,7 @@ function* enter (lock) {
         return taken()
     }
     lock.hasMissed = false
-    if (machine !== undefined && !machine.take())
+    if (machine !== undefined && !machine.take() && !mayBorrowTurn?.())
         throw taken()
     let isNew = yield* make(folder, options)
     if (!isNew()) {
