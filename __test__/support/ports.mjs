@@ -29,6 +29,20 @@ export async function takePort () {
     throw new Error(`no free port between ${FIRST} and ${BEYOND}`)
 }
 
+/** Takes two such ports, the second `distance` above the first. */
+export async function takePortPair (distance) {
+    for (let tries = 0; tries < 1000; tries++) {
+        const port = await takePort(), second = port + distance
+        if (second < BEYOND && reserve(second)) {
+            if (await bindable(second))
+                return [ port, second ]
+            returnPort(second)
+        }
+        returnPort(port)
+    }
+    throw new Error(`no two free ports that are ${distance} apart`)
+}
+
 /** Gives back a port that `takePort` gave. */
 export function returnPort (port) {
     const path = join(folder, String(port))

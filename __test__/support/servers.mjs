@@ -15,6 +15,8 @@
 // its own of so many megabytes, for root, to be used up by `fillDisk()`).
 //
 // - Redis: `persistent: true`: a restart keeps the data (append-only file), else it loses it. `config`: lines of redis.conf.
+// - Redis behind Sentinels: also `replicas` (1), `sentinels` (3), `sentinelUser`, `sentinelPassword`. Redis Cluster: also `primaries` (3), `replicas`
+//   (1 for each). servers/redis-topology.mjs has their failovers, and servers/redis-cluster.mjs the resharding.
 // - PostgreSQL: `auth`: "scram" (default with a password), "md5", "password" or "trust" (default without). `database`: made if
 //   it is missing, and in the URLs. `standby: true`: a read-only hot standby. `replicated: true`: it can
 //   `follow()` another server and be promoted. The user is "tester" by default.
@@ -37,6 +39,8 @@
 // | Consul | `call(method, path, body)`, `keys()`, `sessions()`, `destroy(session)`, `remove(key)`                     |
 import { AssertionError } from "node:assert"
 import { startRedis } from "./servers/redis.mjs"
+import { startRedisCluster } from "./servers/redis-cluster.mjs"
+import { startRedisSentinel } from "./servers/redis-sentinel.mjs"
 import { startPostgres } from "./servers/postgres.mjs"
 import { startEtcd } from "./servers/etcd.mjs"
 import { startConsul } from "./servers/consul.mjs"
@@ -44,12 +48,16 @@ import { startPgBouncer } from "./servers/pgbouncer.mjs"
 import { atEnd } from "./ending.mjs"
 import { waitFor } from "./waiting.mjs"
 
-export { startRedis, startPostgres, startEtcd, startConsul, startPgBouncer }
+export { startRedis, startRedisCluster, startRedisSentinel, startPostgres, startEtcd, startConsul, startPgBouncer }
 export { tlsFiles } from "./servers/server.mjs"
 export { base64, text } from "./servers/etcd.mjs"
 
 /** A private server that ends with test (or suite) `t`: `await redis(t, options)`. */
 export const redis = ending(startRedis)
+/** As `redis`. */
+export const redisSentinel = ending(startRedisSentinel)
+/** As `redis`. */
+export const redisCluster = ending(startRedisCluster)
 /** As `redis`. */
 export const postgres = ending(startPostgres)
 /** As `redis`. */

@@ -25,6 +25,7 @@ export class Daemon {
 
     /** Its process id, undefined when it does not run. */
     get pid () { return this.running ? this.#child.pid : undefined }
+    get paused () { return this.#paused }
     get running () { return this.#child !== undefined && this.#child.exitCode === null && this.#child.signalCode === null }
 
     /** What it has written so far, for messages: the last lines. */

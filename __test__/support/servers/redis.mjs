@@ -9,20 +9,24 @@ import { waitFor } from "../waiting.mjs"
 import { Daemon } from "./daemon.mjs"
 import { Server, serverCertificate, tlsFiles } from "./server.mjs"
 
-const ADMIN = "support"
+export const ADMIN = "support"
+/** Redis 6.2 always has its cluster bus so far above its port. */
+const BUS = 10_000
 
 class RedisServer extends Server {
     async prepare () {
         const binaries = await ensureServers([ "redis" ])
         const { options } = this
-        this.port = await this.takePort()
+        this.port = await (options.role === "cluster" ? this.takePortPair(BUS) : this.takePort())
         const socket = join(this.folder, "s")
-        const secret = randomBytes(12).toString("hex")
+        const secret = options.secret ?? randomBytes(12).toString("hex")
         const lines = [
             "bind 127.0.0.1", "protected-mode no", "daemonize no", `dir ${quote(this.folder)}`, `unixsocket ${quote(socket)}`, "save \"\"",
             `appendonly ${options.persistent ? "yes" : "no"}`, "appendfsync everysec",
             `user ${ADMIN} on >${secret} ~* &* +@all`
         ]
+        if (options.role === "cluster")
+            lines.push("cluster-enabled yes")
         if (this.user !== undefined)
             lines.push("user default off", `user ${this.user} on ${this.password === undefined ? "nopass" : `>${this.password}`} ~* &* +@all`)
         else if (this.password !== undefined)
@@ -36,7 +40,8 @@ class RedisServer extends Server {
             lines.push(`port ${this.port}`)
         const config = join(this.folder, "redis.conf")
         await writeFile(config, [ ...lines, ...(options.config ?? []) ].join("\n") + "\n")
-        this.daemons = [ new Daemon({ command: binaries.redis, args: [ config ], folder: this.folder, log: join(this.folder, "log"), env: options.env }) ]
+        const args = options.role === "sentinel" ? [ config, "--sentinel" ] : [ config ]
+        this.daemons = [ new Daemon({ command: binaries.redis, args, folder: this.folder, log: join(this.folder, "log"), env: options.env }) ]
         this.admin = new RedisAdmin({ path: socket }, [ ADMIN, secret ])
     }
 

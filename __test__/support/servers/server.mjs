@@ -5,7 +5,7 @@ import { randomBytes } from "node:crypto"
 import { tmpdir } from "node:os"
 import { dirname, join } from "node:path"
 import { fileURLToPath } from "node:url"
-import { returnPort, takePort } from "../ports.mjs"
+import { returnPort, takePort, takePortPair } from "../ports.mjs"
 import { guardPath, unguard } from "../reaper.mjs"
 import { waitFor } from "../waiting.mjs"
 import { foreignConnections } from "../connections.mjs"
@@ -83,6 +83,13 @@ export class Server {
         const port = await takePort()
         this.#ports.push(port)
         return port
+    }
+
+    /** Reserves the port `distance` above the returned one too. */
+    async takePortPair (distance) {
+        const ports = await takePortPair(distance)
+        this.#ports.push(...ports)
+        return ports[0]
     }
 
     /** Starts every process that does not run, and resolves when the server truly answers. */
