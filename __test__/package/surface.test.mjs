@@ -1,0 +1,166 @@
+// What released versions offer to a program, reached by the package's name. Add to these lists; whoever changes or removes an entry breaks a program.
+import assert from "node:assert/strict"
+import { spawnSync } from "node:child_process"
+import { channel } from "node:diagnostics_channel"
+import { EventEmitter, once } from "node:events"
+import { readFileSync } from "node:fs"
+import { createRequire } from "node:module"
+import { hostname } from "node:os"
+import { dirname, join } from "node:path"
+import { test } from "node:test"
+import Mutex, { LockManager, MutexError } from "ipc-mutex"
+import { lockFolder } from "../support/lock-folder.mjs"
+
+const require = createRequire(import.meta.url)
+const home = dirname(require.resolve("ipc-mutex/package.json"))
+const DISPOSE = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose")
+const words = (text) => text.trim().split(/\s+/)
+
+/** Fails unless `actual` has these members. It may have more. */
+function assertHas (actual, expected) {
+    assert.deepEqual(Object.fromEntries(Object.keys(expected).map((key) => [ key, actual[key] ])), expected)
+}
+
+function assertMethods (actual, names) {
+    assert.deepEqual(names.filter((name) => typeof actual[name] !== "function"), [])
+}
+
+async function opened (t, url, options) {
+    const mutex = new Mutex(url, options)
+    await mutex.open()
+    t.after(() => mutex[DISPOSE]())
+    return mutex
+}
+
+for (const [ entry, names ] of Object.entries({
+    "ipc-mutex": "Mutex LockManager MutexError",
+    "ipc-mutex/advisory-lock": "strToKey mutexUrl",
+    "ipc-mutex/advisory-lock/v2": "strToKey mutexUrl",
+    "ipc-mutex/proper-lockfile": "lock unlock check lockSync unlockSync checkSync"
+}))
+    test(`${entry} exports the same functions to require and import`, async () => {
+        const required = require(entry), imported = await import(entry)
+        assertMethods(imported, [ "default", ...words(names) ])
+        assertHas(imported, { ...required, default: required })
+        assertMethods(required, words(names))
+    })
+
+test("the classes and adapters have their methods", () => {
+    assertMethods(Mutex.prototype, [ ...words("open close acquire tryAcquire release lock tryLock withLock isHeld query"), DISPOSE ])
+    assertMethods(LockManager.prototype, [ ...words("open close lock tryLock withLock request isHeld query"), DISPOSE ])
+    assert.ok(Mutex.prototype instanceof EventEmitter && LockManager.prototype instanceof EventEmitter && MutexError.prototype instanceof Error)
+    assertMethods(require("ipc-mutex/advisory-lock").default("postgres://db.example/app")("job"), words("lock tryLock unlock withLock"))
+    assertMethods(require("ipc-mutex/advisory-lock/v2").default("postgres://db.example/app")("job"), words("lock tryLock withLock"))
+})
+
+test("URLs name the same locks", () => {
+    for (const url of words(`spm:job mpm:job lpm:job rpm+redis://x:secret@db.example:6379/job?ttl=5&connect_timeout=2&user=app&tls=true
+        rpm+pgsql://app:secret@db.example/job rpm+pgsql://app@db.example/app/job rpm+consul://x:token@db.example/job rpm+etcd://a.example,b.example/job`))
+        assert.equal(new Mutex(url).id, "job", url)
+    assert.equal(new Mutex(new URL("rpm+redis://db.example/a%20b")).id, "a%20b")
+})
+
+test("the calls of 1.1.2 resolve to nothing, and fail with its exact messages", async () => {
+    for (const [ url, message ] of [
+        [ "spm:", "no mutex id given" ],
+        [ "spm:a/b", "invalid mutex id given" ],
+        [ "rpm+pgsql://db.example", "missing pathname in URL" ],
+        [ "rpm+pgsql://db.example/a/b/c", "invalid pathname in URL" ],
+        [ "other:job", "unknown implementation strategy \"other:job\"" ]
+    ])
+        assert.throws(() => new Mutex(url), { name: "MutexError", code: "ERR_INVALID_URL", message })
+    const mutex = new Mutex("spm:classic")
+    await assert.rejects(mutex.acquire(), { code: "ERR_NOT_OPEN", message: "still not opened" })
+    assert.equal(await mutex.open(), undefined)
+    await assert.rejects(mutex.open(), { code: "ERR_ALREADY_OPEN", message: "already opened" })
+    await assert.rejects(mutex.release(), { code: "ERR_NOT_ACQUIRED", message: "still not acquired" })
+    for (const call of words("acquire release close"))
+        assert.equal(await mutex[call](), undefined)
+})
+
+test("a Mutex gives locks, snapshots, events and errors of the same shape", async (t) => {
+    const mutex = await opened(t, "spm:shapes", { label: "report", detectDeadlocks: false })
+    const [ acquired, lost ] = [ once(mutex, "acquire"), once(mutex, "lost") ]
+    const lock = await mutex.lock({ shared: true, signal: new AbortController().signal })
+    const hold = { id: "shapes", mode: "shared", token: BigInt(lock.token) }
+    assertHas(lock, { ...hold, name: "shapes" })
+    assertMethods(lock, [ "release", DISPOSE ])
+    assertHas((await acquired)[0], hold)
+    const { held, pending } = await mutex.query()
+    assertHas(held[0], { mode: "shared", token: lock.token, host: hostname(), pid: process.pid, thread: 0, label: "report" })
+    assert.ok(held[0].since instanceof Date)
+    assert.deepEqual([ pending, mutex.isHeld(), await mutex.tryLock(), await mutex.tryAcquire() ], [ [], true, null, false ])
+    await assert.rejects(mutex.lock({ timeout: 1 }), { code: "ERR_TIMEOUT" })
+    await assert.rejects(mutex.lock({ signal: AbortSignal.abort() }), { name: "AbortError" })
+    const released = once(mutex, "release")
+    assert.equal(await mutex.withLock({ steal: true, rejectOnLoss: true }, ({ mode }) => mode), "exclusive")
+    assertHas((await released)[0], { id: "shapes" })
+    assertHas((await lost)[1], hold)
+    assert.deepEqual([ (await lost)[0].code, lock.signal.reason.code ], [ "ERR_LOCK_LOST", "ERR_LOCK_LOST" ])
+})
+
+test("a LockManager gives sets, snapshots and errors of the same shape", async () => {
+    const locks = new LockManager("spm:", { maxPending: 1 })
+    const set = await locks.lock([ "a", "b c" ])
+    assertHas(set, { names: [ "a", "b c" ], mode: "exclusive" })
+    assertMethods(set, [ "release", DISPOSE ])
+    assert.deepEqual([ typeof set.tokens.get("b c"), set.signal.aborted, locks.isHeld("a"), await locks.tryLock("a") ], [ "bigint", false, true, null ])
+    assert.deepEqual((await locks.query()).held.map(({ name, clientId }) => [ name, typeof clientId ]).sort(), [ [ "a", "string" ], [ "b c", "string" ] ])
+    assert.equal(await locks.request("a", { mode: "shared", ifAvailable: true }, (lock) => lock), null)
+    assert.equal(await locks.withLock("d/é", ({ id }) => id), "d%2F%C3%A9")
+    const closed = assert.rejects(locks.lock("a"), { code: "ERR_CLOSED" })
+    await assert.rejects(locks.lock("a"), { code: "ERR_QUEUE_FULL" })
+    await locks.close()
+    await closed
+})
+
+test("the tracing channels keep their names and fields", async (t) => {
+    const messages = [ "acquire", "hold" ].map((span) => new Promise((resolve) => {
+        const ends = channel(`tracing:ipc-mutex:${span}:asyncEnd`)
+        ends.subscribe(resolve)
+        t.after(() => ends.unsubscribe(resolve))
+    }))
+    const token = await (await opened(t, "spm:traced")).withLock((lock) => lock.token)
+    const [ wait, hold ] = await Promise.all(messages)
+    assertHas(wait, { id: "traced", model: "spm", mode: "exclusive" })
+    assertHas(hold, { id: "traced", model: "spm", mode: "exclusive", token })
+    assert.deepEqual([ typeof wait.waitTime, typeof hold.holdTime ], [ "number", "number" ])
+})
+
+test("the typings keep their types and error codes", () => {
+    const missing = (file, names) => {
+        const found = new Set(readFileSync(join(home, file), "utf8").replace(/\/\*.*?\*\//gs, "").match(/\w+/g))
+        return words(names).filter((name) => !found.has(name))
+    }
+    for (const file of [ "index.d.ts", "index.d.mts" ])
+        assert.deepEqual(missing(file, `MutexOptions Credentials TryOptions AcquireOptions LockManagerOptions LockOptions WithLockOptions RequestOptions
+            NamedLockInfo LockManagerSnapshot LockSet Lock LockInfo Snapshot HoldInfo Events AcquireMessage HoldMessage WithReleaseError MutexErrorCode`), [])
+    assert.deepEqual(missing("index.d.ts", `ERR_INVALID_URL ERR_ALREADY_OPEN ERR_NOT_OPEN ERR_NOT_ACQUIRED ERR_TIMEOUT ERR_CLOSED ERR_CONNECT ERR_AUTH
+        ERR_TLS ERR_SERVER ERR_LOCK_LOST ERR_PRIMARY ERR_DEADLOCK ERR_QUEUE_FULL`), [])
+})
+
+test("the commands keep their options, variables, exit codes and JSON", async (t) => {
+    const url = `lpm:job?dir=${encodeURIComponent(lockFolder(t))}`
+    const { bin } = require("ipc-mutex/package.json")
+    const run = (line, ...more) => {
+        const [ name, ...args ] = words(line)
+        return spawnSync(process.execPath, [ join(home, bin[name]), ...args, ...more ], { encoding: "utf8", env: { ...process.env, IPC_MUTEX_URL: url } })
+    }
+    for (const [ command, options ] of Object.entries({
+        "ipc-mutex exec": "-x --exclusive -s --shared -n --nonblock -w --timeout -E --conflict-exit-code -o --close --grace -v --verbose -V --version",
+        "ipc-mutex status": "--json --watch",
+        "withlock": "--db",
+        "pgmutex": "--db --name"
+    })) {
+        const help = run(command, "--help").stdout.split(/[\s,]+/)
+        assert.deepEqual(words(options).filter((option) => !help.includes(option)), [], command)
+    }
+    const lock = await (await opened(t, url)).lock({ shared: true })
+    const job = [ process.execPath, "-p", "process.exitCode = 7, process.env.IPC_MUTEX_TOKEN" ]
+    assertHas(run("ipc-mutex exec -s --", ...job), { status: 7, stdout: `${lock.token + 1n}\n` })
+    assert.deepEqual([ "-n", "-n -E 9", "--unknown" ].map((options) => run(`ipc-mutex exec ${options} --`, ...job).status), [ 1, 9, 64 ])
+    const status = JSON.parse(run("ipc-mutex status --json").stdout)
+    assertHas(status, { id: "job", pending: [] })
+    assertHas(status.held[0], { mode: "shared", pid: process.pid, token: String(lock.token) })
+    await lock.release()
+})
