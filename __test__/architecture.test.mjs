@@ -160,7 +160,7 @@ test("the package requires nothing but Node.js and itself", () => {
             assert.ok(name.startsWith("node:") || /^(index\.js|package\.json|lib\/|bin\/)/.test(name), `${path} requires ${name}`)
     const { dependencies = {}, scripts = {} } = JSON.parse(read("package.json"))
     assert.deepEqual(dependencies, {})
-    for (const script of [ "preinstall", "install", "postinstall", "prepare" ])
+    for (const script of [ "preinstall", "install", "postinstall" ])
         assert.equal(scripts[script], undefined, script)
 })
 

@@ -39,7 +39,12 @@ const destination = join(root, binaryName(id))
 if (options["if-needed"] && isFresh())
     console.log(`${relative(process.cwd(), destination)} is newer than its sources`)
 else
-    build()
+    try {
+        build()
+    }
+    catch (error) {
+        fail(error.message)
+    }
 
 function build () {
     const args = [ options.zig ? "zigbuild" : "build", "--lib", "--package", "ipc-mutex", "--message-format", "json-render-diagnostics" ]

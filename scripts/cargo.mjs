@@ -22,7 +22,7 @@ function withProtoc () {
     }
     catch (error) {
         if (error.code === "ENOENT")
-            throw new Error("ipc-mutex: cargo was not found; building from source needs Rust 1.89 or newer, see README.md, \"Build from source\"")
+            throw new Error("cargo was not found: ipc-mutex needs a Rust toolchain, 1.89 or newer, to build from source or from git; see https://rustup.rs")
         throw error
     }
     const [ protoc, include ] = out.trim().split(/\r?\n/)

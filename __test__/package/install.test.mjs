@@ -137,6 +137,10 @@ describe("the main package alone", () => {
     const said = (code = PRINT_ERROR, options = []) => JSON.parse(run(alone, "error.cjs", code, options))
 
     it("installs, and says on loading what is missing and how to get it", () => {
+        assert.match(said().message, new RegExp(`it was not built.*git URL.*Rust.*install that of ${platformPackage} too`))
+        const file = join(alone, "node_modules/ipc-mutex/package.json")
+        const published = { ...JSON.parse(readFileSync(file, "utf8")), optionalDependencies: { [platformPackage]: version } }
+        writeFileSync(file, JSON.stringify(published))
         const { message, cause } = said()
         assert.ok(message.includes(`(${platformInWords()})`), message)
         assert.match(message, /optional dependencies were left out; run: npm install --include=optional/)

@@ -40,6 +40,10 @@ function reason (attempts, name, fromDisk, isBundled) {
         return `${name}-${platformId()} lacks its .node file; install again, and copy the whole package when you deploy`
     if (packages.length > 0)
         return `node_modules was made on another system (it has ${packages.join(", ")}); delete node_modules and run npm install here`
+    // Only the published package names the platform packages.
+    if (require("../../package.json").optionalDependencies === undefined)
+        return "it was not built. In a clone, run: npm run build. From a git URL, install with npm and allow its scripts. Both need Rust 1.89 or newer. " +
+            `From tarballs, install that of ${name}-${platformId()} too`
     return "optional dependencies were left out; run: npm install --include=optional. " +
         "If that changes nothing, the lock file was written on another system: delete it and node_modules, then run npm install"
 }

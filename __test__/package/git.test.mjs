@@ -1,0 +1,79 @@
+// npm install git+file://<clone>. A stand-in for cargo names the addon that is built already, since a release build takes minutes.
+// time limit: 600 s
+import assert from "node:assert/strict"
+import { execFileSync, spawnSync } from "node:child_process"
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
+import { createRequire } from "node:module"
+import { tmpdir } from "node:os"
+import { join } from "node:path"
+import { after, before, describe, test } from "node:test"
+import { pathToFileURL } from "node:url"
+import { root } from "../../scripts/cargo.mjs"
+import { binaryName } from "../../scripts/platforms.mjs"
+
+const require = createRequire(import.meta.url)
+const { platformId } = require("../../lib/addon/platform.js")
+
+describe("the repository", { skip: process.platform === "win32" && "the stand-in is a shell script" }, () => {
+    let folder, clone
+
+    before(() => {
+        folder = mkdtempSync(join(tmpdir(), "ipc-mutex-git-"))
+        clone = join(folder, "clone")
+        for (const part of [ "index.js", "index.mjs", "lib", "bin", "scripts", "src/lib.rs", "Cargo.toml", "Cargo.lock", "build.rs", ".gitignore", ".npmrc" ])
+            cpSync(join(root, part), join(clone, part), { recursive: true })
+        // npm would fetch them, and the build needs none.
+        writeFileSync(join(clone, "package.json"), JSON.stringify({ ...require("../../package.json"), devDependencies: undefined }))
+        for (const args of [ [ "init" ], [ "add", "." ], [ "-c", "user.name=test", "-c", "user.email=test@example.com", "commit", "-m", "test" ] ])
+            execFileSync("git", args, { cwd: clone, stdio: "pipe", env: { PATH: process.env.PATH, HOME: folder } })
+    })
+
+    after(() => rmSync(folder, { recursive: true, force: true }))
+
+    /** An empty project, whose commands find a cargo only in its folder "tools". */
+    function project (name) {
+        const path = join(folder, name), tools = join(path, "tools")
+        mkdirSync(tools, { recursive: true })
+        writeFileSync(join(path, "package.json"), "{}")
+        symlinkSync(process.execPath, join(tools, "node"))
+        // The last four are for the shell scripts of git.
+        for (const tool of [ "npm", "git", "sh", "basename", "dirname", "sed", "uname" ])
+            symlinkSync(execFileSync("sh", [ "-c", `command -v ${tool}` ], { encoding: "utf8" }).trim(), join(tools, tool))
+        const env = { PATH: tools, HOME: path, npm_config_offline: "true", npm_config_update_notifier: "false", npm_config_allow_git: "all" }
+        return { path, tools, run: (program, args, cwd = path) => spawnSync(program, args, { cwd, env, encoding: "utf8" }) }
+    }
+
+    test("installed by its git URL, builds the addon once and locks", () => {
+        const { path, tools, run } = project("with-rust")
+        const library = join(path, "libipc_mutex.so")
+        symlinkSync(join(root, binaryName(platformId())), library)
+        const artifact = JSON.stringify({ reason: "compiler-artifact", target: { name: "ipc_mutex" }, filenames: [ library ] })
+        writeFileSync(join(tools, "cargo"), `#!/bin/sh\necho "$@" >> "$HOME/calls"\necho '${artifact}'\n`, { mode: 0o755 })
+        const installed = run("npm", [ "install", `git+${pathToFileURL(clone)}` ])
+        assert.equal(installed.status, 0, installed.stderr)
+        assert.equal(readFileSync(join(path, "calls"), "utf8").match(/^build .*--release/gm).length, 1)
+        const used = run("node", [ "-e", "new (require('ipc-mutex').LockManager)('spm:').withLock('job', (lock) => console.log(lock.name))" ])
+        assert.equal(used.stdout, "job\n", used.stderr)
+    })
+
+    test("installed by its git URL without Rust, fails and says so", () => {
+        const { path, run } = project("without-rust")
+        const { status, stderr } = run("npm", [ "install", `git+${pathToFileURL(clone)}` ])
+        assert.notEqual(status, 0)
+        assert.match(stderr, /cargo was not found: ipc-mutex needs a Rust toolchain/)
+        assert.equal(existsSync(join(path, "node_modules/ipc-mutex")), false)
+    })
+
+    test("builds and changes nothing at npm install in a clone", () => {
+        const { run } = project("developer")
+        const { status, stderr } = run("npm", [ "install", "--no-package-lock" ], clone)
+        assert.equal(status, 0, stderr)
+        assert.equal(run("git", [ "diff", "--quiet" ], clone).status, 0)
+    })
+
+    test("is published without a script that runs at installation", () => {
+        execFileSync(process.execPath, [ "scripts/platforms.mjs", "--publish" ], { cwd: clone })
+        const { scripts } = JSON.parse(readFileSync(join(clone, "package.json"), "utf8"))
+        assert.deepEqual(Object.keys(scripts).filter((name) => /install|prepare/.test(name)), [])
+    })
+})
