@@ -98,7 +98,7 @@ test("an ACL user with the documented rights can do everything", async (t) => {
     const server = await redis(t)
     await server.admin.command("ACL", "SETUSER", "lock", "on", ">lock-secret", "~*lock.IPC-Mutex-rpm*", "resetchannels", "&IPC-Mutex-rpm:*",
         "+hello", "+auth", "+client|setname", "+select", "+ping", "+eval", "+evalsha", "+subscribe", "+publish", "+pubsub|numsub",
-        "+time", "+get", "+set", "+del", "+exists", "+pttl", "+pexpire", "+zadd", "+zrem", "+zscore", "+zrank", "+zrange", "+zrevrange", "+zrevrangebyscore",
+        "+time", "+get", "+set", "+del", "+exists", "+pttl", "+pexpire", "+zadd", "+zrem", "+zscore", "+zrange", "+zrevrange",
         "+zrangebyscore", "+hget", "+hset", "+hdel", "+scan")
     const url = server.url("foo", { user: "lock" }, { user: "x", password: "lock-secret" })
     const other = server.url("foo")

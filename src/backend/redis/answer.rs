@@ -10,7 +10,7 @@ pub(super) type Micros = u64;
 /// How a waiter stands, from which follows when it asks again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Place {
-    /// How many are before it.
+    /// How many are before it, up to 4.
     pub rank: u32,
     /// A 1.1.2 process holds the lock: it will not say when it is done.
     pub foreign: bool,

@@ -25,12 +25,15 @@ pub(super) fn read(value: &Value) -> Option<Snapshot> {
     let [main, readers, waiters] = value.as_sequence()? else {
         return None;
     };
-    let mut held: Vec<Info> = readers.as_sequence()?.iter().filter_map(entry).collect();
-    held.extend(match (main, text(main)) {
-        // Another program's bytes keep everybody out, as a holder does.
-        (Value::BulkString(_), None) => Some(Info::default()),
-        (_, main) => exclusive(main?),
-    });
+    // An unreadable value keeps others out, so it is shown as a holder.
+    let reader = |value| entry(value).unwrap_or_else(|| info(Mode::Shared, None, ""));
+    let mut held: Vec<Info> = readers.as_sequence()?.iter().map(reader).collect();
+    match (main, text(main)) {
+        (Value::Nil, _) | (_, Some("ipc-mutex:s")) => {}
+        (_, Some(main)) => held.push(exclusive(main).unwrap_or_else(|| legacy::holder(main))),
+        (Value::BulkString(_), None) => held.push(Info::default()),
+        (_, None) => return None,
+    }
     let waiter = |value| entry(value).map(|info| Info { token: None, ..info });
     let pending = waiters.as_sequence()?.iter().filter_map(waiter).collect();
     Some(Snapshot { held, pending })
@@ -46,18 +49,13 @@ fn entry(value: &Value) -> Option<Info> {
     Some(info(mode, token(minted).flatten(), about))
 }
 
-/// Who holds the lock according to the main key: one of ours, nobody or the readers (none), or a 1.1.2 process.
+/// `ipc-mutex:x <owner> <token> <info>`
 fn exclusive(main: &str) -> Option<Info> {
-    let mut words = main.splitn(4, ' ');
-    match words.next() {
-        None | Some("" | "ipc-mutex:s") => None,
-        Some("ipc-mutex:x") => {
-            let _owner = words.next()?;
-            let minted = token(words.next()?).flatten();
-            Some(info(Mode::Exclusive, minted, words.next()?))
-        }
-        Some(stamp) => Some(legacy::holder(stamp)),
-    }
+    let words: Vec<&str> = main.splitn(4, ' ').collect();
+    let ["ipc-mutex:x", _, minted, about] = words.as_slice() else {
+        return None;
+    };
+    Some(info(Mode::Exclusive, token(minted).flatten(), about))
 }
 
 fn info(mode: Mode, token: Option<u64>, about: &str) -> Info {

@@ -1,7 +1,7 @@
 -- Tells who holds the lock and who waits. Changes nothing.
 --
 -- KEYS     as in words.lua
--- returns  { value of the main key or '', { INFO entry of each reader }, { INFO entry of each waiter, in order } }
+-- returns  { value of the main key or nil, { INFO entry of each reader }, { INFO entry of each waiter, in order } }
 
 local held, pending = {}, {}
 if state == 'shared' then
@@ -14,4 +14,4 @@ for _, owner in ipairs(call('ZRANGE', QUEUE, 0, -1)) do
         pending[#pending + 1] = call('HGET', INFO, owner) or ''
     end
 end
-return { call('GET', MAIN) or '', held, pending }
+return { call('GET', MAIN), held, pending }

@@ -15,7 +15,7 @@ local function last_ticket ()
             forget_waiter(owner)
         end
     end
-    local last = call('ZREVRANGEBYSCORE', QUEUE, text(PARKED - 1), '-inf', 'WITHSCORES', 'LIMIT', 0, 1)[2]
+    local last = call('ZRANGE', QUEUE, text(PARKED - 1), '-inf', 'BYSCORE', 'REV', 'LIMIT', 0, 1, 'WITHSCORES')[2]
     return call('EXISTS', QUEUE) == 1 and math.max(ticket - PARKED, tonumber(last or '0')) or 0
 end
 
@@ -53,16 +53,25 @@ local function settle ()
             forget_waiter(owner)
             take(owner, minted, mode, fenced, ttl, channel, info)
             -- Last: a message is not taken back if a write fails, as on a primary that has become a replica.
-            call('PUBLISH', channel, owner .. ' ' .. minted .. ' ' .. asked)
+            -- A waiter of 2.0.0-alpha.1 stores no <asked>, and expects the time of the grant in its place.
+            call('PUBLISH', channel, owner .. ' ' .. minted .. ' ' .. (asked == '-' and micros or asked))
         end
     end
     return false
 end
 
--- How many are before this waiter. Those at the head who do not listen, such as a crowd that has just died, do not count.
+-- How many are before this waiter, up to 4: the documented ACL has no ZRANK. Those at the head who do not listen, such as a crowd that has just died, do not count.
 local function rank_of (owner)
     first_waiter()
-    return tonumber(call('ZSCORE', QUEUE, owner)) < PARKED and call('ZRANK', QUEUE, owner) or 0
+    if tonumber(call('ZSCORE', QUEUE, owner)) >= PARKED then
+        return 0
+    end
+    for at, other in ipairs(call('ZRANGE', QUEUE, 0, 3)) do
+        if other == owner then
+            return at - 1
+        end
+    end
+    return 4
 end
 
 -- The answer to a waiter: { 'queued', rank_of(), 1 if a 1.1.2 process holds the lock, ms until the lock may be free by itself

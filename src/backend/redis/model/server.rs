@@ -155,9 +155,10 @@ impl Server {
                 let found = self.sorted(key).into_iter().find(|(_, name)| *name == member);
                 found.map(|(score, _)| score.to_string().into()).into()
             }
-            ("ZRANK", [_, member]) => {
-                let found = self.sorted(key).iter().position(|(_, name)| *name == member);
-                found.map_or(Reply::Nil, |rank| Reply::Number(rank as i64))
+            ("ZRANGE", [_, _, _, _, rev, _, _, one, _]) if (&**rev, &**one) == ("REV", "1") => {
+                let last = self.sorted(key).into_iter().rfind(|(score, _)| *score <= number(2));
+                let words = |(score, name): (u64, &Text)| [Reply::Text(name.clone()), Reply::text(&score.to_string())];
+                Reply::List(last.into_iter().flat_map(words).collect())
             }
             ("ZRANGE" | "ZREVRANGE", [_, from, to, scores @ ..]) => {
                 let mut members = self.sorted(key);
@@ -185,11 +186,6 @@ impl Server {
                     .into_iter()
                     .filter(|(score, _)| (above..=below).contains(score));
                 Reply::List(chosen.map(|(_, name)| Reply::Text(name.clone())).collect())
-            }
-            ("ZREVRANGEBYSCORE", [_, _, _, _, _, _, one]) if &**one == "1" => {
-                let last = self.sorted(key).into_iter().rfind(|(score, _)| *score <= number(2));
-                let words = |(score, name): (u64, &Text)| [Reply::Text(name.clone()), Reply::text(&score.to_string())];
-                Reply::List(last.into_iter().flat_map(words).collect())
             }
             ("HGET", [_, field]) => self.field(key, field).cloned().into(),
             ("HSET", [_, field, text]) => {
