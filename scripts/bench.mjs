@@ -1,23 +1,24 @@
 // Measures ipc-mutex against its peers and against the floor, the least that any library must spend.
 //   npm run bench                      everything; about 15 minutes
-//   npm run bench -- --quick           fewer and shorter rounds; within 5 minutes
+//   npm run bench -- --quick           fewer and shorter rounds; about 5 minutes
 //   npm run bench -- redis handover    only that group, and of it only that scenario; several of each may be named
-//   npm run bench -- --rounds 9        more rounds; --no-charts leaves docs/bench/ as it is
+//   npm run bench -- --rounds 9        more rounds; --no-docs leaves the pages as they are
 //   npm run bench -- --against ../old redis  ours and that of another clone, which has been built: is a change faster or slower?
+//                                      Without a group or scenario, floors and peers take part too.
 //   npm run bench -- --profile etcd    ours and the floor only, and where their processor time goes: of the servers, of the clients' main
 //                                      threads, and of their other threads by name. Linux only; for mpm, redis, pgsql, etcd and consul.
-// Prints a table, writes benches/results/<time>.json and one chart for each group that was run in full to docs/bench/.
-// Fails if a lock let two in at once. A goal that is missed does not fail the run.
+// Prints a table and writes benches/results/<time>.json. A run of everything also writes the figures of docs/performance.md and README.md.
+// Fails if a lock let two in at once.
 import { mkdirSync, writeFileSync } from "node:fs"
 import { basename, join, resolve } from "node:path"
 import { parseArgs } from "node:util"
 import { root } from "./cargo.mjs"
 import { installPeers } from "../benches/harness/peers.mjs"
 import { measure } from "../benches/harness/rounds.mjs"
-import { judge } from "../benches/harness/verdict.mjs"
+import { compare } from "../benches/harness/compare.mjs"
 import { cells, markdown, table } from "../benches/harness/table.mjs"
 import { PROFILE_HEAD, profileCells, requireCounters } from "../benches/harness/profile.mjs"
-import { chart } from "../benches/harness/chart.mjs"
+import { writePages } from "../benches/harness/pages.mjs"
 import { machine } from "../benches/harness/machine.mjs"
 
 const GROUPS = [ "spm", "names", "mpm", "lpm", "redis", "pgsql", "etcd", "consul", "rpm", "package" ]
@@ -26,7 +27,7 @@ const PROFILED = [ "mpm", "redis", "pgsql", "etcd", "consul" ]
 
 const { values: options, positionals } = parseArgs({
     allowPositionals: true,
-    options: { quick: { type: "boolean" }, rounds: { type: "string" }, "no-charts": { type: "boolean" }, profile: { type: "boolean" },
+    options: { quick: { type: "boolean" }, rounds: { type: "string" }, "no-docs": { type: "boolean" }, profile: { type: "boolean" },
         against: { type: "string" } }
 })
 const wantedGroups = positionals.filter((name) => GROUPS.includes(name))
@@ -41,12 +42,18 @@ if (profiling) {
 }
 const budget = { quick, rounds: Number(options.rounds ?? (quick ? 2 : 5)), milliseconds: quick ? 400 : 1000 }
 
+const isComplete = positionals.length === 0 && !profiling
+const hasPeers = isComplete || !profiling && options.against === undefined
+
 /** Who takes part: all, or only those that the options ask for. */
 function contenders (all) {
-    if (options.against !== undefined)
-        return all.filter(({ role }) => role === "ours").flatMap((ours) =>
-            [ ours, { ...ours, role: "peer", label: basename(resolve(options.against)), clone: resolve(options.against) } ])
-    return profiling ? all.filter(({ role }) => role !== "peer") : all
+    if (options.against === undefined)
+        return hasPeers ? all : all.filter(({ role }) => role !== "peer")
+    const clone = resolve(options.against)
+    const ours = all.filter(({ role }) => role === "ours")
+    // Only a contender with a file can be loaded from another clone.
+    const clones = ours.filter(({ file }) => file !== undefined).map((each) => ({ ...each, role: "clone", label: basename(clone), clone }))
+    return [ ...hasPeers ? all : ours, ...clones ]
 }
 
 async function runGroup (name) {
@@ -63,14 +70,14 @@ async function runGroup (name) {
             process.stdout.write(`  ${scenario.title} ...`)
             const begun = performance.now()
             const results = await measure(scenario, target, { ...budget, server, profile: profiling ? server?.pids ?? [] : undefined })
-            measured.push({ scenario, results, rows: scenario.metrics.map((metric) => judge(metric, results)) })
+            measured.push({ scenario, results, rows: scenario.metrics.map((metric) => compare(metric, results)) })
             console.log(` ${((performance.now() - begun) / 1000).toFixed(1)} s`)
         }
     }
     finally {
         await stop()
     }
-    return { group, measured, whole: scenarios.length === group.scenarios.length }
+    return { group, measured }
 }
 
 /** What is kept of a run, without what is told by other values. */
@@ -80,12 +87,12 @@ function record (runs) {
         groups: runs.map(({ group, measured }) => ({ name: group.name, scenarios: measured.map(({ scenario, results, rows }) => ({
             name: scenario.name, title: scenario.title,
             results: results.map(({ contender, metrics, usage }) => ({ role: contender.role, label: contender.label, metrics, usage })),
-            verdicts: rows.map(({ metric, toFloor, toPeer, met }) => ({ metric: metric.key, toFloor, toPeer, met }))
+            ratios: rows.map(({ metric, toFloor, toPeer, toClone }) => ({ metric: metric.key, toFloor, toPeer, toClone }))
         })) }))
     }
 }
 
-if (!profiling && options.against === undefined)
+if (hasPeers)
     installPeers()
 console.log(`${machine()}; ${budget.rounds} rounds${quick ? ", quick" : ""}`)
 const runs = []
@@ -98,23 +105,22 @@ if (runs.length === 0)
     throw new Error(`no scenario is called ${positionals.join(" or ")}`)
 
 const lines = runs.flatMap(({ group, measured }) =>
-    [ [ `-- ${group.title}`, ...Array(8).fill("") ], ...measured.flatMap(({ scenario, rows }) => cells(scenario, rows)) ])
-console.log(`\n${table(lines)}`)
+    [ [ `-- ${group.title}`, ...Array(7).fill("") ], ...measured.flatMap(({ scenario, rows }) => cells(scenario, rows)) ])
+console.log(`\n${table(lines)}\n\nA ratio above 1 means that ipc-mutex is better.`)
 const profile = runs.flatMap(({ group, measured }) =>
     [ [ `-- ${group.title}`, ...Array(5).fill("") ], ...measured.flatMap(({ scenario, results }) => profileCells(scenario, results)) ])
 if (profiling)
     console.log(`\n${table(profile, PROFILE_HEAD)}`)
 
-const results = join(root, "benches/results"), charts = join(root, "docs/bench")
+const results = join(root, "benches/results")
 mkdirSync(results, { recursive: true })
-mkdirSync(charts, { recursive: true })
 const file = join(results, new Date().toISOString().replace(/[:.]/g, "-"))
 writeFileSync(`${file}.json`, JSON.stringify(record(runs), null, 4))
 writeFileSync(`${file}.md`, `${[ markdown(lines), ...profiling ? [ markdown(profile, PROFILE_HEAD) ] : [] ].join("\n\n")}\n`)
-if (!options["no-charts"] && !profiling && options.against === undefined)
-    for (const { group, measured, whole } of runs)
-        if (whole)
-            writeFileSync(join(charts, `${group.name}.svg`), chart(group.title, measured))
+if (isComplete && !options["no-docs"]) {
+    writePages(root, runs, { ...budget, machine: machine() })
+    console.log("\nwrote the figures of docs/performance.md and README.md")
+}
 console.log(`\nevery lock was exclusive; ${file}.json`)
 // Whatever a peer has left open must not keep this alive.
 process.exit(0)

@@ -3,23 +3,35 @@
 // A target is spm, mpm, lpm, redis, pgsql, consul or etcd; all by default. `--minutes` is for each target (1 by default). `--fault` allows only
 // faults whose name contains the text, none if there is no such fault. A violation prints what was believed, the seed that plays the schedule
 // again, and the folder with the histories; the exit code is then 1. With `--held`, each client holds so many more locks all the time.
+// `--record` writes the result of each target into its row of docs/reliability.md.
 //   npm run torture -- --broken [--only <text>] [--javascript | --addon]
 // shows instead that it catches broken variants of the product, see broken.mjs.
 //   npm run torture -- --limits [<target> ...]
 // shows whether memory and descriptors level off, however many names, waiters, threads and grants a process sees.
 //   npm run torture -- --lies [<server> ...] [--seed <number>] [--minutes <number>]
 // shows whether a process outlasts servers that answer nonsense.
+import { readFileSync, writeFileSync } from "node:fs"
 import { parseArgs } from "node:util"
 import { catchBroken } from "./broken.mjs"
 import { lies, liars } from "../__test__/torture/lies.mjs"
 import { limits } from "../__test__/torture/limits.mjs"
 import { targets, torture } from "../__test__/torture/torture.mjs"
 
+/** Replaces the first row of the page that begins with `target`. */
+function record (target, cells) {
+    const page = new URL("../docs/reliability.md", import.meta.url)
+    const text = readFileSync(page, "utf8"), head = `| \`${target}\` |`
+    const row = text.split("\n").find((line) => line.startsWith(head))
+    if (row === undefined)
+        throw new Error(`docs/reliability.md needs a row that begins with ${head}`)
+    writeFileSync(page, text.replace(row, `${head} ${cells.join(" | ")} |`))
+}
+
 const { values, positionals } = parseArgs({
     allowPositionals: true,
     options: {
         seed: { type: "string" }, minutes: { type: "string", default: "1" }, fault: { type: "string" }, long: { type: "string" }, quiet: { type: "boolean" },
-        limits: { type: "boolean" }, lies: { type: "boolean" }, broken: { type: "boolean" },
+        limits: { type: "boolean" }, lies: { type: "boolean" }, broken: { type: "boolean" }, record: { type: "boolean" },
         held: { type: "string", default: "0" }, only: { type: "string" }, javascript: { type: "boolean" }, addon: { type: "boolean" }
     }
 })
@@ -65,6 +77,10 @@ for (const target of chosen) {
     if (violations.length > 0) {
         failed++
         console.log(`\n${violations.length} violations; again: npm run torture -- ${target} --seed ${seed} --minutes ${values.minutes}; histories in ${folder}`)
+    }
+    if (values.record) {
+        const injected = [ ...faults.values() ].reduce((sum, count) => sum + count, 0)
+        record(target, [ values.minutes, seed, injected, counts.grants, counts.lost, violations.length ])
     }
 }
 console.log(`\n${chosen.length - failed} passed, ${failed} failed`)

@@ -1,7 +1,7 @@
 // Writes the pages of the site into site/pages/: README.md, docs/, the examples and the changelog as they are, and the API from index.d.ts.
 // Links between them keep working, as the folders stay the same; links to files that are no pages lead to the repository.
 import { execFileSync } from "node:child_process"
-import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs"
+import { mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs"
 import { dirname, join, posix } from "node:path"
 import { fileURLToPath } from "node:url"
 
@@ -22,14 +22,13 @@ function target (from, link) {
         return `/api/${hash}`
     if (sources.includes(path))
         return `/${path.replace(/(^|\/)README\.md$/, "$1").replace(/\.md$/, "")}${hash}`
-    if (path.endsWith(".svg"))
-        return link
     return `${repository}/blob/main/${path}`
 }
 
 /** A page with its links turned, those in blocks of code left alone. */
 function converted (path) {
-    const text = readFileSync(join(root, path), "utf8")
+    // The site has HTML turned off, so it would print comments.
+    const text = readFileSync(join(root, path), "utf8").replace(/^<!--.*-->$/gm, "")
     return text.split(/(^```[^]*?^```$)/gm).map((part, index) => index % 2 === 1 ? part
         : part.replace(/\]\((?!https?:|#)([^)\s]+)\)/g, (_, link) => `](${target(path, link)})`)).join("")
 }
@@ -39,10 +38,6 @@ for (const path of sources) {
     const file = join(pages, path.replace(/README\.md$/, "index.md"))
     mkdirSync(dirname(file), { recursive: true })
     writeFileSync(file, converted(path))
-}
-for (const picture of existsSync(join(root, "docs/bench")) ? readdirSync(join(root, "docs/bench")) : []) {
-    mkdirSync(join(pages, "docs/bench"), { recursive: true })
-    writeFileSync(join(pages, "docs/bench", picture), readFileSync(join(root, "docs/bench", picture)))
 }
 
 // The package exports a class with a namespace of its own, for which typedoc has no name.

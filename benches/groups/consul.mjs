@@ -7,9 +7,9 @@ const puts = { role: "floor", label: "keep-alive PUTs", file: "consul", name: "f
 const news = { role: "floor", label: "blocking query", file: "consul", name: "blockingQuery" }
 const peer = { role: "peer", label: "consul 0.40", file: "consul", name: "consul" }
 
-const latency = (goals) => [
-    { key: "p50", title: "p50", unit: "ns", better: "lower", goals },
-    { key: "p99", title: "p99", unit: "ns", better: "lower", draw: false }
+const latency = [
+    { key: "p50", title: "p50", unit: "ns", better: "lower" },
+    { key: "p99", title: "p99", unit: "ns", better: "lower" }
 ]
 
 /** It needs 5 s for each: two are enough to know that. */
@@ -25,17 +25,17 @@ export const group = {
     scenarios: [
         {
             name: "pair", title: "Pair, back to back", contenders: [ ours, puts, peer ],
-            metrics: latency({ floor: 1.1, peers: true }), run: alone("pairs", { warmUp: 10 })
+            metrics: latency, run: alone("pairs", { warmUp: 10 })
         },
         {
             name: "handover", title: "Hand-over between processes", contenders: [ ours, news, peer ], rounds: 3,
-            metrics: latency({ floor: 1.3, peers: true }), run: once(handOver)
+            metrics: latency, run: once(handOver)
         },
         {
             name: "crowd", title: "8 processes on one id", contenders: [ ours, puts ],
             metrics: [
-                { key: "score", title: "pairs/s x Jain", unit: "/s", better: "higher", goals: { floor: 1 } },
-                { key: "fairness", title: "Jain", unit: "", better: "higher", draw: false }
+                { key: "score", title: "pairs/s x Jain", unit: "/s", better: "higher" },
+                { key: "fairness", title: "Jain", unit: "", better: "higher" }
             ],
             run: crowd
         }

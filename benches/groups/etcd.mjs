@@ -8,9 +8,9 @@ const puts = { role: "floor", label: "two puts", file: "etcd", name: "floor" }
 const service = { role: "floor", label: "lock service", file: "etcd", name: "lockService" }
 const peer = { role: "peer", label: "etcd3", file: "etcd", name: "etcd3" }
 
-const latency = (goals) => [
-    { key: "p50", title: "p50", unit: "ns", better: "lower", goals },
-    { key: "p99", title: "p99", unit: "ns", better: "lower", draw: false }
+const latency = [
+    { key: "p50", title: "p50", unit: "ns", better: "lower" },
+    { key: "p99", title: "p99", unit: "ns", better: "lower" }
 ]
 
 export const group = {
@@ -23,21 +23,21 @@ export const group = {
     scenarios: [
         {
             name: "pair", title: "Pair, back to back", contenders: [ ours, puts, peer ],
-            metrics: latency({ floor: 1.1, peers: true }), run: alone("pairs", { warmUp: 20 })
+            metrics: latency, run: alone("pairs", { warmUp: 20 })
         },
         {
             name: "many", title: "64 ids at once", contenders: [ ours, puts, peer ],
-            metrics: [ { key: "perSecond", title: "pairs", unit: "/s", better: "higher", goals: { floor: 1, peers: true } } ],
+            metrics: [ { key: "perSecond", title: "pairs", unit: "/s", better: "higher" } ],
             run: alone("many", { ids: 64 })
         },
         {
             name: "handover", title: "Hand-over between processes", contenders: [ ours, service, peer ],
-            metrics: latency({ floor: 1, peers: true }), run: handOver
+            metrics: latency, run: handOver
         },
         {
             name: "blocked", title: "Event loop blocked for 3 TTLs", rounds: 1,
             contenders: [ ours, { ...peer, name: "etcd3Renewed" } ],
-            metrics: [ { key: "kept", title: "kept", unit: "", better: "higher", goals: { limit: 1 }, draw: false } ],
+            metrics: [ { key: "kept", title: "kept", unit: "yes/no", better: "higher" } ],
             run: blocked({ ttl: 2 })
         }
     ]

@@ -51,9 +51,9 @@ function manyIds (contender, { folder }) {
     }))
 }
 
-const latency = (goals) => [
-    { key: "p50", title: "p50", unit: "ns", better: "lower", goals },
-    { key: "p99", title: "p99", unit: "ns", better: "lower", draw: false }
+const latency = [
+    { key: "p50", title: "p50", unit: "ns", better: "lower" },
+    { key: "p99", title: "p99", unit: "ns", better: "lower" }
 ]
 
 export const group = {
@@ -73,29 +73,29 @@ export const group = {
     scenarios: [
         {
             name: "pair", title: "Uncontended pair", contenders: [ ours, floor("mpm, alone", "mpm"), ...peers, ...uncontended ],
-            metrics: latency({ floor: 1.1, peers: true }), run: pairs
+            metrics: latency, run: pairs
         },
         {
             name: "handover", title: "Hand-over between processes", contenders: [ ours, floor("a socket", "tokenBySocket"), ...peers ],
-            metrics: latency({ floor: 0.4, peers: true }), run: handOver
+            metrics: latency, run: handOver
         },
         {
             name: "crowd", title: "4 processes on one id", contenders: [ ours, ...peers ],
             metrics: [
-                { key: "score", title: "pairs/s x Jain", unit: "/s", better: "higher", goals: { peers: true } },
-                { key: "fairness", title: "Jain", unit: "", better: "higher", goals: { limit: 0.97 }, draw: false }
+                { key: "score", title: "pairs/s x Jain", unit: "/s", better: "higher" },
+                { key: "fairness", title: "Jain", unit: "", better: "higher" }
             ],
             run: (contender, target, options) => crowd(contender, target, { ...options, processes: 4 })
         },
         {
             name: "killed", title: "From a holder's SIGKILL to the next grant", contenders: [ ours, ...hasFsExt() ? [ floor("flock(2)", "fsExt") ] : [] ],
-            metrics: latency({ floor: 1.5 }).slice(0, 1), run: killed
+            metrics: latency.slice(0, 1), run: killed
         },
         {
             name: "ids", title: "10,000 open ids", contenders: [ ours ], run: manyIds,
             metrics: [
-                { key: "open", title: "one open()", unit: "ns", better: "lower", goals: { limit: 1e5 }, draw: false },
-                { key: "bytes", title: "disk space", unit: "bytes", better: "lower", goals: { limit: 1e6 }, draw: false }
+                { key: "open", title: "one open()", unit: "ns", better: "lower" },
+                { key: "bytes", title: "disk space", unit: "bytes", better: "lower" }
             ]
         }
     ]

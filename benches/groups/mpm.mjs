@@ -16,8 +16,8 @@ const crowded = (ids) => async (contender, target, { milliseconds, profile }) =>
 }
 
 const crowdMetrics = [
-    { key: "perSecond", title: "pairs", unit: "/s", better: "higher", goals: { floor: 1.5 } },
-    { key: "fairness", title: "Jain", unit: "", better: "higher", goals: { limit: 0.99 }, draw: false }
+    { key: "perSecond", title: "pairs", unit: "/s", better: "higher" },
+    { key: "fairness", title: "Jain", unit: "", better: "higher" }
 ]
 
 export const group = {
@@ -28,8 +28,8 @@ export const group = {
         {
             name: "pair", title: "Uncontended pair from a worker", contenders,
             metrics: [
-                { key: "p50", title: "p50", unit: "ns", better: "lower", goals: { floor: 1.1 } },
-                { key: "p99", title: "p99", unit: "ns", better: "lower", goals: { floor: 1.1 } }
+                { key: "p50", title: "p50", unit: "ns", better: "lower" },
+                { key: "p99", title: "p99", unit: "ns", better: "lower" }
             ],
             run: async (contender, target, { milliseconds, profile }) =>
                 (await inCluster(contender, target,

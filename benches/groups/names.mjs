@@ -18,10 +18,9 @@ const local = [
 ]
 const redisPeers = [ contender("peer", "redlock 5", "redlock5"), contender("peer", "redis-semaphore", "redisSemaphore") ]
 const onRedis = [ local[0], contender("floor", "bare socket", "socket"), ...redisPeers ]
-/** A name that is used for the first time is to cost what an open mutex costs. The two are level, so this leaves room for noise. */
+/** The floor of a name that is used for the first time is an open mutex. */
 const firstUse = [ local[0], contender("floor", "100 open Mutexes", "openMutexes") ]
-const metricsWith = (goals) => [ { key: "perSecond", title: "functions", unit: "/s", better: "higher", goals } ]
-const metrics = metricsWith({ peers: true })
+const metrics = [ { key: "perSecond", title: "functions", unit: "/s", better: "higher" } ]
 
 const rate = (names, quickly, fully, { where, isAsync } = {}) => async (each, serverOf, { quick }) => {
     const isRemote = where !== undefined
@@ -41,10 +40,10 @@ export const group = {
         { name: "fresh", title: "A new name each time", contenders: local, metrics, run: rate(0, 50_000, 300_000) },
         { name: "hotredis", title: "100 names in turn, on Redis", contenders: onRedis, metrics, run: rate(100, 3000, 10_000, { where: "redis" }) },
         { name: "freshredis", title: "A new name each time, on Redis", contenders: [ ...firstUse, ...redisPeers ],
-            run: rate(0, 3000, 10_000, { where: "redis" }), metrics: metricsWith({ floor: 0.95, peers: true }) },
+            run: rate(0, 3000, 10_000, { where: "redis" }), metrics },
         ...[ "pgsql", "etcd", "consul" ].map((name) => ({
             name: `fresh${name}`, title: `A new name each time, on ${TITLES[name]}`, contenders: firstUse, run: rate(0, 500, 1000, { where: name }),
-            metrics: metricsWith({ floor: 0.95 })
+            metrics
         }))
     ]
 }

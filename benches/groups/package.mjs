@@ -50,11 +50,11 @@ export const group = {
         name: "require", title: "Loaded by require",
         contenders: [ { role: "ours", label: "ipc-mutex" }, { role: "floor", label: "empty package, addon" } ],
         metrics: [
-            { key: "time", title: "time", unit: "ms", better: "lower", goals: { limit: 5 } },
-            { key: "memory", title: "memory", unit: "bytes", better: "lower", goals: { limit: 4e6 } },
-            { key: "files", title: "shared files in memory", unit: "bytes", better: "lower", draw: false },
-            { key: "size", title: "unpacked", unit: "bytes", better: "lower", goals: { limit: 1e7 } },
-            { key: "packages", title: "packages", unit: "", better: "lower", goals: { limit: 2 }, draw: false }
+            { key: "time", title: "time", unit: "ms", better: "lower" },
+            { key: "memory", title: "memory", unit: "bytes", better: "lower" },
+            { key: "files", title: "shared files in memory", unit: "bytes", better: "lower" },
+            { key: "size", title: "unpacked", unit: "bytes", better: "lower" },
+            { key: "packages", title: "packages", unit: "", better: "lower" }
         ],
         run: async ({ role }, folder) => {
             const [ where, statement ] = role === "floor" ? floor(folder) : [ folder, `require("ipc-mutex")` ]

@@ -7,9 +7,9 @@ const floor = { role: "floor", label: "bare protocol", file: "pgsql", name: "flo
 const peer = { role: "peer", label: "advisory-lock", file: "pgsql", name: "advisoryLock" }
 const contenders = [ ours, floor, peer ]
 
-const latency = (goals) => [
-    { key: "p50", title: "p50", unit: "ns", better: "lower", goals },
-    { key: "p99", title: "p99", unit: "ns", better: "lower", draw: false }
+const latency = [
+    { key: "p50", title: "p50", unit: "ns", better: "lower" },
+    { key: "p99", title: "p99", unit: "ns", better: "lower" }
 ]
 
 export const group = {
@@ -23,21 +23,21 @@ export const group = {
         }
     },
     scenarios: [
-        { name: "pair", title: "Pair, back to back", contenders, metrics: latency({ floor: 1.2, peers: true }), run: alone("pairs") },
+        { name: "pair", title: "Pair, back to back", contenders, metrics: latency, run: alone("pairs") },
         {
             name: "many", title: "64 ids at once", contenders,
-            metrics: [ { key: "perSecond", title: "pairs", unit: "/s", better: "higher", goals: { floor: 0.6, peers: true } } ],
+            metrics: [ { key: "perSecond", title: "pairs", unit: "/s", better: "higher" } ],
             run: alone("many", { ids: 64 })
         },
         {
             name: "handover", title: "Hand-over between processes", contenders,
-            metrics: latency({ floor: 1.2, peers: true }), run: handOver
+            metrics: latency, run: handOver
         },
         {
             name: "crowd", title: "8 processes on one id", contenders,
             metrics: [
-                { key: "score", title: "pairs/s x Jain", unit: "/s", better: "higher", goals: { floor: 0.7, peers: true } },
-                { key: "fairness", title: "Jain", unit: "", better: "higher", draw: false }
+                { key: "score", title: "pairs/s x Jain", unit: "/s", better: "higher" },
+                { key: "fairness", title: "Jain", unit: "", better: "higher" }
             ],
             run: crowd
         }

@@ -12,9 +12,9 @@ const peers = [
     peer("@sesamecare-oss/redlock", "sesamecare"), peer("redis-semaphore", "redisSemaphore")
 ]
 
-const latency = (goals, tail) => [
-    { key: "p50", title: "p50", unit: "ns", better: "lower", goals },
-    { key: "p99", title: "p99", unit: "ns", better: "lower", goals: tail, draw: false }
+const latency = [
+    { key: "p50", title: "p50", unit: "ns", better: "lower" },
+    { key: "p99", title: "p99", unit: "ns", better: "lower" }
 ]
 
 export const group = {
@@ -27,26 +27,26 @@ export const group = {
     scenarios: [
         {
             name: "pair", title: "Pair, back to back", contenders: [ ours, floor, ...peers ],
-            metrics: latency({ floor: 1.1, peers: true }), run: alone("pairs")
+            metrics: latency, run: alone("pairs")
         },
         {
             name: "gap", title: "Pair, 1 ms pause, 1 ms hold", contenders: [ ours, floor, ...peers ],
-            metrics: latency({ floor: 1.1, peers: true }), run: alone("pairs", { pause: 1, hold: 1 })
+            metrics: latency, run: alone("pairs", { pause: 1, hold: 1 })
         },
         {
             name: "many", title: "64 ids at once", contenders: [ ours, floor, ...peers ],
-            metrics: [ { key: "perSecond", title: "pairs", unit: "/s", better: "higher", goals: { floor: 1.3, peers: true } } ],
+            metrics: [ { key: "perSecond", title: "pairs", unit: "/s", better: "higher" } ],
             run: alone("many", { ids: 64 })
         },
         {
             name: "handover", title: "Hand-over between processes", contenders: [ ours, list, ...peers ],
-            metrics: latency({ floor: 1.3, peers: true }, { floor: 2 }), run: handOver
+            metrics: latency, run: handOver
         },
         {
             name: "crowd", title: "8 processes on one id", contenders: [ ours, list, ...peers ],
             metrics: [
-                { key: "score", title: "pairs/s x Jain", unit: "/s", better: "higher", goals: { floor: 0.8, peers: true } },
-                { key: "fairness", title: "Jain", unit: "", better: "higher", goals: { limit: 0.95 }, draw: false }
+                { key: "score", title: "pairs/s x Jain", unit: "/s", better: "higher" },
+                { key: "fairness", title: "Jain", unit: "", better: "higher" }
             ],
             run: crowd
         },
@@ -54,7 +54,7 @@ export const group = {
             name: "blocked", title: "Event loop blocked for 3 TTLs", rounds: 1,
             contenders: [ ours, peer("redlock 5", "redlock5Renewed"), peer("@sesamecare-oss/redlock", "sesamecareRenewed"),
                 peer("redis-semaphore", "redisSemaphoreRenewed") ],
-            metrics: [ { key: "kept", title: "kept", unit: "", better: "higher", goals: { limit: 1 }, draw: false } ],
+            metrics: [ { key: "kept", title: "kept", unit: "yes/no", better: "higher" } ],
             run: blocked({ ttl: 2 })
         }
     ]

@@ -21,10 +21,10 @@ export const group = {
     scenarios: Object.keys(TITLES).map((name) => ({
         name, title: `${TITLES[name]}: open, then all held`, contenders, rounds: 3,
         metrics: [
-            { key: "connections", title: "connections", unit: "", better: "lower", goals: { limit: 3 }, draw: false },
-            { key: "open", title: "open", unit: "ms", better: "lower", goals: { limit: 20 } },
-            { key: "bytes", title: "memory of each, open", unit: "bytes", better: "lower", goals: { limit: 2048 } },
-            { key: "heldBytes", title: "memory of each, held", unit: "bytes", better: "lower", draw: false }
+            { key: "connections", title: "connections", unit: "", better: "lower" },
+            { key: "open", title: "open", unit: "ms", better: "lower" },
+            { key: "bytes", title: "memory of each, open", unit: "bytes", better: "lower" },
+            { key: "heldBytes", title: "memory of each, held", unit: "bytes", better: "lower" }
         ],
         run: async (contender, serverOf) => thousand(contender, await serverOf(name))
     }))

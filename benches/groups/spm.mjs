@@ -14,7 +14,7 @@ const rate = async (contender, target, workload, argument) => {
     return { perSecond: 1e9 / pair }
 }
 
-const perSecond = (goals) => [ { key: "perSecond", title: "pairs", unit: "/s", better: "higher", goals } ]
+const perSecond = [ { key: "perSecond", title: "pairs", unit: "/s", better: "higher" } ]
 
 export const group = {
     name: "spm",
@@ -24,13 +24,13 @@ export const group = {
         {
             name: "pair", title: "Uncontended pair",
             contenders: [ ours, floor, ...peers ],
-            metrics: perSecond({ floor: 0.7, peers: true }),
+            metrics: perSecond,
             run: (contender, target, { quick }) => rate(contender, target, "burst", { count: quick ? 300_000 : 1_500_000 })
         },
         {
             name: "waiters", title: "1000 waiters",
             contenders: [ ours, floor, ...peers ],
-            metrics: perSecond({ floor: 0.6, peers: true }),
+            metrics: perSecond,
             run: (contender, target, { quick }) =>
                 rate(contender, target, "waiters", { callers: 1000, count: slow(contender) ? 40_000 : quick ? 200_000 : 1_000_000 })
         },
@@ -38,8 +38,8 @@ export const group = {
             name: "threads", title: "Hand-over between worker threads",
             contenders: [ ours, { role: "floor", label: "MessagePort", file: "local", name: "tokenByPort" } ],
             metrics: [
-                { key: "p50", title: "p50", unit: "ns", better: "lower", goals: { floor: 1.3 } },
-                { key: "p99", title: "p99", unit: "ns", better: "lower", draw: false }
+                { key: "p50", title: "p50", unit: "ns", better: "lower" },
+                { key: "p99", title: "p99", unit: "ns", better: "lower" }
             ],
             run: (contender, target, { quick }) =>
                 withAgents(1, contender, target, (agent) => agent.call("threads", { count: quick ? 10_000 : 40_000 }))

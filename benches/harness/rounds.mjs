@@ -4,8 +4,8 @@ import { added } from "./profile.mjs"
 
 /**
  * @typedef {object} Contender
- * @property {"ours" | "floor" | "peer"} role
- * @property {string} label as in tables and charts
+ * @property {"ours" | "floor" | "peer" | "clone"} role
+ * @property {string} label as in tables
  * @property {string} file of benches/contenders/
  * @property {string} name what the file exports
  * @property {boolean} [excludes] false: it is no lock

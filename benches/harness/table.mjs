@@ -1,11 +1,14 @@
 // The printed table.
-import { display, goalsInWords } from "./verdict.mjs"
+import { display } from "./compare.mjs"
 
-const HEAD = [ "scenario", "", "ours (spread)", "floor", "best peer", "to floor", "to peer", "wanted", "" ]
+const HEAD = [ "scenario", "", "ours (spread)", "floor", "best peer", "to floor", "to peer", "to clone" ]
+
+export const ratioCell = (ratio) => Number.isFinite(ratio) ? display(Number(ratio.toFixed(2)), "") : ""
+export const peerCell = (peer, { unit }) => peer ? `${peer.label}, ${display(peer.median, unit)}` : ""
 
 /** One line of cells for each metric of a scenario. */
 export function cells (scenario, rows) {
-    return rows.map(({ metric, ours, floor, bestPeer, toFloor, toPeer, met }, at) => {
+    return rows.map(({ metric, ours, floor, bestPeer, toFloor, toPeer, toClone }, at) => {
         const { unit } = metric
         return [
             at === 0 ? scenario.title : "",
@@ -13,11 +16,8 @@ export function cells (scenario, rows) {
             ours.rounds.length === 1 ? display(ours.median, unit)
                 : `${display(ours.median, unit)} (${display(ours.low, unit)} - ${display(ours.high, unit)})`,
             floor ? display(floor.median, unit) : "",
-            bestPeer ? `${display(bestPeer.median, unit)} ${bestPeer.label}` : "",
-            toFloor === undefined ? "" : toFloor.toFixed(2),
-            toPeer === undefined || !Number.isFinite(toPeer) ? "" : toPeer.toFixed(toPeer < 0.1 ? 4 : 2),
-            goalsInWords(metric),
-            met === undefined ? "" : met ? "met" : "MISSED"
+            peerCell(bestPeer, metric),
+            ...[ toFloor, toPeer, toClone ].map(ratioCell)
         ]
     })
 }

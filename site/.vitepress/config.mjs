@@ -46,7 +46,9 @@ export default defineConfig({
                 page("API: LockManager and types", "/api/types"),
                 page("URLs and TLS", "/docs/url"),
                 page("Errors", "/docs/errors"),
-                page("Guarantees and limits", "/docs/guarantees"),
+                page("Guarantees", "/docs/guarantees"),
+                page("Rare limits", "/docs/limits"),
+                page("How the locks work", "/docs/protocols"),
                 page("Reliability", "/docs/reliability"),
                 page("Performance", "/docs/performance")
             ] },
@@ -59,6 +61,7 @@ export default defineConfig({
                 page("etcd", "/docs/etcd")
             ] },
             { text: "Operate", items: [
+                page("Production checklist", "/docs/production"),
                 page("Command line", "/docs/command-line"),
                 page("Observability", "/docs/observability"),
                 page("Runtimes", "/docs/runtimes"),

@@ -1,0 +1,47 @@
+// Writes the figures of a complete run into docs/performance.md and README.md.
+import { readFileSync, writeFileSync } from "node:fs"
+import { join } from "node:path"
+import { display } from "./compare.mjs"
+import { markdown, peerCell, ratioCell } from "./table.mjs"
+
+const BEGIN = "<!-- figures: written by npm run bench -->", END = "<!-- end of figures -->"
+/** The contenders of the README, by label. */
+const HEADLINE = [ "ipc-mutex", "redis-semaphore", "redlock 5" ]
+
+function allFigures (runs) {
+    const line = (scenario, { metric, ours, bestPeer, toFloor, toPeer }) =>
+        [ `${scenario.title}: ${metric.title}`, display(ours.median, metric.unit), ratioCell(toFloor), ratioCell(toPeer), peerCell(bestPeer, metric) ]
+    const lines = runs.flatMap(({ group, measured }) =>
+        [ [ `**${group.title}**`, "", "", "", "" ], ...measured.flatMap(({ scenario, rows }) => rows.map((row) => line(scenario, row))) ])
+    return markdown(lines, [ "scenario", "ipc-mutex", "to floor", "to peer", "best peer" ])
+}
+
+function headlineFigures (runs) {
+    const { measured } = runs.find(({ group }) => group.name === "redis")
+    const figure = (name, label) => {
+        const [ { metric, ours, peers } ] = measured.find(({ scenario }) => scenario.name === name).rows
+        return display([ ours, ...peers ].find((each) => each.label === label).median, metric.unit)
+    }
+    const lines = HEADLINE.map((label) => [ label, figure("handover", label), figure("blocked", label) ])
+    return markdown(lines, [ "on Redis", "hand-over to a waiting process", "lock survives a blocked event loop" ])
+}
+
+function replaceFigures (file, figures) {
+    const text = readFileSync(file, "utf8")
+    const begin = text.indexOf(BEGIN), end = text.indexOf(END, begin)
+    if (begin < 0 || end < 0)
+        throw new Error(`${file} needs the lines ${BEGIN} and ${END}`)
+    writeFileSync(file, `${text.slice(0, begin)}${BEGIN}\n\n${figures}\n\n${text.slice(end)}`)
+}
+
+/**
+ * @param {string} root the folder of the repository
+ * @param {object[]} runs for each group, its scenarios with the rows of `compare()`
+ * @param {{ machine: string, quick: boolean, rounds: number, milliseconds: number }} method
+ */
+export function writePages (root, runs, { machine, quick, rounds, milliseconds }) {
+    const command = `npm run bench --${quick ? " --quick" : ""} --rounds ${rounds}`
+    const caption = `One run of \`${command}\`, with ${milliseconds} ms for each timed round.\n${machine}.`
+    replaceFigures(join(root, "docs/performance.md"), `${caption}\n\n${allFigures(runs)}`)
+    replaceFigures(join(root, "README.md"), headlineFigures(runs))
+}
