@@ -49,7 +49,7 @@ const OWNER_CHECK = "and holder == owner then\n    call('DEL', MAIN)"
 /** Faults of the addon. `script` is what a change is to find when it runs. */
 const RUST = [
     {
-        name: "no renewal", file: "src/runtime/renewing.rs",
+        name: "no renewal", file: "src/runtime/renew.rs",
         changes: [ [ "if self.under_way.len() >= AT_ONCE", `if ${broken("no renewal")} || self.under_way.len() >= AT_ONCE` ] ],
         target: "redis", only: CALM, minutes: 0.5, says: /lost while nothing was wrong/
     },

@@ -18,7 +18,7 @@ const { MutexError } = require("../errors.js")
 // This file loads with the first open(), so it may be of a later release than the native.js that the process has loaded.
 checkProtocol(native, 1)
 
-const { GRANTED, BUSY, DONE, SNAPSHOT, FAILED, LOST, RECONNECTED, LOCAL, RELAY, CLUSTER, DISCONNECTED, CREDENTIALS, STOLEN, CLUSTER_STOLEN } = EVENT
+const { GRANTED, BUSY, DONE, SNAPSHOT, FAILED, LOST, RECONNECTED, LOCAL, RELAY, CLUSTER, DISCONNECTED, CREDENTIALS, STOLEN, CLUSTER_STOLEN, WARNING } = EVENT
 
 /** What is forgotten with the connection. */
 const detached = []
@@ -50,6 +50,8 @@ function answer (kind, number, a, b, c) {
         return mutexes.get(number)?.reconnected()
     if (kind === DISCONNECTED)
         return mutexes.get(number)?.disconnected()
+    if (kind === WARNING)
+        return process.emitWarning(b, { type: "MutexWarning", code: `IPC_MUTEX_${a}` })
     if (kind === CREDENTIALS)
         return void credentialsAsked(number, a)
     const listener = listeners.get(number)

@@ -37,6 +37,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::mpsc;
 
 pub use request::{LockRequest, Owner, Stage};
@@ -60,6 +61,9 @@ pub struct Grant {
 pub enum AcquireError {
     /// For a try: somebody else has it, or is before us. For a thief: an earlier message has taken the lock, and that hold is over already.
     Busy,
+    /// The server has granted the lock, but the caller must not have it for this long: an earlier holder may not know of its loss yet. The runtime
+    /// calls `acquire` again by then, and within `renew_every`, which keeps the grant alive. A try waits too.
+    Withheld(Duration),
     /// The server cannot be asked at present. An ask that waits is asked again, with growing pauses; a try fails with this.
     Unavailable(Error),
     /// Final for the caller: it will not get the lock before somebody changes something. Whoever changes it may be at it: an ask that has
@@ -146,7 +150,10 @@ impl Snapshot {
 #[derive(Debug, Clone)]
 pub enum Event {
     /// This hold is gone from the server: the connection was cut, the session ended, the key was deleted.
-    Lost { owner: Owner, error: Error },
+    Lost {
+        owner: Owner,
+        error: Error,
+    },
     /// This hold was given to somebody else, who has stolen the lock.
     Stolen(Owner),
     /// The connection that everything hangs on is gone, and the next exchange needs a new one. Once per outage; more than one does no
@@ -155,6 +162,14 @@ pub enum Event {
     /// The connection was gone and is back. The runtime renews everything at once, since the server may have lost its data, and asks again for
     /// whatever waits if its `acquire` failed. It also looks by itself, by `ping`, whether the server is back.
     Reconnected,
+    Warning(Warning),
+}
+
+/// Advice for the operator: a `MutexWarning` with the code `IPC_MUTEX_<code>`.
+#[derive(Debug, Clone)]
+pub struct Warning {
+    pub code: &'static str,
+    pub message: String,
 }
 
 /// Who this process is, for what servers show of it.
@@ -190,6 +205,14 @@ impl Context {
     pub fn tell(&self, event: Event) {
         // Nobody listens any more only when the runtime has ended.
         let _ = self.events.send(event);
+    }
+
+    /// Warns the user. Only a server's first warning of each `code` is shown.
+    pub fn warn(&self, code: &'static str, message: impl Into<String>) {
+        self.tell(Event::Warning(Warning {
+            code,
+            message: message.into(),
+        }));
     }
 
     /// Tells that the hold of `ask` is gone from the server.

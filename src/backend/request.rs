@@ -7,8 +7,9 @@ use crate::core::attempt::Attempt;
 use crate::core::lease::{Lease, LeaseConfig};
 use crate::core::mode::Mode;
 use crate::core::time::Moment;
+use crate::error::Error;
 use crate::url;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
 /// Who asks: unique among all processes of all machines, so that a process recognises its own traces on the server
@@ -48,6 +49,7 @@ pub struct LockRequest {
     is_refused: Cell<bool>,
     denied_since: Cell<Option<Moment>>,
     rival_token: Cell<Option<u64>>,
+    explanation: RefCell<Option<Box<Error>>>,
 }
 
 impl LockRequest {
@@ -70,6 +72,7 @@ impl LockRequest {
             is_refused: Cell::new(false),
             denied_since: Cell::new(None),
             rival_token: Cell::new(None),
+            explanation: RefCell::default(),
         }
     }
 
@@ -116,6 +119,15 @@ impl LockRequest {
     pub fn queued(&self) {
         self.delayed();
         self.answered();
+    }
+
+    /// Says why the request waits, if not simply for a holder. A timeout has this as its `cause`.
+    pub fn explain(&self, cause: Option<Error>) {
+        self.explanation.replace(cause.map(Box::new));
+    }
+
+    pub fn explanation(&self) -> Option<Error> {
+        self.explanation.borrow().as_deref().cloned()
     }
 
     /// The server has answered the request, in whatever way.

@@ -40,6 +40,7 @@ groups! {
         CREDENTIALS = 11,
         STOLEN = 12,
         CLUSTER_STOLEN = 13,
+        WARNING = 14,
     }
     /// Why a lock table refused a call.
     table: i32 {

@@ -149,6 +149,7 @@ impl Sink for Answers {
                 environment.leases.lock().insert(number, lease);
                 Event::Granted(number, token)
             }
+            Notice::Warning(warning) => Event::Warning(warning),
             Notice::Busy => Event::Busy(number),
             Notice::Done => Event::Done(number),
             Notice::Snapshot(snapshot) => Event::Snapshot(number, snapshot),

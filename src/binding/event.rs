@@ -3,7 +3,7 @@
 use super::codes::event;
 use super::raw::{Js, Value};
 use crate::error::Error;
-use crate::runtime::{Info, Snapshot, Snapshots};
+use crate::runtime::{Info, Snapshot, Snapshots, Warning};
 use serde_json::json;
 use std::sync::Arc;
 
@@ -19,6 +19,7 @@ pub enum Event {
     Lost(u32, Error),
     Reconnected(u32),
     Disconnected(u32),
+    Warning(Warning),
     /// Function, question: which credentials a new connection is to use.
     Credentials(u32, u32),
     /// A waiter of the lock table, by cookie and ticket, was let in by another thread.
@@ -72,6 +73,9 @@ impl Event {
             Event::Lost(number, error) => failure(event::LOST, *number, error),
             Event::Reconnected(number) => plain(event::RECONNECTED, *number),
             Event::Disconnected(number) => plain(event::DISCONNECTED, *number),
+            Event::Warning(Warning { code, message }) => {
+                [js.int(event::WARNING), none, js.text(code), js.text(message), none]
+            }
             Event::Credentials(number, question) => {
                 let mut arguments = plain(event::CREDENTIALS, *number);
                 arguments[2] = js.number(f64::from(*question));

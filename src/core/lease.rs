@@ -26,6 +26,11 @@ impl LeaseConfig {
         sent + (self.ttl - self.margin())
     }
 
+    /// How often the renewer checks the leases, at least. Timers count no time while the machine is suspended, and a new hold does not wake it.
+    pub fn check_every(&self) -> Duration {
+        Duration::from_secs(1).min(self.ttl / 8)
+    }
+
     fn margin(&self) -> Duration {
         (self.ttl / 100).max(Duration::from_millis(50)).min(self.ttl / 2)
     }

@@ -1,7 +1,7 @@
 //! What JavaScript asks of the runtime, and what it is told.
 
 use super::express::{Adoption, Presence};
-use crate::backend::{Attempt, Owner, Snapshot, Snapshots};
+use crate::backend::{Attempt, Owner, Snapshot, Snapshots, Warning};
 use crate::core::lease::Lease;
 use crate::core::mode::Mode;
 use crate::error::Error;
@@ -107,6 +107,8 @@ pub enum Notice {
     Disconnected,
     /// The server is back after a cut connection; `call.cookie` is the mutex.
     Reconnected,
+    /// For the environment of `call`, not for one of its calls.
+    Warning(Warning),
 }
 
 /// Where notices go. Called on the runtime's thread; must not block.

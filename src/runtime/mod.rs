@@ -1,40 +1,42 @@
-//! What all remote backends share: the gate inside the process, retries, renewal, the lease rule, cancellation, shutdown.
+//! What all remote backends share: the queues inside the process, retries, renewal, the lease rule, cancellation, shutdown.
 //!
 //! Everything here runs on one thread of its own with a current-thread tokio runtime, started when the first remote mutex
 //! opens. JavaScript that computes without yielding therefore never delays a renewal. Calls come in over one channel
 //! as [`Command`]s, in the order in which JavaScript made them; answers leave through the [`Sink`].
 //!
-//! Per server there is one backend and one gate: a [`crate::core::table::Table`] in which the process's own requests
-//! queue first, so that a process never contends with itself over the network. A request that has its turn in
-//! the gate asks the backend (`asking`); a granted one is kept alive by the server's `keeper`.
+//! A call wakes two threads: this one, then JavaScript's. Spinning before sleeping would help only a tight loop, and waste a processor in a
+//! real program.
+//!
+//! Imports go down this list:
+//!
+//! - `registry` receives the commands; `connect` opens and closes servers.
+//! - `renew` keeps holds alive; `query` shows them.
+//! - `lifecycle` moves requests from state to state, on the answers that `acquire` and `release` get.
+//! - `server` has the state of one server: its `health`, a `lock_queue` for each lock, and each `request`.
 
-mod asking;
+mod acquire;
+mod cleanups;
 mod commands;
-mod entry;
+mod connect;
 pub mod express;
-mod keeper;
-mod leaving;
-mod leftovers;
-mod opening;
-mod ordering;
-mod outage;
-mod probes;
+mod health;
+mod lifecycle;
+mod lists;
+mod lock_queue;
+mod query;
 mod registry;
-mod renewing;
+mod release;
+mod renew;
 mod request;
-mod showing;
-mod stealing;
-mod succession;
+mod server;
 #[cfg(test)]
 mod tests;
-mod trying;
-mod turns;
 
 use crate::backend::Identity;
 use crate::backend::net::tls;
 /// What the words of a call and its answer mean; whoever makes calls need not know the backends for that.
 pub use crate::backend::net::tls::system::complete as complete_roots;
-pub use crate::backend::{Attempt, Info, Snapshot, Snapshots, order_key};
+pub use crate::backend::{Attempt, Info, Snapshot, Snapshots, Warning, order_key};
 use crate::options::Tls;
 use crate::url::Server;
 pub use commands::{Call, Command, EnvId, MutexId, Notice, Sink, Wanted};

@@ -1,21 +1,21 @@
 //! The runtime's main loop: which mutexes are open on which servers, and which requests they have.
 
 use super::commands::{Call, Command, EnvId, MutexId, Notice, Sink, Wanted};
-use super::entry::{Entry, Requests, no_answer};
-use super::express::{Adoption, Express, Presence};
-use super::leaving;
-use super::opening::{Connection, at_once_or_later};
-use super::request::{Phase, Request};
-use super::showing;
+use super::connect::Servers;
+use super::express::{Adoption, Express, Place, Presence};
+use super::request::{Caller, Phase, Request};
+use super::server::{Process, RemoteServer, no_answer};
+use super::{lifecycle, query};
 use crate::backend::{Attempt, Background, Identity, LockRequest, Owner};
 use crate::clock;
 use crate::core::mode::Mode;
 use crate::error::{Error, Kind};
-use crate::url::Server;
+use crate::url::Remote;
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::{Arc, Weak};
+use std::task::{self, Waker};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
@@ -25,7 +25,7 @@ const LONGEST_GOODBYE: Duration = Duration::from_secs(1);
 
 /// An open mutex.
 pub struct Open {
-    pub entry: Rc<Entry>,
+    pub server: Rc<RemoteServer>,
     pub env: EnvId,
     pub id: Arc<str>,
     pub label: Option<Arc<str>>,
@@ -34,15 +34,12 @@ pub struct Open {
 }
 
 pub struct Registry {
-    pub sink: Arc<dyn Sink>,
-    pub identity: Arc<Identity>,
-    pub express: Weak<Express>,
-    next_owner: Cell<u64>,
-    pub servers: RefCell<HashMap<Server, Rc<Connection>>>,
+    pub process: Rc<Process>,
+    next_serial: Cell<u64>,
+    servers: Rc<Servers>,
     /// Mutexes whose server is being connected.
-    pub arriving: RefCell<HashMap<MutexId, EnvId>>,
+    arriving: RefCell<HashMap<MutexId, EnvId>>,
     pub mutexes: RefCell<HashMap<MutexId, Rc<Open>>>,
-    pub requests: Requests,
     /// Mutexes that are being closed, and the servers whose last ones they were.
     closing: Background,
 }
@@ -63,14 +60,17 @@ pub async fn run(
 impl Registry {
     pub fn new(identity: Arc<Identity>, sink: Arc<dyn Sink>, express: Weak<Express>) -> Self {
         Self {
-            sink,
-            identity,
-            express,
-            next_owner: Cell::new(1),
-            servers: RefCell::default(),
+            process: Rc::new(Process {
+                sink,
+                identity,
+                express,
+                requests: RefCell::default(),
+                warned: RefCell::default(),
+            }),
+            next_serial: Cell::new(1),
+            servers: Rc::default(),
             arriving: RefCell::default(),
             mutexes: RefCell::default(),
-            requests: Requests::default(),
             closing: Background::default(),
         }
     }
@@ -106,7 +106,7 @@ impl Registry {
                 let this = self.clone();
                 self.closing.run(async move {
                     this.close(mutex).await;
-                    this.sink.notify(call, Notice::Done);
+                    this.process.sink.notify(call, Notice::Done);
                 });
             }
             Command::EnvGone { env } => {
@@ -125,6 +125,56 @@ impl Registry {
                 });
             }
         }
+    }
+
+    async fn open(&self, mutex: MutexId, call: Call, remote: Remote, label: Option<String>, thread: u32) {
+        self.arriving.borrow_mut().insert(mutex, call.env);
+        let server = self.servers.get(&remote.server, &self.process).await;
+        let is_wanted = self.arriving.borrow_mut().remove(&mutex).is_some();
+        let server = match server {
+            Ok(server) if is_wanted => server,
+            // The mutex's environment has ended meanwhile.
+            Ok(server) => return self.servers.close_if_unused(&server).await,
+            Err(error) => return self.process.sink.notify(call, Notice::Failed(error)),
+        };
+        server.add_mutex(mutex, call.env);
+        let open = Rc::new(Open {
+            server: server.clone(),
+            env: call.env,
+            id: remote.id.into(),
+            label: label.map(Into::into),
+            thread,
+            closing: Cell::new(false),
+        });
+        self.mutexes.borrow_mut().insert(mutex, open);
+        let checked = timeout(server.timeout(), server.health.check()).await;
+        let notice = match checked.unwrap_or_else(|_| Err(no_answer(&server.url))) {
+            Ok(()) => {
+                self.seat(mutex);
+                Notice::Done
+            }
+            Err(error) => {
+                self.close(mutex).await;
+                Notice::Failed(error)
+            }
+        };
+        self.process.sink.notify(call, notice);
+    }
+
+    /// Opens the express lane for the mutex, if its server has one.
+    fn seat(&self, mutex: MutexId) {
+        let mutexes = self.mutexes.borrow();
+        if let (Some(open), Some(express)) = (mutexes.get(&mutex), self.process.express.upgrade())
+            && let Some(address) = open.server.backend.address()
+        {
+            let (server, terms) = (&open.server.url, open.server.terms);
+            let place = Place { server, terms, address };
+            express.seat(mutex, place, &open.id, open.label.as_ref(), open.thread);
+        }
+    }
+
+    fn new_serial(&self) -> u64 {
+        self.next_serial.replace(self.next_serial.get() + 1)
     }
 
     fn mutexes_where(&self, wanted: impl Fn(&Open) -> bool) -> Vec<MutexId> {
@@ -148,98 +198,78 @@ impl Registry {
         let open = self.mutexes.borrow().get(&mutex).cloned();
         let Some(open) = open.filter(|open| !open.closing.get()) else {
             let error = Error::new(Kind::NotOpen, "still not opened");
-            return self.sink.notify(call, Notice::Failed(error));
+            return self.process.sink.notify(call, Notice::Failed(error));
         };
-        let number = self.next_owner.replace(self.next_owner.get() + 1);
+        let serial = self.new_serial();
         let id = id.unwrap_or_else(|| open.id.clone());
-        let owner = Owner(format!("{}-{number:x}", self.identity.instance).into());
-        let ask = LockRequest::new(id, owner, mode, attempt, open.entry.terms)
+        let owner = Owner(format!("{}-{serial:x}", self.process.identity.instance).into());
+        let spec = LockRequest::new(id, owner, mode, attempt, open.server.terms)
             .fenced(fenced)
             .shown_as(open.label.clone(), open.thread, clock::wall_ms());
-        let request = Rc::new(Request::new(call, mutex, ask, presence));
-        if open.entry.enter(&request) {
-            self.requests.borrow_mut().insert(call, request);
-        } else {
-            self.sink.notify(call, Notice::Busy);
-        }
+        let request = Request::new(serial, Caller { call, mutex }, spec, presence, open.server.timeout());
+        lifecycle::enter(&open.server, &Rc::new(request));
     }
 
     fn adopt(&self, adoption: Adoption) {
         let Some(open) = self.mutexes.borrow().get(&adoption.mutex).cloned() else {
             // Closing adopts what the lane has before it comes here.
             let error = Error::new(Kind::NotOpen, "still not opened");
-            return self.sink.notify(adoption.call, Notice::Failed(error));
+            return self.process.sink.notify(adoption.call, Notice::Failed(error));
         };
-        let entry = &open.entry;
-        let (stage, sent) = (adoption.stage, adoption.sent);
-        let request = Rc::new(Request::adopted(adoption, entry.server.options.connect_timeout));
-        self.requests.borrow_mut().insert(request.call.get(), request.clone());
-        entry.adopt(&request, stage, sent);
+        let server = &open.server;
+        let (stage, sent, unanswered) = (adoption.stage, adoption.sent, adoption.unanswered);
+        let request = Rc::new(Request::adopted(self.new_serial(), adoption, server.timeout()));
+        lifecycle::adopt(server, &request, stage, sent, unanswered);
         if open.closing.get() {
-            leaving::withdraw(entry, &request);
+            lifecycle::withdraw(server, &request);
         }
     }
 
     fn stolen(&self, owner: &Owner) {
-        let has_it = |entry: &Rc<Entry>| entry.active.borrow().contains_key(owner);
-        let entry = self
-            .servers
-            .borrow()
-            .values()
-            .filter_map(|server| server.entry())
-            .find(has_it);
-        if let Some(entry) = entry {
-            entry.stolen_from(owner);
+        for server in self.servers.connected() {
+            lifecycle::stolen_from(&server, owner);
         }
     }
 
-    fn find(&self, call: Call) -> Option<(Rc<Request>, Rc<Entry>)> {
-        let request = self.requests.borrow().get(&call)?.clone();
-        let entry = self.mutexes.borrow().get(&request.mutex.get())?.entry.clone();
-        Some((request, entry))
+    fn find(&self, call: Call) -> Option<(Rc<Request>, Rc<RemoteServer>)> {
+        let request = self.process.requests.borrow().get(&call)?.clone();
+        let server = self.mutexes.borrow().get(&request.caller().mutex)?.server.clone();
+        Some((request, server))
     }
 
     fn release(&self, call: Call) {
         match self.find(call) {
-            Some((request, entry)) if request.phase.get() == Phase::Held => {
-                if request.ask.lease.is_valid(clock::now()) {
-                    request.phase.set(Phase::Leaving);
-                    tokio::task::spawn_local(leaving::release(entry, request));
-                } else {
-                    entry.lose(&request, entry.lost(&request, "its lease could not be renewed in time"));
-                }
-            }
+            Some((request, server)) if request.phase() == Phase::Held => lifecycle::release(server, request),
             // A loss was told, or is about to be: that answers the call.
             _ => {
                 let error = Error::new(Kind::NotAcquired, "still not acquired");
-                self.sink.notify(call, Notice::Failed(error));
+                self.process.sink.notify(call, Notice::Failed(error));
             }
         }
     }
 
     fn cancel(&self, call: Call, answer: Call) {
-        let Some((request, entry)) = self.find(call) else {
-            return self.sink.notify(answer, Notice::Done);
+        let Some((request, server)) = self.find(call) else {
+            return self.process.sink.notify(answer, Notice::Done);
         };
-        let trouble = entry.trouble_of(&request);
-        let request = entry.hand_on(request);
-        leaving::withdraw(&entry, &request);
-        let sink = self.sink.clone();
+        let cause = server.cause_of_wait(&request);
+        let request = lifecycle::cancel(&server, request);
+        let sink = self.process.sink.clone();
         tokio::task::spawn_local(async move {
-            let _ = timeout(LONGEST_GOODBYE, request.finished.wait()).await;
-            sink.notify(answer, trouble.map_or(Notice::Done, Notice::Failed));
+            let _ = timeout(LONGEST_GOODBYE, request.finished()).await;
+            sink.notify(answer, cause.map_or(Notice::Done, Notice::Failed));
         });
     }
 
     fn answered(&self, call: Call, answer: Call) {
-        let (found, sink) = (self.find(call), self.sink.clone());
+        let (found, sink) = (self.find(call), self.process.sink.clone());
         tokio::task::spawn_local(async move {
-            // Thieves and those behind them wait for each other before they ask, as others do in the gate.
-            if let Some((request, entry)) = found
-                && !request.was_queued.get()
-                && entry.thieves_of(&request.ask.id).is_empty()
+            // Thieves and those behind them wait for each other before they ask, as others do in the local queue.
+            if let Some((request, server)) = found
+                && request.started_at_once()
+                && server.queue_of(&request).thieves().is_empty()
             {
-                entry.answered(vec![request], Instant::now()).await;
+                server.first_answers(vec![request], Instant::now()).await;
             }
             sink.notify(answer, Notice::Done);
         });
@@ -247,13 +277,13 @@ impl Registry {
 
     fn query(&self, Wanted { mutex, id }: Wanted, call: Call) {
         let Some(open) = self.asked_of(mutex, call) else { return };
-        let sink = self.sink.clone();
+        let sink = self.process.sink.clone();
         tokio::task::spawn_local(async move {
-            let limit = open.entry.server.options.connect_timeout;
-            let notice = match timeout(limit, showing::one(&open.entry, id.unwrap_or_else(|| open.id.clone()))).await {
+            let limit = open.server.timeout();
+            let notice = match timeout(limit, query::one(&open.server, id.unwrap_or_else(|| open.id.clone()))).await {
                 Ok(Ok(snapshot)) => Notice::Snapshot(snapshot),
                 Ok(Err(error)) => Notice::Failed(error),
-                Err(_) => Notice::Failed(no_answer(&open.entry.server)),
+                Err(_) => Notice::Failed(no_answer(&open.server.url)),
             };
             sink.notify(call, notice);
         });
@@ -263,65 +293,79 @@ impl Registry {
     fn list(self: &Rc<Self>, mutex: MutexId, call: Call, ids: Vec<Arc<str>>) {
         let Some(open) = self.asked_of(mutex, call) else { return };
         let this = self.clone();
-        showing::list(open.entry.clone(), call, ids, move |entry| this.ids_at(entry));
+        query::list(open.server.clone(), call, ids, move |server| this.ids_at(server));
     }
 
     /// The ids of the mutexes and requests at a server.
-    fn ids_at(&self, entry: &Rc<Entry>) -> Vec<Arc<str>> {
-        let (mutexes, requests) = (self.mutexes.borrow(), self.requests.borrow());
-        let is_there = |open: &Rc<Open>| Rc::ptr_eq(&open.entry, entry);
+    fn ids_at(&self, server: &Rc<RemoteServer>) -> Vec<Arc<str>> {
+        let (mutexes, requests) = (self.mutexes.borrow(), self.process.requests.borrow());
+        let is_there = |open: &Rc<Open>| Rc::ptr_eq(&open.server, server);
         let asked = requests
             .values()
-            .filter(|request| mutexes.get(&request.mutex.get()).is_some_and(is_there));
+            .filter(|request| mutexes.get(&request.caller().mutex).is_some_and(is_there));
         let opened = mutexes
             .values()
             .filter(|open| is_there(open))
             .map(|open| open.id.clone());
-        opened.chain(asked.map(|request| request.ask.id.clone())).collect()
+        opened.chain(asked.map(|request| request.spec().id.clone())).collect()
     }
 
     fn asked_of(&self, mutex: MutexId, call: Call) -> Option<Rc<Open>> {
         let open = self.mutexes.borrow().get(&mutex).cloned();
         if open.is_none() {
             let error = Error::new(Kind::NotOpen, "still not opened");
-            self.sink.notify(call, Notice::Failed(error));
+            self.process.sink.notify(call, Notice::Failed(error));
         }
         open
     }
 
     /// Withdraws and frees everything of the mutex; the last one of a server ends the connections.
     pub async fn close(&self, mutex: MutexId) {
-        if let Some(express) = self.express.upgrade() {
+        if let Some(express) = self.process.express.upgrade() {
             express.unseat(mutex);
         }
         let Some(open) = self.mutexes.borrow().get(&mutex).cloned() else {
             return;
         };
         open.closing.set(true);
-        let entry = open.entry.clone();
+        let server = open.server.clone();
         // Also what is on its way out already: nothing may be cut off by the end of the connections.
         let mut leaving = Vec::new();
-        for request in self.requests.borrow().values() {
-            if request.mutex.get() == mutex {
+        for request in self.process.requests.borrow().values() {
+            if request.caller().mutex == mutex {
                 leaving.push(request.clone());
             }
         }
         for request in &leaving {
-            leaving::withdraw(&entry, request);
+            lifecycle::withdraw(&server, request);
         }
         let all = async {
             for request in &leaving {
-                request.finished.wait().await;
+                request.finished().await;
             }
         };
-        let deadline = Instant::now() + entry.server.options.connect_timeout;
-        leaving::confirmed(&entry, deadline, all).await;
-        let is_another = |open: &Rc<Open>| Rc::ptr_eq(&open.entry, &entry) && !open.closing.get();
+        let deadline = Instant::now() + server.timeout();
+        server.health.within(deadline, all).await;
+        let is_another = |open: &Rc<Open>| Rc::ptr_eq(&open.server, &server) && !open.closing.get();
         if !self.mutexes.borrow().values().any(is_another) {
-            leaving::confirmed(&entry, deadline, entry.cleared()).await;
+            server.health.retry_now();
+            server.health.within(deadline, server.cleanups.done()).await;
         }
         self.mutexes.borrow_mut().remove(&mutex);
-        entry.mutexes.borrow_mut().remove(&mutex);
-        self.end_if_unused(&entry).await;
+        server.remove_mutex(mutex);
+        self.servers.close_if_unused(&server).await;
+    }
+}
+
+/// Runs what is mostly over at the first look without a task of its own.
+fn at_once_or_later(work: impl Future<Output = ()> + 'static) {
+    let mut work = Box::pin(work);
+    if work
+        .as_mut()
+        .poll(&mut task::Context::from_waker(Waker::noop()))
+        .is_pending()
+    {
+        // Looks again, with its own waker.
+        tokio::task::spawn_local(work);
     }
 }

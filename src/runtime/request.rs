@@ -1,10 +1,15 @@
-//! One request of JavaScript for one lock, from the call to the end of its hold.
+//! The state machine of one request on a server, from the call to the end of its hold.
+//!
+//! ```text
+//! Queued -> Acquiring -> Held -> Releasing -> Done
+//! ```
+//!
+//! A request may skip states, and never goes back. Each transition happens once, and says whether it did.
 
 use super::commands::{Call, MutexId, Notice};
 use super::express::{Adoption, Late, Presence, Stage};
 use crate::backend::{Attempt, Latch, LockRequest};
 use crate::clock;
-use crate::core::ids::Ticket;
 use crate::core::time::Moment;
 use crate::error::Error;
 use std::cell::{Cell, OnceCell, RefCell};
@@ -12,59 +17,62 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Where a request is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Phase {
+/// How soon a renewal that did not confirm a hold is repeated.
+pub const RENEWAL_RETRY: Duration = Duration::from_millis(250);
+
+enum State {
     /// Behind other requests of this process.
     Queued,
-    /// The backend has been asked.
-    Asking,
-    /// Granted, and believed in.
+    /// The request has its turn, and goes to the server.
+    Acquiring {
+        was_queued: bool,
+        /// Why the last attempt failed, while the server has not answered since.
+        failure: Option<Error>,
+        /// The end of the hold, if its event overtook the grant.
+        lost: Option<Error>,
+    },
+    Held {
+        token: Option<u64>,
+        /// When `max_hold` ends the hold.
+        limit: Option<Moment>,
+    },
+    /// Released, withdrawn, refused or lost: the server may still have a trace.
+    Releasing {
+        /// Set if a thief was faster than the release.
+        stolen: Option<Error>,
+    },
+    /// The request has left its local queue.
+    Done,
+}
+
+/// A request's state without its data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Phase {
+    Queued,
+    Acquiring,
     Held,
-    /// On its way out: released, withdrawn or lost.
-    Leaving,
+    Releasing,
+    Done,
 }
 
-/// The phase of a request. Those that have their turn for one lock count their phases together: a try asks for that, and readers may be thousands.
-pub struct Progress {
-    phase: Cell<Phase>,
-    tally: OnceCell<Rc<[Cell<usize>; 4]>>,
-}
+/// How many requests of a group are in each phase. Each try needs that of a lock's readers, which may be thousands.
+#[derive(Default)]
+pub struct Tally([Cell<u32>; 4]);
 
-impl Progress {
-    fn new() -> Self {
-        Self {
-            phase: Cell::new(Phase::Queued),
-            tally: OnceCell::new(),
+impl Tally {
+    pub fn has(&self, phase: Phase) -> bool {
+        self.0.get(phase as usize).is_some_and(|count| count.get() > 0)
+    }
+
+    /// [`Phase::Done`] has no count.
+    fn add(&self, phase: Phase, change: i32) {
+        if let Some(count) = self.0.get(phase as usize) {
+            count.update(|count| count.saturating_add_signed(change));
         }
     }
-
-    pub fn get(&self) -> Phase {
-        self.phase.get()
-    }
-
-    pub fn set(&self, phase: Phase) {
-        let before = self.phase.replace(phase);
-        if let Some(tally) = self.tally.get() {
-            tally[before as usize].update(|count| count - 1);
-            tally[phase as usize].update(|count| count + 1);
-        }
-    }
-
-    /// Counts from now on with the `first` that has its turn, which may be itself. What is over stays counted as [`Phase::Leaving`].
-    pub fn join(&self, first: &Self) {
-        let tally = first.tally.get().cloned().unwrap_or_default();
-        tally[self.get() as usize].update(|count| count + 1);
-        self.tally.get_or_init(|| tally);
-    }
-
-    /// Whether one of those that count together is in this phase.
-    pub fn has_any(&self, phase: Phase) -> bool {
-        self.tally.get().is_some_and(|tally| tally[phase as usize].get() > 0)
-    }
 }
 
-/// How the last renewal that concerned a request went.
+/// The last renewal that included a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Renewal {
     None,
@@ -72,106 +80,314 @@ pub enum Renewal {
     Answered(Moment),
 }
 
+/// Whom a request serves.
+#[derive(Debug, Clone, Copy)]
+pub struct Caller {
+    pub call: Call,
+    pub mutex: MutexId,
+}
+
 pub struct Request {
-    /// Whom it serves. That can change until a caller has accepted the grant, see [`super::succession`].
-    pub call: Cell<Call>,
-    pub mutex: Cell<MutexId>,
-    /// When it entered the gate; once it asks, when its turn came.
-    pub entered: Cell<Instant>,
-    pub ask: Rc<LockRequest>,
-    pub phase: Progress,
-    /// The place in the gate.
-    pub ticket: Cell<Option<Ticket>>,
-    /// It had to wait for its turn there.
-    pub was_queued: Cell<bool>,
-    /// Set by whoever wants an asking request to give up.
-    pub stopped: Latch,
-    /// Set when nothing of this request is left in this process.
-    pub finished: Latch,
-    /// The hold's fencing token, as far as this side knows it.
-    pub token: Cell<Option<u64>>,
-    pub renewal: Cell<Renewal>,
-    /// Why the server could not be asked the last time, while it has not answered since.
-    pub trouble: RefCell<Option<Error>>,
-    /// Why the hold is over, if that was heard before the grant, or while it is being released.
-    pub lost: RefCell<Option<Error>>,
-    /// When `max_hold` ends the hold.
-    pub hold_limit: Cell<Option<Moment>>,
-    /// Keeps others of the same lock out of the express lane until this one is finished.
-    pub presence: RefCell<Option<Presence>>,
-    /// What the express lane has asked for it and was not answered.
-    pub late: RefCell<Option<Late>>,
-    /// The backend or the express lane was asked: otherwise there is nothing to clear away.
-    pub has_asked: Cell<bool>,
-    /// An earlier release may have freed the lock without a word of that.
-    pub unanswered: Cell<bool>,
-    /// When what is to be answered within `connect_timeout` must be, if that was asked before it came to where it is now.
-    pub deadline: Cell<Option<Instant>>,
+    serial: u64,
+    spec: Rc<LockRequest>,
+    caller: Cell<Caller>,
+    state: RefCell<State>,
+    tally: OnceCell<Rc<Tally>>,
+    entered: Cell<Instant>,
+    deadline: Instant,
+    renewal: Cell<Renewal>,
+    needs_cleanup: Cell<bool>,
+    stopped: Latch,
+    done: Latch,
+    /// Keeps other requests for the lock out of the express lane.
+    presence: RefCell<Option<Presence>>,
+    late: RefCell<Option<Late>>,
 }
 
 impl Request {
-    pub fn new(call: Call, mutex: MutexId, ask: LockRequest, presence: Option<Presence>) -> Self {
+    /// `timeout` is the server's `connect_timeout`.
+    pub fn new(serial: u64, caller: Caller, spec: LockRequest, presence: Option<Presence>, timeout: Duration) -> Self {
+        let now = Instant::now();
         Self {
-            call: Cell::new(call),
-            mutex: Cell::new(mutex),
-            entered: Cell::new(Instant::now()),
-            ask: Rc::new(ask),
-            phase: Progress::new(),
-            ticket: Cell::new(None),
-            was_queued: Cell::new(false),
-            stopped: Latch::default(),
-            finished: Latch::default(),
-            token: Cell::new(None),
+            serial,
+            spec: Rc::new(spec),
+            caller: Cell::new(caller),
+            state: RefCell::new(State::Queued),
+            tally: OnceCell::new(),
+            entered: Cell::new(now),
+            deadline: now + timeout,
             renewal: Cell::new(Renewal::None),
-            trouble: RefCell::default(),
-            lost: RefCell::default(),
-            hold_limit: Cell::new(None),
+            needs_cleanup: Cell::new(false),
+            stopped: Latch::default(),
+            done: Latch::default(),
             presence: RefCell::new(presence),
             late: RefCell::default(),
-            has_asked: Cell::new(false),
-            unanswered: Cell::new(false),
-            deadline: Cell::new(None),
         }
     }
 
-    /// A request that was in the express lane.
-    pub fn adopted(adoption: Adoption, limit: Duration) -> Self {
-        let is_urgent = match adoption.stage {
-            Stage::Releasing => true,
-            Stage::Asking | Stage::Waiting => adoption.ask.attempt == Attempt::Try,
-            Stage::Held => false,
+    /// A request from the express lane. Its time there counts against `timeout`.
+    pub fn adopted(serial: u64, adoption: Adoption, timeout: Duration) -> Self {
+        let caller = Caller {
+            call: adoption.call,
+            mutex: adoption.mutex,
         };
-        if adoption.stage == Stage::Waiting {
-            adoption.ask.delayed();
+        let rest = timeout.saturating_sub(clock::now().since(adoption.sent));
+        let request = Self::new(serial, caller, adoption.ask, Some(adoption.presence), rest);
+        request.late.replace(adoption.late);
+        request.needs_cleanup.set(true);
+        request.spec.sent();
+        match adoption.stage {
+            Stage::Asking => {}
+            Stage::Waiting => request.spec.delayed(),
+            Stage::Held | Stage::Releasing => _ = request.hold(None, None),
         }
-        adoption.ask.sent();
-        let waited = clock::now().since(adoption.sent);
-        let deadline = Instant::now() + limit.saturating_sub(waited);
-        Self {
-            late: RefCell::new(adoption.late),
-            has_asked: Cell::new(true),
-            unanswered: Cell::new(adoption.unanswered),
-            deadline: Cell::new(is_urgent.then_some(deadline)),
-            ..Self::new(adoption.call, adoption.mutex, adoption.ask, Some(adoption.presence))
+        request
+    }
+
+    /// Grows with the order in which the requests of a process arrive.
+    pub fn serial(&self) -> u64 {
+        self.serial
+    }
+
+    /// The request as its store sees it.
+    pub fn spec(&self) -> &Rc<LockRequest> {
+        &self.spec
+    }
+
+    pub fn attempt(&self) -> Attempt {
+        self.spec.attempt
+    }
+
+    pub fn caller(&self) -> Caller {
+        self.caller.get()
+    }
+
+    /// See [`super::lock_queue::LockQueue::successor`].
+    pub fn swap_callers(&self, other: &Self) {
+        self.caller.swap(&other.caller);
+    }
+
+    /// When the request arrived; from `Acquiring` on, when its turn came.
+    pub fn entered(&self) -> Instant {
+        self.entered.get()
+    }
+
+    /// When the call that brought the request to the runtime times out, if that was a try or a release.
+    pub fn deadline(&self) -> Instant {
+        self.deadline
+    }
+
+    pub fn phase(&self) -> Phase {
+        match *self.state.borrow() {
+            State::Queued => Phase::Queued,
+            State::Acquiring { .. } => Phase::Acquiring,
+            State::Held { .. } => Phase::Held,
+            State::Releasing { .. } => Phase::Releasing,
+            State::Done => Phase::Done,
         }
     }
 
-    /// When `limit` is over: the deadline that was set before, or counted from now.
-    pub fn ends(&self, limit: Duration) -> Instant {
-        self.deadline.take().unwrap_or_else(|| Instant::now() + limit)
+    /// Keeps the request's phase in `tally` from now on.
+    pub fn count_in(&self, tally: &Rc<Tally>) {
+        if self.tally.set(tally.clone()).is_ok() {
+            tally.add(self.phase(), 1);
+        }
     }
 
-    /// What its caller is told once it holds.
+    /// The only place where the state changes. Nothing happens if the request is past the phase `latest`.
+    fn advance(&self, latest: Phase, next: State) -> bool {
+        let before = self.phase();
+        if before > latest {
+            return false;
+        }
+        self.state.replace(next);
+        if let Some(tally) = self.tally.get() {
+            tally.add(before, -1);
+            tally.add(self.phase(), 1);
+        }
+        match self.phase() {
+            Phase::Queued | Phase::Releasing => {}
+            Phase::Acquiring => self.entered.set(Instant::now()),
+            Phase::Held => {
+                self.spec.granted();
+                self.renewal.set(Renewal::None);
+            }
+            Phase::Done => {
+                self.spec.ended();
+                self.reopen_lane();
+                self.done.set();
+            }
+        }
+        true
+    }
+
+    /// The request's turn has come.
+    pub fn start(&self, was_queued: bool) -> bool {
+        self.advance(
+            Phase::Queued,
+            State::Acquiring {
+                was_queued,
+                failure: None,
+                lost: None,
+            },
+        )
+    }
+
+    /// The server has granted the lock.
+    pub fn hold(&self, token: Option<u64>, limit: Option<Moment>) -> bool {
+        self.advance(Phase::Acquiring, State::Held { token, limit })
+    }
+
+    /// The request neither waits nor holds any more.
+    pub fn release(&self) -> bool {
+        self.advance(Phase::Held, State::Releasing { stolen: None })
+    }
+
+    /// Nothing in this process waits for the request any more.
+    pub fn finish(&self) -> bool {
+        self.advance(Phase::Releasing, State::Done)
+    }
+
+    /// Resolves once the request is `Done`.
+    pub async fn finished(&self) {
+        self.done.wait().await;
+    }
+
+    /// Tells the task that acquires to give up.
+    pub fn stop(&self) {
+        self.stopped.set();
+    }
+
+    pub fn is_stopped(&self) -> bool {
+        self.stopped.is_set()
+    }
+
+    pub async fn stopped(&self) {
+        self.stopped.wait().await;
+    }
+
+    /// Whether the request is acquiring, and got its turn without waiting.
+    pub fn started_at_once(&self) -> bool {
+        matches!(*self.state.borrow(), State::Acquiring { was_queued: false, .. })
+    }
+
+    /// The store is about to see the request.
+    pub fn attempted(&self) {
+        self.needs_cleanup.set(true);
+    }
+
+    /// Whether the store or the express lane has seen the request.
+    pub fn needs_cleanup(&self) -> bool {
+        self.needs_cleanup.get()
+    }
+
+    /// Keeps or forgets why the last attempt to acquire failed.
+    pub fn note_failure(&self, error: Option<Error>) {
+        if let State::Acquiring { failure, .. } = &mut *self.state.borrow_mut() {
+            *failure = error;
+        }
+    }
+
+    pub fn failure(&self) -> Option<Error> {
+        match &*self.state.borrow() {
+            State::Acquiring { failure, .. } => failure.clone(),
+            _ => None,
+        }
+    }
+
+    /// Keeps a loss for the task that awaits the server's answer to an acquire or a release.
+    pub fn note_loss(&self, error: Error) {
+        self.replace_loss(Some(error));
+    }
+
+    pub fn take_loss(&self) -> Option<Error> {
+        self.replace_loss(None)
+    }
+
+    fn replace_loss(&self, error: Option<Error>) -> Option<Error> {
+        match &mut *self.state.borrow_mut() {
+            State::Acquiring { lost, .. } | State::Releasing { stolen: lost } => std::mem::replace(lost, error),
+            State::Queued | State::Held { .. } | State::Done => None,
+        }
+    }
+
+    /// Whether the request has a valid hold, or is at the server and can still get one.
+    pub fn is_viable(&self, now: Moment) -> bool {
+        match &*self.state.borrow() {
+            State::Acquiring { lost, .. } => lost.is_none() && !self.is_stopped(),
+            State::Held { .. } => self.spec.lease.is_valid(now),
+            State::Queued | State::Releasing { .. } | State::Done => false,
+        }
+    }
+
+    /// The hold's fencing token, if the runtime knows it.
+    pub fn token(&self) -> Option<u64> {
+        match *self.state.borrow() {
+            State::Held { token, .. } => token,
+            _ => None,
+        }
+    }
+
+    /// When `max_hold` ends the hold.
+    pub fn hold_limit(&self) -> Option<Moment> {
+        match *self.state.borrow() {
+            State::Held { limit, .. } => limit,
+            _ => None,
+        }
+    }
+
+    /// Counts `max_hold` anew, for a new caller. Returns whether there is a hold.
+    pub fn restart_hold(&self, new_limit: Option<Moment>) -> bool {
+        let State::Held { limit, .. } = &mut *self.state.borrow_mut() else {
+            return false;
+        };
+        *limit = new_limit;
+        true
+    }
+
+    /// What the caller of a hold receives.
     pub fn grant(&self) -> Notice {
         Notice::Granted {
-            // Some servers give one for nothing; who did not ask for one is not told, so that all are alike.
-            token: self.token.get().filter(|_| self.ask.fenced),
-            lease: self.ask.lease.clone(),
+            // Some servers give a token for free. A caller that wants none gets none, so that all servers are alike.
+            token: self.token().filter(|_| self.spec.fenced),
+            lease: self.spec.lease.clone(),
         }
     }
 
-    pub fn finish(&self) {
+    pub fn renewal(&self) -> Renewal {
+        self.renewal.get()
+    }
+
+    pub fn note_renewal(&self, renewal: Renewal) {
+        self.renewal.set(renewal);
+    }
+
+    /// When the hold is to be renewed; `None` if there is no hold.
+    pub fn renewal_due(&self) -> Option<Moment> {
+        if self.phase() != Phase::Held {
+            return None;
+        }
+        let every = self.spec.lease.terms.renew_every;
+        let due = self.spec.lease.confirmed_at()? + every;
+        Some(match self.renewal() {
+            Renewal::None => due,
+            Renewal::UnderWay(since) => due.max(since + every),
+            Renewal::Answered(at) => due.max(at + RENEWAL_RETRY.min(every)),
+        })
+    }
+
+    /// The express lane's message for this request, if it may still reach the server.
+    pub fn late_message(&self) -> Option<Late> {
+        self.late.borrow().clone()
+    }
+
+    /// The [late message](Self::late_message) has arrived, or never will.
+    pub fn settled(&self) {
+        self.late.take();
+    }
+
+    /// Lets the next request for the lock take the express lane.
+    pub fn reopen_lane(&self) {
         self.presence.take();
-        self.finished.set();
     }
 }

@@ -44,7 +44,7 @@ pub async fn live<S: Server>(number: usize, backend: Rc<S::Backend>, client: Rc<
                 answer = backend.acquire(ask.clone()) => match answer {
                     Ok(taken) => break taken.token,
                     Err(AcquireError::Busy) => break None,
-                    Err(AcquireError::Unavailable(_)) => {}
+                    Err(AcquireError::Unavailable(_) | AcquireError::Withheld(_)) => {}
                     Err(AcquireError::Fatal(error)) => panic!("{error:?}"),
                 },
             }

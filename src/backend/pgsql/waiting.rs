@@ -183,7 +183,7 @@ impl Waiting {
                 // The lock may have been granted before that.
                 session.cut(match &refusal {
                     AcquireError::Unavailable(error) | AcquireError::Fatal(error) => error.clone(),
-                    AcquireError::Busy => session.lost(),
+                    AcquireError::Busy | AcquireError::Withheld(_) => session.lost(),
                 });
                 Err(refusal)
             }

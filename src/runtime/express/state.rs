@@ -9,7 +9,6 @@ use crate::core::lease::LeaseConfig;
 use crate::core::spread::BuildSpread;
 use crate::core::time::Moment;
 use crate::runtime::commands::{Call, Command, MutexId};
-use crate::runtime::keeper;
 use crate::url::Server;
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -36,7 +35,7 @@ pub struct Lane {
 impl Lane {
     /// How old anything in the lane gets before the keeper adopts it; the keeper looks twice as often.
     pub fn patience(&self) -> Duration {
-        keeper::look_every(&self.terms) / 2
+        self.terms.check_every() / 2
     }
 }
 

@@ -1,10 +1,11 @@
 //! Belief: what each hold is renewed by, and when it ends.
 
 use super::world::{RENEW_EVERY, TTL, error, granted, rest, run, until};
-use crate::backend::{AcquireError, Event, Released};
+use crate::backend::{AcquireError, Event, Released, Warning};
 use crate::clock;
 use crate::core::mode::Mode;
 use crate::error::Kind;
+use crate::runtime::{Call, lifecycle};
 use std::time::Duration;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -161,7 +162,7 @@ fn a_loss_that_is_heard_before_the_grant_is_told_after_it() {
         let call = world.lock();
         until("the question", || world.server.acquire.count() == 1).await;
         let owner = world.server.asked(0).owner.clone();
-        world.entry.lose_owner(&owner, |_| error(Kind::LockLost));
+        lifecycle::lose_owner(&world.entry, &owner, |_| error(Kind::LockLost));
         world.server.acquire.says(granted(clock::now()));
         assert_eq!(world.answer_after(call, 1).await, "lost");
         assert_eq!(world.told(call), ["granted in vain", "lost"]);
@@ -216,5 +217,35 @@ fn an_outage_is_told_once_and_ends_with_the_first_answer() {
         }
         let outage = ["disconnected", "reconnected"];
         assert_eq!(world.told(mutex), [outage, outage].concat());
+    });
+}
+
+#[test]
+fn a_withheld_grant_is_asked_for_again_and_is_the_cause_of_a_timeout_behind_it() {
+    run("connect_timeout=60", |world| async move {
+        let (first, behind) = (world.try_lock(), world.lock());
+        world
+            .server
+            .acquire
+            .says(Err(AcquireError::Withheld(Duration::from_millis(1))));
+        until("another question", || world.server.acquire.count() == 2).await;
+        world.server.asked(0).explain(Some(error(Kind::Server)));
+        assert_eq!(world.answer(world.cancel(behind)).await, "failed ERR_SERVER");
+        assert!(world.told(first).is_empty());
+        world.server.acquire.says(granted(clock::now()));
+        assert_eq!(world.answer(first).await, "granted");
+    });
+}
+
+#[test]
+fn only_the_first_warning_of_each_code_is_shown() {
+    run("", |world| async move {
+        for (code, message) in [("A", "first"), ("A", "repeated"), ("B", "other")] {
+            world.entry.warn(Warning {
+                code,
+                message: message.into(),
+            });
+        }
+        assert_eq!(world.told(Call { env: 1, cookie: 0 }), ["first", "other"]);
     });
 }

@@ -5,7 +5,7 @@ use crate::backend::{AcquireError, Attempt, Released};
 use crate::clock;
 use crate::core::mode::Mode;
 use crate::error::Kind;
-use crate::runtime::leftovers::{AT_A_TIME, MOST};
+use crate::runtime::cleanups::{AT_A_TIME, MOST};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -26,7 +26,7 @@ fn a_withdrawn_wait_is_cleared_away_through_every_failure() {
         })
         .await;
         world.server.release.says(Ok(Released::NotHeld));
-        until("the end", || world.entry.leftovers.of("lock").is_none()).await;
+        until("the end", || world.entry.queues.of("lock").is_clean()).await;
         assert!(world.told(call).is_empty());
         assert_eq!(world.requests(), 0);
     });
@@ -44,11 +44,11 @@ fn a_crowd_of_withdrawn_waits_is_cleared_away_a_few_at_a_time() {
         until("the first tries", || world.server.release.count() == crowd).await;
         (0..crowd).for_each(|_| world.server.release.says(Err(error(Kind::Server))));
         until("further tries", || world.server.release.count() >= crowd + AT_A_TIME).await;
-        world.entry.reconnected.notify_waiters();
+        world.entry.health.retry_now();
         rest().await;
         assert_eq!(world.server.release.count(), crowd + AT_A_TIME);
         (0..crowd).for_each(|_| world.server.release.says(Ok(Released::NotHeld)));
-        until("the end", || world.entry.leftovers.is_empty()).await;
+        until("the end", || world.entry.queues.is_empty()).await;
     });
 }
 
@@ -61,7 +61,7 @@ fn clearing_away_has_the_time_it_needs_at_a_server_so_slow_that_its_steps_take_l
         until("the second try", || world.server.release.count() == 2).await;
         sleep(Duration::from_millis(300)).await;
         world.server.release.says(Ok(Released::NotHeld));
-        until("the end", || world.entry.leftovers.of("lock").is_none()).await;
+        until("the end", || world.entry.queues.of("lock").is_clean()).await;
         assert_eq!(world.server.release.count(), 2);
     });
 }
@@ -86,7 +86,7 @@ fn a_release_that_is_refused_is_told_after_connect_timeout_and_goes_on() {
         let call = world.held(Mode::Exclusive).await;
         // Whether or not those of others are confirmed meanwhile.
         let begun = Instant::now();
-        world.entry.served.set(begun + Duration::from_secs(60));
+        world.entry.health.served(begun + Duration::from_secs(60));
         world.release(call);
         world.server.release.says(Err(error(Kind::Auth)));
         let feed = async {
@@ -199,14 +199,14 @@ fn closing_waits_for_a_release_that_is_under_way() {
         let (first, second) = (world.close(), world.close());
         rest().await;
         assert!(world.told(first).is_empty() && world.told(second).is_empty());
-        assert!(!world.entry.closed.get());
+        assert!(!world.entry.health.is_closed());
         let late = world.lock();
         assert_eq!(world.answer(late).await, "failed ERR_NOT_OPEN");
         world.server.release.says(Ok(Released::Freed));
         assert_eq!(world.answer(first).await, "done");
         assert_eq!(world.answer(second).await, "done");
         assert_eq!(world.told(call), ["granted", "done"]);
-        assert!(world.entry.closed.get());
+        assert!(world.entry.health.is_closed());
     });
 }
 
@@ -248,7 +248,7 @@ fn a_server_that_never_confirms_holds_up_no_close_for_long() {
         until("the end", || world.requests() == 0).await;
         let closing = world.close();
         assert_eq!(world.answer(closing).await, "done");
-        assert!(world.entry.closed.get());
+        assert!(world.entry.health.is_closed());
     });
 }
 
@@ -262,9 +262,8 @@ fn beyond_a_limit_what_never_held_is_left_to_a_server_that_lets_it_expire() {
     ] {
         run("connect_timeout=60", |world| async move {
             world.server.lets_expire.set(lets_expire);
-            let (leftovers, other) = (&world.entry.leftovers, "other".into());
-            (0..=others).for_each(|_| leftovers.add(&other, error(Kind::Auth)));
-            leftovers.remove(&other);
+            let mut pending: Vec<_> = (0..=others).map(|_| world.entry.cleanups.add()).collect();
+            pending.pop();
             let call = match holds {
                 true => world.held(Mode::Exclusive).await,
                 false => world.lock(),
@@ -273,7 +272,7 @@ fn beyond_a_limit_what_never_held_is_left_to_a_server_that_lets_it_expire() {
             world.cancel(call);
             world.server.release.says(Err(error(Kind::Auth)));
             until("the end", || world.requests() == 0).await;
-            assert_eq!(leftovers.of("lock").is_some(), is_kept);
+            assert_eq!(!world.entry.queues.of("lock").is_clean(), is_kept);
         });
     }
 }
@@ -282,13 +281,12 @@ fn beyond_a_limit_what_never_held_is_left_to_a_server_that_lets_it_expire() {
 fn a_backend_that_cannot_abandon_an_ask_yet_is_asked_again() {
     run("connect_timeout=1", |world| async move {
         world.server.lets_expire.set(false);
-        let leftovers = &world.entry.leftovers;
-        (0..MOST).for_each(|_| leftovers.add(&"other".into(), error(Kind::Connect)));
+        let _pending: Vec<_> = (0..MOST).map(|_| world.entry.cleanups.add()).collect();
         let call = world.lock();
         until("the question", || world.server.acquire.count() == 1).await;
         world.cancel(call);
-        until("the leftover", || leftovers.of("lock").is_some()).await;
+        until("the leftover", || !world.entry.queues.of("lock").is_clean()).await;
         world.server.lets_expire.set(true);
-        until("its end", || leftovers.of("lock").is_none()).await;
+        until("its end", || world.entry.queues.of("lock").is_clean()).await;
     });
 }

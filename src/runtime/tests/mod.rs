@@ -2,6 +2,7 @@
 
 mod leases;
 mod leaving;
+mod lock_queue;
 mod refused;
 mod stealing;
 mod succession;

@@ -4,7 +4,7 @@ use super::world::{MUTEX, TTL, World, granted, run, until};
 use crate::backend::{Attempt, Released};
 use crate::clock;
 use crate::core::mode::Mode;
-use crate::runtime::commands::Call;
+use crate::runtime::{Call, lifecycle};
 
 /// A waiter that asks the server, and what `behind` has called before its turn came.
 async fn backlog<T>(world: &World, behind: impl FnOnce(&World) -> T) -> (Call, T) {
@@ -108,7 +108,7 @@ fn nobody_takes_over_an_ask_that_a_thief_is_about_to_rob() {
 fn nobody_takes_over_an_ask_whose_grant_is_known_to_be_stolen() {
     run("connect_timeout=600", |world| async move {
         let (first, _) = backlog(&world, World::lock).await;
-        world.entry.stolen_from(&world.server.asked(1).owner);
+        lifecycle::stolen_from(&world.entry, &world.server.asked(1).owner);
         is_withdrawn_at_the_server(&world, first).await;
     });
 }

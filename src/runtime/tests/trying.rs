@@ -5,7 +5,7 @@ use crate::backend::Released;
 use crate::clock;
 use crate::core::mode::Mode;
 use crate::error::Kind;
-use crate::runtime::probes::SHARED_FOR;
+use crate::runtime::health::SHARED_FOR;
 
 #[test]
 fn a_lock_that_this_process_holds_is_taken() {

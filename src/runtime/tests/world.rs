@@ -9,9 +9,9 @@ use crate::core::mode::Mode;
 use crate::core::time::Moment;
 use crate::error::{Error, Kind, Result};
 use crate::runtime::commands::{Call, Command, MutexId, Notice, Sink};
-use crate::runtime::entry::{Entry, Surroundings};
 use crate::runtime::registry::{Open, Registry};
-use crate::runtime::{Attempt, keeper};
+use crate::runtime::server::RemoteServer;
+use crate::runtime::{Attempt, renew};
 use crate::url::{self, Target};
 use async_trait::async_trait;
 use parking_lot::Mutex;
@@ -152,7 +152,7 @@ impl Sink for Heard {
 /// One process with one open mutex, and its server.
 pub struct World {
     pub server: Rc<Server>,
-    pub entry: Rc<Entry>,
+    pub entry: Rc<RemoteServer>,
     pub events: mpsc::UnboundedSender<Event>,
     registry: Rc<Registry>,
     heard: Arc<Heard>,
@@ -189,16 +189,14 @@ impl World {
         });
         let heard = Arc::new(Heard::default());
         let identity = Arc::new(Identity::of_this_process("here".into()));
-        let registry = Rc::new(Registry::new(identity.clone(), heard.clone(), Weak::new()));
-        let around = Surroundings {
-            sink: heard.clone(),
-            identity,
-            express: Weak::new(),
-            requests: registry.requests.clone(),
-        };
-        let entry = Rc::new(Entry::new(remote.server.clone(), server.clone(), around));
+        let registry = Rc::new(Registry::new(identity, heard.clone(), Weak::new()));
+        let entry = Rc::new(RemoteServer::new(
+            remote.server.clone(),
+            server.clone(),
+            registry.process.clone(),
+        ));
         let (events, told) = mpsc::unbounded_channel();
-        tokio::task::spawn_local(keeper::run(entry.clone(), told));
+        tokio::task::spawn_local(renew::run(entry.clone(), told));
         let world = Self {
             server,
             entry,
@@ -215,9 +213,9 @@ impl World {
     pub fn open(&self, env: u32, label: Option<&str>) -> MutexId {
         let mut mutexes = self.registry.mutexes.borrow_mut();
         let mutex = MutexId(MUTEX.0 + mutexes.len() as u32);
-        self.entry.mutexes.borrow_mut().insert(mutex, env);
+        self.entry.add_mutex(mutex, env);
         let open = Open {
-            entry: self.entry.clone(),
+            server: self.entry.clone(),
             env,
             id: "lock".into(),
             label: label.map(Into::into),
@@ -250,7 +248,7 @@ impl World {
     }
 
     fn request_of(&self, mutex: MutexId, mode: Mode, attempt: Attempt, fenced: bool) -> Call {
-        let env = self.entry.mutexes.borrow().get(&mutex).copied().unwrap_or(1);
+        let env = self.registry.mutexes.borrow().get(&mutex).map_or(1, |open| open.env);
         let call = Call { env, ..self.call() };
         self.registry.take(Command::Request {
             lock: mutex.into(),
@@ -305,7 +303,7 @@ impl World {
     /// Moves the clock, and has the keeper look at it.
     pub fn pass(&self, span: Duration) {
         clock::stop_at(clock::now() + span);
-        self.entry.keeper.notify_one();
+        self.entry.wake_renewer.notify_one();
     }
 
     /// What was told for `call` so far, one word each.
@@ -331,7 +329,7 @@ impl World {
 
     /// How many requests this process still knows.
     pub fn requests(&self) -> usize {
-        self.registry.requests.borrow().len()
+        self.registry.process.requests.borrow().len()
     }
 }
 
@@ -339,6 +337,7 @@ fn word(notice: &Notice) -> String {
     match notice {
         Notice::Granted { lease, .. } if !lease.is_valid(clock::now()) => "granted in vain".into(),
         Notice::Granted { .. } => "granted".into(),
+        Notice::Warning(warning) => warning.message.clone(),
         Notice::Busy => "busy".into(),
         Notice::Done => "done".into(),
         Notice::Snapshot(_) | Notice::Snapshots(_) => "snapshot".into(),

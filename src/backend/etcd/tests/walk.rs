@@ -147,7 +147,7 @@ async fn ask_on(of: &Process, ask: &Rc<LockRequest>) -> Option<Grant> {
                 return Some(taken);
             }
             Err(AcquireError::Busy) => return None,
-            Err(AcquireError::Unavailable(_)) => sleep(Duration::from_millis(2)).await,
+            Err(AcquireError::Unavailable(_) | AcquireError::Withheld(_)) => sleep(Duration::from_millis(2)).await,
             // A try that found the lock taken, and could not make sure that no message of it is still on its way.
             Err(AcquireError::Fatal(error))
                 if ask.attempt == Attempt::Try && error.kind == crate::error::Kind::Connect =>
