@@ -46,7 +46,7 @@ declare global {
  * mutex does not keep the process alive; a pending call does.
  *
  * @example
- * const mutex = new Mutex("rpm+redis://localhost/nightly-report")
+ * const mutex = new Mutex("redis://localhost", { name: "nightly-report" })
  * await mutex.open()
  * await mutex.withLock(async (lock) => {
  *     await writeReport({ signal: lock.signal })
@@ -61,7 +61,7 @@ declare class Mutex extends EventEmitter implements AsyncDisposable {
      */
     constructor (url: string | URL, options?: Mutex.MutexOptions)
 
-    /** The name of the lock, as in the URL. */
+    /** The name of the lock, as in the URL. With the option `name`: that name, percent-encoded where a URL needs it. */
     readonly id: string
 
     /**
@@ -156,7 +156,12 @@ declare namespace Mutex {
     export { Mutex }
 
     export interface MutexOptions {
-        /** Text that {@link Mutex.query} shows for holds and waits of this object. Default: none. */
+        /**
+         * The name of the lock: any text. The URL is then that of a {@link LockManager}, such as `redis://cache.example` or `lpm:`, and the lock is
+         * the one that such a manager has under this name. Default: the URL names the lock.
+         */
+        name?: string
+        /** Text of up to 4096 bytes that {@link Mutex.query} shows for holds and waits of this object. Default: none. */
         label?: string
         /**
          * Reject a call with `ERR_DEADLOCK` if it would wait for its own caller. Default `false`.
@@ -214,7 +219,7 @@ declare namespace Mutex {
      * {@link LockManager.close}.
      *
      * @example
-     * const locks = new LockManager("rpm+redis://localhost/")
+     * const locks = new LockManager("redis://localhost")
      * await locks.withLock(`order:${id}`, async (lock) => {
      *     await ship(id, { signal: lock.signal })
      * })
@@ -222,6 +227,7 @@ declare namespace Mutex {
     export class LockManager extends EventEmitter implements AsyncDisposable {
         /**
          * Parses the URL, but does not connect; the first call does.
+         * @param url `redis://`, `rediss://`, `valkey://`, `valkeys://`, `postgres://` or `postgresql://`, or the URL of a {@link Mutex} without its id
          * @throws {MutexError} `ERR_INVALID_URL`: the URL is invalid, or contains an id
          * @throws {TypeError} `ERR_INVALID_ARG_TYPE`: an option has the wrong type
          */
@@ -303,7 +309,7 @@ declare namespace Mutex {
         off<Name extends keyof Events> (event: Name, listener: (...args: Events[Name]) => void): this
     }
 
-    export interface LockManagerOptions extends MutexOptions {
+    export interface LockManagerOptions extends Omit<MutexOptions, "name"> {
         /**
          * How many calls of this manager may be pending per name. Further calls of `lock()`, `withLock()` and `request()` reject with `ERR_QUEUE_FULL`.
          * Default: no limit.
@@ -371,7 +377,7 @@ declare namespace Mutex {
     export interface Lock extends AsyncDisposable {
         /** The name of the lock, as in the URL. */
         readonly id: string
-        /** The name that you passed to the {@link LockManager}. For a lock of a {@link Mutex}, its id. */
+        /** The name that you passed to the {@link LockManager}. For a lock of a {@link Mutex}, its option `name`, or else its id. */
         readonly name: string
         readonly mode: "exclusive" | "shared"
         /**

@@ -172,10 +172,13 @@ test("adapters and commands stand on the package's public surface only", () => {
             // Half of this API is synchronous, which the public surface is not.
             if (name === "lib/lock-file.js" && path.startsWith("lib/adapters/proper-lockfile/"))
                 continue
+            // The grammar of URLs exists once.
+            else if (name === "lib/url.js" && path.startsWith("lib/"))
+                continue
             else if (path.startsWith("lib/adapters/"))
                 assert.match(name, /^(index\.js|package\.json|lib\/adapters\/.*)$/, `${path} requires ${name}`)
             // To start a command in a process group of its own, and to die of a signal, takes more than Node.js can.
-            else if ([ "lib/addon/native.js", "lib/settings.js" ].includes(name) && NATIVE_COMMANDS.includes(path))
+            else if (name === "lib/addon/native.js" && NATIVE_COMMANDS.includes(path))
                 continue
             else if (path.startsWith("lib/cli/"))
                 assert.match(name, /^(index\.js|package\.json|lib\/adapters\/[^/]+\/index\.js|lib\/cli\/.*)$/, `${path} requires ${name}`)

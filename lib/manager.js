@@ -3,6 +3,7 @@
 const { debuglog, inspect } = require("node:util")
 const { ObservedEmitter, beforeListener } = require("./emitter.js")
 const errors = require("./errors.js")
+const limits = require("./limits.js")
 const settings = require("./settings.js")
 const { createModel } = require("./models/index.js")
 const { now } = require("./host/timing.js")
@@ -64,10 +65,9 @@ class LockManager extends ObservedEmitter {
 
     constructor (url, options) {
         super()
-        const text = settings.url(url)
         this.#options = settings.managerOptions(options)
         Place ??= require("./manager/place.js").Place
-        this.#place = new Place(text)
+        this.#place = new Place(url)
         settings.checkCredentials(this.#options, this.#place.model)
         this.#detector = this.#options.detectDeadlocks ? require("./core/deadlock.js").detector() : undefined
     }
@@ -95,7 +95,8 @@ class LockManager extends ObservedEmitter {
         load()
         const { isPgsql, model } = this.#place
         this.#sessions ??= new Sessions((name, idle) => this.#session(name, idle), isPgsql ? SPARE_PGSQL : SPARE[model], model === "rpm" ? SLACK : 0)
-        const anchor = new Session(this, this.#place.urlOf(ANCHOR), { model, id: ANCHOR }, undefined, false)
+        const { url, target } = this.#place.mutexOf(ANCHOR)
+        const anchor = new Session(this, url, target, undefined, false)
         anchor.model = createModel(anchor, this.#options)
         if (model !== "spm") {
             let begin
@@ -168,6 +169,7 @@ class LockManager extends ObservedEmitter {
                 return this.#send(name, kind, given)
             if (!Array.isArray(name))
                 throw settings.wrongType("name", NAMES, name)
+            limits.checkCount(name)
             load()
             const group = this.#detector?.group()
             const send = (its) => (each, rest) => this.#send(each, its, rest)
@@ -191,6 +193,7 @@ class LockManager extends ObservedEmitter {
     }
 
     #send (name, kind, given) {
+        limits.checkName(name)
         // While the early calls go on, a tracing subscriber may make another.
         return this.#ready() === undefined && !this.#early?.hasCalls ? this.#sendNow(name, kind, given) : this.#sendLater(name, kind, given)
     }

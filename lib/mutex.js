@@ -4,11 +4,15 @@ const { debuglog, inspect } = require("node:util")
 const { ObservedEmitter, beforeListener } = require("./emitter.js")
 const errors = require("./errors.js")
 const settings = require("./settings.js")
-const { createModel, parse } = require("./models/index.js")
+const { createModel } = require("./models/index.js")
+const { readUrl } = require("./url.js")
 // Takes the timers before a test can put others in their place.
 require("./host/timing.js")
 // Finds out what this process is to a cluster, and serves its workers.
 require("./models/cluster/role.js")
+
+/** Loaded with the first mutex that has the option `name`. */
+let Place
 
 /* What opens and uses mutexes is loaded with the first one that opens: a program that only loads the package waits less. */
 let notify, request, trace, withLock, Opening, Session
@@ -55,10 +59,11 @@ class Mutex extends ObservedEmitter {
 
     constructor (url, options) {
         super()
-        const text = settings.url(url)
         this.#options = settings.mutexOptions(options)
-        this.#target = parse(text)
-        this.#url = text
+        const { name } = this.#options
+        const lock = name === undefined ? readUrl(url, "lock") : new (Place ??= require("./manager/place.js").Place)(url).mutexOf(name)
+        this.#target = lock.target
+        this.#url = lock.url
         settings.checkCredentials(this.#options, this.#target.model)
         this.#detector = this.#options.detectDeadlocks ? require("./core/deadlock.js").detector() : undefined
     }
@@ -80,7 +85,7 @@ class Mutex extends ObservedEmitter {
         try {
             if (Session === undefined)
                 load()
-            const session = new Session(this, this.#url, this.#target, this.#detector, this.#isObserved)
+            const session = new Session(this, this.#url, this.#target, this.#detector, this.#isObserved, { name: this.#options.name })
             session.model = opening = new Opening(createModel(session, this.#options))
             this.#session = session
             opening.model = await opening.model.open() ?? opening.model

@@ -2,6 +2,8 @@
 
 /* What callers pass: checked, with the defaults filled in. */
 
+const { checkLabel, outOfRange } = require("./limits.js")
+
 /** The longest time that a timer of Node can wait. */
 const LONGEST = 2 ** 31 - 1
 
@@ -18,38 +20,8 @@ function wrongType (name, expected, actual, shown = actual === null ? "null" : t
     return error
 }
 
-/** Taken at load: a test of a user may replace the global. */
-const WhatwgUrl = URL
-
-/** Scheme and authority of a lock on a server, and all that follows. */
-const REMOTE = /^(rpm\+[a-z]+:\/\/[^/?#]*)([^]*)$/
-
-/**
- * The text of a URL given as text or as a `URL`. Its path is as the WHATWG URL parser gives it, so that one spelling has one
- * meaning; the authority is not, as that parser knows no lists of hosts.
- * @param {unknown} value
- * @returns {string}
- */
-function url (value) {
-    const isUrl = value !== null && typeof value === "object" && typeof value.href === "string" && typeof value.protocol === "string"
-    const text = isUrl ? value.href : value
-    if (typeof text !== "string")
-        return text
-    // The parser drops these too, wherever they stand.
-    const trimmed = text.replace(/^[\0-\x20]+|[\0-\x20]+$|[\t\n\r]+/g, "")
-    const found = REMOTE.exec(trimmed)
-    if (found === null)
-        return trimmed.startsWith("lpm:") ? trimmed : text
-    const [ , before, after ] = found
-    const { pathname, search, hash } = new WhatwgUrl(`rpm://h${after}`)
-    return before + (after.startsWith("/") ? pathname : "") + search + hash
-}
-
 /** The error for an argument of the right type that cannot be used. @param {string} message */
 const wrongValue = (message) => Object.assign(new TypeError(message), { code: "ERR_INVALID_ARG_VALUE" })
-
-/** The error for a number outside its range. @param {string} message */
-const outOfRange = (message) => Object.assign(new RangeError(message), { code: "ERR_OUT_OF_RANGE" })
 
 const quotedOption = (name) => JSON.stringify(name.slice(0, 64))
 const unknownOption = (name, known) => wrongValue(`unknown option ${quotedOption(name)}, expected ${known.join(", ")}`)
@@ -86,25 +58,28 @@ function checkNames (options, known) {
 }
 
 /* The options that there are. */
-const MUTEX = [ "label", "detectDeadlocks", "credentials" ], MANAGER = [ ...MUTEX, "maxPending" ]
+const BOTH = [ "label", "detectDeadlocks", "credentials" ], MUTEX = [ ...BOTH, "name" ], MANAGER = [ ...BOTH, "maxPending" ]
 const TRY = [ "shared" ], ACQUIRE = [ ...TRY, "timeout", "signal" ], LOCK = [ ...ACQUIRE, "steal" ], WITH_LOCK = [ ...LOCK, "rejectOnLoss" ]
 const NONE = Object.freeze({ label: undefined, detectDeadlocks: false, credentials: undefined })
 
-/** @returns {{ label?: string, detectDeadlocks: boolean, credentials?: Function }} */
+/** @returns {{ name?: string, label?: string, detectDeadlocks: boolean, credentials?: Function }} */
 function mutexOptions (options, known = MUTEX) {
     if (options === undefined)
         return NONE
     if (options === null || typeof options !== "object")
         throw wrongType("options", "an object", options)
     checkNames(options, known)
-    const { label, detectDeadlocks = false, credentials } = options
+    const { name, label, detectDeadlocks = false, credentials } = options
+    if (name !== undefined && typeof name !== "string")
+        throw wrongType("options.name", "a string", name)
     if (label !== undefined && typeof label !== "string")
         throw wrongType("options.label", "a string", label)
+    checkLabel(label ?? "")
     if (typeof detectDeadlocks !== "boolean")
         throw wrongType("options.detectDeadlocks", "a boolean", detectDeadlocks)
     if (credentials !== undefined && typeof credentials !== "function")
         throw wrongType("options.credentials", "a function", credentials)
-    return { label, detectDeadlocks, credentials }
+    return { name, label, detectDeadlocks, credentials }
 }
 
 /** @returns {{ label?: string, detectDeadlocks: boolean, credentials?: Function, maxPending: number }} */
@@ -197,5 +172,5 @@ function attach (error, name, other) {
 }
 
 module.exports = {
-    url, mutexOptions, managerOptions, checkCredentials, acquireOptions, lockOptions, tryOptions, withFunction, isSignal, wrongType, wrongValue, attach
+    mutexOptions, managerOptions, checkCredentials, acquireOptions, lockOptions, tryOptions, withFunction, isSignal, wrongType, wrongValue, attach
 }

@@ -1,4 +1,7 @@
-//! Text to [`Target`]: what a mutex URL means. Pure; never panics, whatever the text.
+//! The grammar of URLs. Never panics, whatever the text.
+//!
+//! [`resolve`] turns what a user gives into a URL of ours: it cleans the text, translates standard URLs and refuses likely mistakes.
+//! [`parse`] turns such a URL into a [`Target`], whenever a mutex opens.
 //!
 //! The texts that programs written for 1.x match on are kept word for word; what would have been right stands in the
 //! error's `cause` there. No message quotes user, password or the value of a query parameter.
@@ -6,15 +9,29 @@
 mod authority;
 mod environment;
 mod mask;
+mod parts;
 mod protection;
 mod query;
+mod resolve;
+mod standard;
+mod target;
+mod typed;
+mod warning;
 
+pub use environment::Variables;
 pub use mask::mask;
+pub use parts::Caret;
+pub use resolve::{Resolved, Role, Url, resolve, variables_for};
+pub use target::{Address, Remote, Scheme, Server, Target};
+pub use warning::Warning;
 
 use crate::error::{Error, Kind, Result};
-use crate::options::{Credentials, RemoteOptions, Tls};
+use crate::options::Tls;
+use parts::Parts;
 use percent_encoding::percent_decode_str;
-use std::path::PathBuf;
+
+/// Advice for a URL that lacks an id.
+const OR_NAME: &str = "or give the option name (--name)";
 
 /// The longest URL that is accepted, in bytes.
 pub const MAX_LENGTH: usize = 4096;
@@ -31,121 +48,6 @@ pub fn shown(id: &str) -> &str {
     }
 }
 
-/// What coordinates, and where.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[expect(clippy::large_enum_variant, reason = "made once per mutex and taken apart at once")]
-pub enum Target {
-    /// One process with its worker threads.
-    Spm { id: String },
-    /// A cluster's primary and its workers.
-    Mpm { id: String },
-    /// The processes of one machine that use the same folder; by default that of the user.
-    Lpm { id: String, dir: Option<PathBuf> },
-    /// Any process on any machine.
-    Remote(Remote),
-}
-
-/// Which server an `rpm` URL names.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Scheme {
-    Redis,
-    Pgsql,
-    Consul,
-    Etcd,
-}
-
-impl Scheme {
-    pub const ALL: [Scheme; 4] = [Scheme::Redis, Scheme::Pgsql, Scheme::Consul, Scheme::Etcd];
-
-    /// How URLs of this server begin, without the colon.
-    pub const fn prefix(self) -> &'static str {
-        match self {
-            Scheme::Redis => "rpm+redis",
-            Scheme::Pgsql => "rpm+pgsql",
-            Scheme::Consul => "rpm+consul",
-            Scheme::Etcd => "rpm+etcd",
-        }
-    }
-
-    /// The port when the URL names none.
-    pub const fn default_port(self) -> u16 {
-        match self {
-            Scheme::Redis => 6379,
-            Scheme::Pgsql => 5432,
-            Scheme::Consul => 8500,
-            Scheme::Etcd => 2379,
-        }
-    }
-}
-
-/// One address of a server. `host` is as written, without the brackets of an IPv6 address. Where it begins with a slash, it is a Unix socket:
-/// its folder for PostgreSQL, whose sockets are named by the port; the socket itself, with port 0, for Redis and Consul.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Address {
-    pub host: String,
-    pub port: u16,
-}
-
-/// A lock on a server.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Remote {
-    pub server: Server,
-    /// The lock's name: the path segment as the WHATWG URL parser gives it, which is the caller's to apply, not
-    /// percent-decoded. Printable ASCII without spaces. For PostgreSQL it may begin with a key, see [`PAIR`].
-    pub id: String,
-}
-
-/// A server and how to reach it. Equal servers share one client.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Server {
-    pub scheme: Scheme,
-    /// At least one; more than one only for etcd and PostgreSQL.
-    pub addresses: Vec<Address>,
-    pub credentials: Credentials,
-    /// PostgreSQL only; `template1` when the URL names none.
-    pub database: Option<String>,
-    pub options: RemoteOptions,
-}
-
-impl std::fmt::Display for Address {
-    /// `host:port`, an IPv6 address in brackets.
-    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        if self.port == 0 {
-            out.write_str(&self.host)
-        } else if self.host.contains(':') {
-            write!(out, "[{}]:{}", self.host, self.port)
-        } else {
-            write!(out, "{}:{}", self.host, self.port)
-        }
-    }
-}
-
-impl Scheme {
-    /// The server's name in messages.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Scheme::Redis => "Redis",
-            Scheme::Pgsql => "PostgreSQL",
-            Scheme::Consul => "Consul",
-            Scheme::Etcd => "etcd",
-        }
-    }
-}
-
-impl std::fmt::Display for Server {
-    /// What kind of server it is and where, as in "Redis at db.example:6379"; never a secret.
-    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(out, "{} at ", self.scheme.name())?;
-        for (index, address) in self.addresses.iter().enumerate() {
-            if index > 0 {
-                out.write_str(",")?;
-            }
-            write!(out, "{address}")?;
-        }
-        Ok(())
-    }
-}
-
 /// What a URL means, and what in it means nothing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Parsed {
@@ -157,7 +59,7 @@ pub struct Parsed {
     pub ignored_path: String,
 }
 
-/// Reads a mutex URL. Every error is of [`Kind::InvalidUrl`], says what is wrong and what would be right, and
+/// Reads a mutex URL that [`resolve`] has made. Every error is of [`Kind::InvalidUrl`], says what is wrong and what would be right, and
 /// contains no secret.
 pub fn parse(text: &str) -> Result<Parsed> {
     if let Some(id) = text.strip_prefix("spm:") {
@@ -169,19 +71,31 @@ pub fn parse(text: &str) -> Result<Parsed> {
     if let Some(rest) = text.strip_prefix("lpm:") {
         return machine(rest);
     }
-    for scheme in Scheme::ALL {
-        if let Some(rest) = text
-            .strip_prefix(scheme.prefix())
-            .and_then(|rest| rest.strip_prefix(':'))
-        {
-            return remote(scheme, text.len(), rest);
-        }
+    let parts = Parts::of(text);
+    let scheme = Scheme::of(parts.prefix).ok_or_else(|| unknown_scheme(text))?;
+    if text.len() > MAX_LENGTH {
+        return Err(url_too_long(text.len()));
     }
-    let quoted = mask::shorten(&mask(text));
+    remote(scheme, parts)
+}
+
+fn unknown_scheme(text: &str) -> Error {
+    let error = invalid(format!(
+        "unknown implementation strategy \"{}\"",
+        mask::shorten(&mask(text))
+    ));
+    if standard::scheme(text).is_some() {
+        return error
+            .because("this URL names a server, not a lock: give the option name (--name), or use a LockManager");
+    }
+    if text.starts_with(typed::QUOTES.map(|(open, _)| open)) {
+        return error.because("the URL begins with a quote: remove it");
+    }
     let hint = meant(text).map_or_else(String::new, |meant| format!("did you mean {meant}? "));
-    Err(invalid(format!("unknown implementation strategy \"{quoted}\"")).because(format!(
-        "{hint}a mutex URL begins with \"spm:\", \"mpm:\", \"lpm:\", \"rpm+redis://\", \"rpm+pgsql://\", \"rpm+consul://\" or \"rpm+etcd://\"",
-    )))
+    error.because(format!(
+        "{hint}a URL begins with spm:, mpm:, lpm:, rpm+redis://, rpm+pgsql://, rpm+consul:// or rpm+etcd://; \
+         for locks by name also with redis://, rediss:// or postgres://",
+    ))
 }
 
 /// What a URL that begins as other libraries have it would be here.
@@ -202,7 +116,7 @@ fn machine(rest: &str) -> Result<Parsed> {
     let (id, query) = rest.split_once('?').unwrap_or((rest, ""));
     let id = local_id(id)?;
     if query.len() > MAX_LENGTH {
-        return Err(invalid(format!("URL too long: {}", too_long(query.len()))));
+        return Err(url_too_long(query.len()));
     }
     let query::Folder { dir, unknown } = query::folder(query)?;
     Ok(Parsed {
@@ -222,66 +136,31 @@ fn local(target: Target) -> Parsed {
 
 fn local_id(id: &str) -> Result<String> {
     if id.is_empty() {
-        return Err(invalid("no mutex id given").because("an id follows the colon, such as \"foo\" in spm:foo"));
+        return Err(
+            invalid("no mutex id given").because(format!("write an id after the colon, as in lpm:foo, {OR_NAME}"))
+        );
     }
-    if id.len() > MAX_LENGTH {
-        return Err(invalid("invalid mutex id given").because(too_long(id.len())));
-    }
-    let ordinary = id.starts_with(|first: char| first.is_ascii_alphabetic())
-        && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
-    if ordinary {
-        Ok(id.to_owned())
-    } else {
-        let given = mask::shorten(&mask(id));
-        Err(invalid("invalid mutex id given").because(format!(
-            "\"{given}\" is not a letter followed by letters, digits and hyphens; class LockManager accepts any name"
-        )))
-    }
+    Ok(id.to_owned())
 }
 
-/// `rest` is what follows `rpm+<server>:`.
-fn remote(scheme: Scheme, length: usize, rest: &str) -> Result<Parsed> {
-    if length > MAX_LENGTH {
-        return Err(invalid(format!("URL too long: {}", too_long(length))));
-    }
-    let (rest, fragment) = rest.split_once('#').unwrap_or((rest, ""));
-    let (hierarchy, query) = rest.split_once('?').unwrap_or((rest, ""));
-    let (authority, path) = match hierarchy.strip_prefix("//") {
-        Some(after) => after.split_at(after.find('/').unwrap_or(after.len())),
-        None => ("", hierarchy),
-    };
-    if query::unknown_parts(scheme, query)
-        .chain([path, fragment])
-        .any(|behind| authority::is_cut_password(scheme, authority, behind))
-    {
-        return Err(invalid(
-            "invalid user or password in URL: write \"@\", \":\", \"/\", \"?\" and \"#\" percent-encoded",
-        )
-        .because(match authority.contains('@') {
-            true => "if the \"@\" is part of a name, write the server's port",
-            false => "if there is none, write \"@\" before the host",
-        }));
-    }
+fn remote(scheme: Scheme, parts: Parts) -> Result<Parsed> {
+    let Parts {
+        authority,
+        path,
+        query,
+        fragment,
+        ..
+    } = parts;
     let Path {
         database,
         id,
         mut ignored,
     } = pathname(scheme, path)?;
-    if query::is_hidden_in(&format!("&{fragment}")) {
-        return Err(invalid(
-            "the \"#\" in URL hides the parameters behind it (in a name, write \"%23\")",
-        ));
-    }
     if !fragment.is_empty() {
         ignored = format!("{ignored}#{fragment}");
     }
     if ignored.contains(['@', '=']) {
         ignored = mask(&ignored);
-    }
-    if query::is_hidden_in(path) {
-        return Err(invalid(
-            "the first parameter in URL follows a \"?\" (in a name, write \"%26\" for \"&\" and \"%3B\" for \";\")",
-        ));
     }
     let (credentials, addresses) = authority::read(scheme, authority)?;
     let query = query::read(scheme, query)?;
@@ -324,15 +203,16 @@ fn pathname(scheme: Scheme, path: &str) -> Result<Path> {
         _ => "/<id>",
     };
     if path.is_empty() {
-        return Err(invalid("missing pathname in URL").because(format!("the host is followed by {form}")));
+        return Err(invalid("missing pathname in URL").because(format!("write {form} after the host, {OR_NAME}")));
     }
     let refuse = |reason: &str| {
         let expected = format!("the host is followed by {form}, {reason}");
         invalid("invalid pathname in URL").because(expected)
     };
+    let empty = || refuse(&format!("which must not be empty; write an id, {OR_NAME}"));
     let segments: Vec<&str> = path.split('/').skip(1).collect();
     if !path.starts_with('/') || segments.is_empty() || segments[0].is_empty() {
-        return Err(refuse("which must not be empty"));
+        return Err(empty());
     }
     let (database, id) = match (scheme, segments.as_slice()) {
         (Scheme::Pgsql, [id]) => (Some("template1".to_owned()), *id),
@@ -344,10 +224,10 @@ fn pathname(scheme: Scheme, path: &str) -> Result<Path> {
             ));
         }
         (_, [id, ..]) => (None, *id),
-        (_, []) => return Err(refuse("which must not be empty")),
+        (_, []) => return Err(empty()),
     };
     if id.is_empty() {
-        return Err(refuse("which must not be empty"));
+        return Err(empty());
     }
     if !id.bytes().all(|byte| byte.is_ascii_graphic()) {
         return Err(refuse("in printable ASCII characters without spaces"));
@@ -382,6 +262,10 @@ fn decode(raw: &str, what: &str) -> Result<String> {
 
 fn invalid(message: impl Into<String>) -> Error {
     Error::new(Kind::InvalidUrl, message)
+}
+
+fn url_too_long(length: usize) -> Error {
+    invalid(format!("URL too long: {}", too_long(length)))
 }
 
 fn too_long(length: usize) -> String {

@@ -99,7 +99,7 @@ describe("a connection string", () => {
     })
 
     test("that asks for protection that there is not is refused, wherever it says so", (t) => {
-        const asked = [ "sslmod=verify-full", "tls=true", "channel_binding=require", "channel_binding=require&sslmode=no-verify",
+        const asked = [ "sslmod=verify-full", "useSSL=true", "channel_binding=require&sslmode=disable",
             "gssencmode=require", "require_auth=scram-sha-256",
             "sslnegotiation=direct", "sslcrl=/crl.pem", "sslcertmode=require", "requiressl=1", "requirepeer=postgres", "ssl_min_protocol_version=TLSv1.3",
             "sslpassword=hunter2", "passfile=/hunter2" ]
@@ -217,8 +217,8 @@ describe("on a server", () => {
     test("with TLS, each sslmode verifies what it promises", async (t) => {
         const server = await postgres(t, { password: true, tls: true })
         const { ca, unknownCa } = tlsFiles
-        const good = [ {}, { sslmode: "prefer" }, { sslmode: "no-verify" }, { ssl: "no-verify" }, { sslmode: "require", sslrootcert: ca }, { sslmode: "prefer", sslrootcert: ca },
-            { sslmode: "verify-ca", sslrootcert: ca }, { sslmode: "verify-full", sslrootcert: ca } ]
+        const good = [ {}, { sslmode: "prefer" }, { sslmode: "no-verify" }, { ssl: "no-verify" }, { sslmode: "require", sslrootcert: ca },
+            { sslmode: "prefer", sslrootcert: ca }, { sslmode: "verify-ca", sslrootcert: ca }, { sslmode: "verify-full", sslrootcert: ca } ]
         for (const params of good)
             assert.equal(await locks(t, server, conString(server, params)), true, JSON.stringify(params))
         for (const sslmode of [ "require", "verify-ca", "verify-full" ])

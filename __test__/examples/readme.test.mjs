@@ -50,6 +50,8 @@ function withServers (code) {
         const { pathname, searchParams } = new URL(url)
         // so that no machine is too slow
         return running[name].url(decodeURI(pathname.split("/").at(-1)), { ttl: 30, connect_timeout: 30, ...Object.fromEntries(searchParams) })
+    }).replace(/"redis:\/\/localhost(?::6379)?(\/\d+)?"/g, (_, database = "") => {
+        return `"redis://${running.redis.host}:${running.redis.port}${database}?ttl=30&connect_timeout=30"`
     }).replaceAll("postgres://user:password@db.example/app", () => {
         const { user, password, host, port } = running.pgsql.address()
         return `postgres://${encodeURIComponent(user)}${password === undefined ? "" : `:${encodeURIComponent(password)}`}@${host}:${port}/template1`

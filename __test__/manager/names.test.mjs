@@ -41,7 +41,7 @@ test("the constructor takes URLs without an id, and says of others what is wrong
     for (const url of good)
         new LockManager(url)
     const bad = [ "lpm:foo", "lpm:?dir=tmp", "spm:foo", "rpm+redis://h/foo", "rpm+redis://h/foo/", "rpm+pgsql://h/db", "rpm+pgsql://h/db/foo", "rpm+pgsql://h/?pair=1,2",
-        "foo:", "redis://h/", "", undefined, null, 5, "rpm+redis://", "rpm+redis:///", "rpm+redis://h/?ttl=never", "spm:?" + "a".repeat(5000) ]
+        "foo:", "redis://h/foo", "", undefined, null, 5, "rpm+redis://", "rpm+redis:///", "rpm+redis://h/?ttl=never", "spm:?" + "a".repeat(5000) ]
     for (const url of bad)
         assert.throws(() => new LockManager(url), { code: "ERR_INVALID_URL" }, String(url))
     for (const rest of [ "x:a/b@h/", "x:1#b@h", "x:1?b@h", "x:1/a/#b@h:1", "x:?a=b@h/", "x:1/a/b@h" ])
@@ -55,7 +55,7 @@ test("the constructor takes URLs without an id, and says of others what is wrong
 })
 
 test("no message shows a secret", () => {
-    for (const url of [ "rpm+redis://x:hunter2@h/foo", "rpm+redis://x:hunter2@h/?ttl=never", "redis://x:hunter2@h/" ])
+    for (const url of [ "rpm+redis://x:hunter2@h/foo", "rpm+redis://x:hunter2@h/?ttl=never", "redis://x:hunter2@h/foo" ])
         assert.throws(() => new LockManager(url), ({ message, cause }) => !`${message} ${cause}`.includes("hunter2"))
 })
 

@@ -89,6 +89,11 @@ test("an id is what the URL parser makes of it, for text and URL objects alike",
     assert.equal(new Mutex("rpm+pgsql://%2Frun%2Fpg/d{/a{").id, "a%7B")
 })
 
+test("dots in a path are resolved as the URL parser does", () => {
+    for (const path of [ "./a", "../a", "b/%2e%2E/a", "b/.%2e/%2E/a/", "a/b/..", "a/.", "...", "b//../../a", "a\\.." ])
+        assert.equal(new Mutex(`rpm+redis://h/${path}`).id, new URL(`rpm+redis://h/${path}`).pathname.split("/")[1], path)
+})
+
 /** The warnings of the process while `act` runs: their codes and messages. */
 async function warnings (act) {
     const warned = []

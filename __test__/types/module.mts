@@ -92,3 +92,7 @@ await locks.request("a", { mode: "read" }, () => {})
 // @ts-expect-error: the lock may be null
 await locks.request("a", { ifAvailable: true }, (held) => held.name)
 void [ itsName, perhaps, sum, word, closed, bothTokens, bothOrNone, names, requested, available, shared, client ]
+
+new Mutex("redis://localhost", { name: "order:42" })
+// @ts-expect-error a manager gets a name with each call
+new Mutex.LockManager("redis://localhost", { name: "order:42" })

@@ -19,14 +19,22 @@ declare namespace native {
 
     interface Failure { code: string, message: string, cause?: string }
     interface Opened { chunk: number, offset: number, handle: number }
-    interface Target { model: "spm" | "mpm" | "lpm" | "rpm", id: string, ttl?: number }
+    /** `id` is a placeholder if the URL is a manager's. The optional members are those of a server; `ttl` is in milliseconds. */
+    interface Target { model: "spm" | "mpm" | "lpm" | "rpm", id: string, ttl?: number, isPgsql?: boolean, usesTls?: boolean }
+    interface LockUrl { target: Target, url: string }
+    /** An id between `before` and `after` makes the URL of a lock. */
+    interface NamespaceUrl { target: Target, before: string, after: string }
+    /** What a URL may be expected to name, and the result for each. */
+    interface Roles { lock: LockUrl, namespace: NamespaceUrl, either: LockUrl | NamespaceUrl, "connection string": NamespaceUrl }
+    interface Warnings { warnings: Array<{ code: string, message: string }> }
 
     interface Portable {
         protocol (): number
         firstCopy (): string | undefined
         codes (): Record<string, Record<string, number>>
 
-        parseUrl (text: string): { target: Target, unknown: string[], ignored: string, error?: undefined } | { error: Failure }
+        parseUrl<Role extends keyof Roles> (text: string, role: Role, escapesCaret: boolean, variables: string): Roles[Role] & Warnings | { error: Failure }
+        urlVariables (text: string, role: keyof Roles): string[]
 
         isFirstThread (): boolean
         attach (listener: (kind: number, number: number, ...details: unknown[]) => void, thread: number, host: string): number

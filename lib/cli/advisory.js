@@ -17,8 +17,7 @@ function url ({ db }, name) {
     const connectionString = db || process.env.PG_CONNECTION_STRING || db
     if (connectionString === undefined)
         throw usage("no database: set PG_CONNECTION_STRING, or give --db (see --help)")
-    // Names are told to everybody.
-    if (/:\/\/[^/]*:[^/]*@/.test(name))
+    if (args.hasPassword(name))
         throw usage("the name of the lock is a URL with a password: write --db before it (see --help)")
     return require("../adapters/advisory-lock/index.js").mutexUrl(connectionString, name)
 }

@@ -83,4 +83,7 @@ function exitCode (text, option) {
     return Number(text)
 }
 
-module.exports = { parse, atDashes, atCommand, seconds, exitCode }
+/** Whether a URL with a password stands in the place of a lock's name. Names are told to everybody. */
+const hasPassword = (name) => /:\/\/[^/:]*:[^/]*@/.test(name)
+
+module.exports = { hasPassword, parse, atDashes, atCommand, seconds, exitCode }

@@ -5,7 +5,6 @@ const os = require("node:os")
 const { isatty } = require("node:tty")
 const util = require("node:util")
 const native = require("../addon/native.js")
-const settings = require("../settings.js")
 const inherited = require("./inherited.js")
 
 // The other side of src/binding/child.rs.
@@ -34,12 +33,11 @@ class Command {
     #continuing
     #halting
 
-    static async start ({ file, args, url, lock, grace }, failure) {
-        // When this process is killed, its lease goes on for half the time to live at least.
-        const { ttl = Infinity } = native.parseUrl(settings.url(url)).target
+    static async start ({ file, args, ttl = Infinity, lock, grace }, failure) {
         const bits = inherited.ignored.reduce((set, name) => set | 1 << NUMBERS[name], 0)
         // A pipeline's other programs stay in our group and need the terminal as well: then the command gets it when it asks for it.
         const pipe = native.commandStart([ file, ...args ].join("\0"), String(lock.token), isatty(0) && isatty(1), bits,
+            // When this process is killed, its lease goes on for half the time to live at least.
             Int32Array.from(inherited.descriptors()), Math.min(grace, ttl / 2))
         if (pipe < 0)
             throw failure(util.getSystemErrorName(pipe))

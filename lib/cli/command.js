@@ -20,7 +20,7 @@ const LONGEST = 2 ** 31 - 1
  *
  * @param {object} job
  * @param {string[]} job.command the program and its arguments; no shell is involved
- * @param {string} job.url of the lock
+ * @param {number} [job.ttl] of the lock, in milliseconds
  * @param {import("../../index.js").Lock} job.lock
  * @param {number} job.grace how long after SIGTERM processes that run without their lock get SIGKILL, in milliseconds
  * @param {boolean} job.close whether processes that the command has started may outlive it
@@ -29,14 +29,14 @@ const LONGEST = 2 ** 31 - 1
  * @returns {Promise<Exit>} how the command has ended; with `EXIT.LOST` if its lock was lost
  * @throws {Exit} if it cannot be started, or a signal came before it was
  */
-async function runCommand ({ command, url, lock, grace, close, signals, speaker }) {
+async function runCommand ({ command, ttl, lock, grace, close, signals, speaker }) {
     signals.expectCommand()
     // Only now it is known: until then, Ctrl-Z may have stopped this process for longer than the lock lasts.
     const { signal } = lock
     if (signal.aborted)
         throw signal.reason
     signals.ending.throwIfAborted()
-    const child = await start(command, { url, lock, grace })
+    const child = await start(command, { ttl, lock, grace })
     signals.forwardTo(child)
     let timer
     const kill = () => {

@@ -5,6 +5,7 @@ const { usage } = require("./exit.js")
 const help = require("./help.js")
 
 const OPTIONS = {
+    name: { type: "string" },
     shared: { type: "boolean", short: "s" },
     exclusive: { type: "boolean", short: "x" },
     nonblock: { type: "boolean", short: "n" },
@@ -43,7 +44,7 @@ function job (values, positionals, command) {
     if (values.nonblock && values.timeout !== undefined)
         throw usage("give --nonblock or --timeout, not both")
     return {
-        url: url(positionals),
+        ...lockOf(values, positionals),
         command,
         shared: values.shared ?? false,
         nonblock: values.nonblock,
@@ -55,14 +56,19 @@ function job (values, positionals, command) {
     }
 }
 
-/** The lock's URL: the one argument, or the environment's. */
-function url (positionals) {
+/** The lock's URL: the one argument, or the environment's; and its name, if that is given apart. */
+function lockOf ({ name }, positionals) {
+    // As of a shell variable that is not set: all such jobs would share one lock.
+    if (name === "")
+        throw usage("--name is empty (see --help)")
+    if (name !== undefined && args.hasPassword(name))
+        throw usage("--name is a URL with a password: write the name of the lock between the two (see --help)")
     if (positionals.length > 1)
         throw usage("more than one argument before the command: expected the lock's URL alone (see --help)")
     const text = positionals[0] ?? process.env.IPC_MUTEX_URL
     if (!text)
         throw usage("no lock: give its URL, or set IPC_MUTEX_URL (see --help)")
-    return text
+    return { url: text, name }
 }
 
-module.exports = { exec, url }
+module.exports = { exec, lockOf }

@@ -13,17 +13,19 @@ Usage: ipc-mutex exec [options] <url> -- <command> [args...]
   -h, --help      this text; after exec or status, the help of that command
   -v, --version   the version
 
-<url> names the lock, for example lpm:nightly-report on this machine, or on a
-server rpm+redis://db.example/nightly-report or
-rpm+pgsql://user:password@db.example/app/nightly-report. You can set it as the
-environment variable IPC_MUTEX_URL instead, which keeps a password out of the
-list of processes.
+With --name <name>, <url> says where the lock is: lpm: for this machine,
+redis://cache.example or postgres://user:password@db.example/app for a server.
+Without, <url> names the lock too: lpm:report, rpm+redis://cache.example/report.
+You can set it as the environment variable IPC_MUTEX_URL instead, which keeps a
+password out of the list of processes.
 `
 
 const EXEC = `Runs a command while it holds a lock: one at a time, on all machines.
 
 Usage: ipc-mutex exec [options] <url> -- <command> [args...]
 
+      --name <name>     the name of the lock, any text. <url> then names no
+                        lock: lpm:, redis://..., postgres://...
   -x, --exclusive       take the exclusive lock (default)
   -s, --shared          take a shared lock
   -n, --nonblock        do not wait: if the lock is held, exit with 1
@@ -52,16 +54,17 @@ Exit code: that of the command, 128 + n if signal n ended it, or
 
 Examples:
   ipc-mutex exec lpm:backup -- ./backup.sh --full
-  ipc-mutex exec rpm+redis://db.example/backup -- ./backup.sh --full
-  IPC_MUTEX_URL=... ipc-mutex exec -n -E 0 -- node nightly-report.js
+  ipc-mutex exec --name db_backup redis://db.example -- ./backup.sh --full
+  IPC_MUTEX_URL=... ipc-mutex exec -n -E 0 --name report -- node nightly-report.js
   ipc-mutex exec -s -w 60 rpm+etcd://db.example/config -- make check
 `
 
-const STATUS = `Shows who holds a lock and who waits for it. With lpm: as the URL, shows all
-locks of this user on this machine.
+const STATUS = `Shows who holds a lock and who waits for it. With a URL that names no lock, such
+as lpm: or redis://db.example, shows all locks there. PostgreSQL needs --name.
 
 Usage: ipc-mutex status [options] <url>
 
+      --name <n>  the name of the lock, as for exec
       --json      one line of JSON: { "id", "held": [...], "pending": [...] }
       --watch     keep running. On a terminal, update every second; otherwise,
                   print again whenever something changes

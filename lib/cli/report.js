@@ -1,7 +1,7 @@
 "use strict"
 
 const { ago } = require("./words.js")
-const { oneLine } = require("./say.js")
+const { escaped, oneLine } = require("./say.js")
 
 /**
  * Holders and waiters of a lock as one line of JSON, tokens as texts of digits and times in ISO 8601. What is not known is
@@ -11,7 +11,7 @@ const { oneLine } = require("./say.js")
  */
 function json (id, { held, pending }) {
     const plain = (key, value) => typeof value === "bigint" ? String(value) : value
-    return `${JSON.stringify({ id, held, pending }, plain)}\n`
+    return `${escaped(JSON.stringify({ id, held, pending }, plain))}\n`
 }
 
 const COLUMNS = [
@@ -27,7 +27,7 @@ const COLUMNS = [
 
 /** The same for people; columns of which nothing is known are left out. */
 function table (id, { held, pending }) {
-    const title = `lock "${oneLine(id)}" is ${held.length === 0 ? "free" : "held"}${pending.length === 0 ? "" : `, ${pending.length} waiting`}\n`
+    const title = `lock "${escaped(id)}" is ${held.length === 0 ? "free" : "held"}${pending.length === 0 ? "" : `, ${pending.length} waiting`}\n`
     const people = [
         ...held.map((info) => ({ role: "holder", ...info })),
         ...pending.map((info, index) => ({ role: `waiter ${index + 1}`, ...info }))

@@ -2,6 +2,7 @@
 
 const path = require("node:path")
 const Mutex = require("../../index.js")
+const { inspectUrl } = require("../url.js")
 const { EXIT, Exit, usage } = require("./exit.js")
 const { Signals } = require("./signals.js")
 const { runCommand } = require("./command.js")
@@ -14,9 +15,12 @@ const GRACE = 10_000
 /** How long a server may still take after a signal, in milliseconds until it is left to free the lock itself. */
 const LAST = 1000
 
+const LONGEST_FILE_NAME = 255
+
 /**
  * @typedef {object} Job
  * @property {string} url of the mutex
+ * @property {string} [name] of the lock, if the URL is a manager's
  * @property {string[]} command the program and its arguments
  * @property {boolean} [shared]
  * @property {boolean} [nonblock] whether a lock that is taken is a conflict at once
@@ -34,19 +38,19 @@ const LAST = 1000
  * @returns {Promise<Exit>}
  */
 async function runLocked (job, speaker) {
-    const { url, command, shared = false, grace = GRACE, close = false } = job
+    const { command, shared = false, grace = GRACE, close = false } = job
     const note = job.verbose ? (text) => speaker.say(text) : () => {}
     const signals = new Signals()
-    const mutex = open(url, command[0])
+    const { mutex, ttl } = open(job)
     await signals.orEnd(mutex.open())
     const begun = performance.now()
     const lock = await take(mutex, job, signals, speaker)
     if (lock === null)
         return conflict(mutex, job, signals, speaker)
-    note(`got the ${shared ? "shared" : "exclusive"} lock "${mutex.id}" after ${span(performance.now() - begun)}, token ${lock.token}`)
+    note(`got the ${shared ? "shared" : "exclusive"} lock "${lock.name}" after ${span(performance.now() - begun)}, token ${lock.token}`)
     let end
     try {
-        end = await runCommand({ command, url, lock, grace, close, signals, speaker })
+        end = await runCommand({ command, ttl, lock, grace, close, signals, speaker })
         note(`the command ended with exit code ${end.code}`)
     }
     finally {
@@ -57,17 +61,18 @@ async function runLocked (job, speaker) {
 }
 
 /** A command in another process can only be kept apart by a lock that reaches there. */
-function open (url, file) {
+function open ({ url, name, command: [ file ] }) {
     // Elsewhere, this program would not hear of the command's end, and leave at once with 0.
     if (process.versions.bun ?? process.versions.deno)
         throw usage("running a command needs Node.js; with Bun or Deno, use withLock() in a program")
-    if (/^[sm]pm:/.test(url))
-        throw usage(`${url.slice(0, 4)} locks do not reach other processes: use lpm: or rpm+<server>: instead`)
-    return new Mutex(url, { label: path.basename(nameOf(file)) })
+    const { model, ttl } = inspectUrl(url, name === undefined ? "lock" : "namespace").target
+    if (model === "spm" || model === "mpm")
+        throw usage(`${model}: locks do not reach other processes: use lpm: or rpm+<server>: instead`)
+    return { mutex: new Mutex(url, { name, label: path.basename(nameOf(file)).slice(0, LONGEST_FILE_NAME) }), ttl }
 }
 
 /** @returns {Promise<object | null>} null: it is taken, and was not to be waited for any longer */
-async function take (mutex, { shared, nonblock, timeout, verbose }, signals, speaker) {
+async function take (mutex, { name, shared, nonblock, timeout, verbose }, signals, speaker) {
     const takeNow = async () => {
         // A grant that is under way when a signal comes is to be given back.
         const lock = await signals.orEnd(mutex.tryLock({ shared }), LAST)
@@ -77,7 +82,7 @@ async function take (mutex, { shared, nonblock, timeout, verbose }, signals, spe
     }
     if (nonblock || timeout === 0)
         return takeNow()
-    const done = showWait(mutex, speaker, { verbose })
+    const done = showWait(mutex, speaker, { name, verbose })
     let deadline
     const left = () => timeout && Math.max(0, Math.ceil((deadline ??= performance.now() + timeout) - performance.now()))
     try {
@@ -96,7 +101,7 @@ async function take (mutex, { shared, nonblock, timeout, verbose }, signals, spe
 }
 
 /** Whoever chose 0 as the exit code takes a conflict for success: cron then has nothing to report. */
-async function conflict (mutex, { conflict: code = EXIT.CONFLICT, timeout = 0, verbose }, signals, speaker) {
+async function conflict (mutex, { name = mutex.id, conflict: code = EXIT.CONFLICT, timeout = 0, verbose }, signals, speaker) {
     // The server may have fallen silent during the wait. Then this is no conflict, and a job that nobody ran is no success.
     const who = await signals.orEnd(mutex.query()).then(inTheWay, (error) => {
         if (error instanceof Exit || (timeout > 0 && error.code === "ERR_CONNECT"))
@@ -105,7 +110,7 @@ async function conflict (mutex, { conflict: code = EXIT.CONFLICT, timeout = 0, v
     })
     if (code !== EXIT.OK || verbose) {
         const wait = timeout > 0 ? `; gave up after ${timeout / 1000} s` : ""
-        speaker.say(`lock "${mutex.id}" is ${who === inTheWay({ held: [] }) ? "taken" : who}${wait}`)
+        speaker.say(`lock "${name}" is ${who === inTheWay({ held: [] }) ? "taken" : who}${wait}`)
     }
     await signals.orEnd(mutex.close(), LAST).catch(() => {})
     return new Exit(code)

@@ -4,8 +4,14 @@ const fs = require("node:fs")
 const { Writable } = require("node:stream")
 const tty = require("node:tty")
 
-/** Text from elsewhere in one line, without what could steer a terminal. */
-const oneLine = (text) => text.replace(/\s*[\r\n]+\s*/g, " ").replace(/\p{Cc}/gu, "?").trim()
+/** What could steer a terminal, break a line or change the direction of the text. */
+const CONTROLS = /[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu
+
+/** Text from elsewhere in one line, without such characters. */
+const oneLine = (text) => text.replace(/\s+/g, (space) => /[\r\n]/.test(space) ? " " : space).replace(CONTROLS, "?").trim()
+
+/** Text with such characters written as in JSON, so that names which differ in them look different. */
+const escaped = (text) => text.replace(CONTROLS, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`)
 
 /** Whether the terminal is another job's: a line that changes would go over what is typed there, or stop this process (`stty tostop`). */
 function isInBackground () {
@@ -121,4 +127,4 @@ class Speaker {
     }
 }
 
-module.exports = { Speaker, oneLine }
+module.exports = { Speaker, escaped, oneLine }

@@ -4,7 +4,7 @@ const { setTimeout: sleep } = require("node:timers/promises")
 const args = require("./arguments.js")
 const { EXIT, Exit, unwritten, usage, verdict } = require("./exit.js")
 const { Signals } = require("./signals.js")
-const { url } = require("./exec.js")
+const { lockOf } = require("./exec.js")
 const { json, table } = require("./report.js")
 const help = require("./help.js")
 
@@ -12,31 +12,36 @@ const help = require("./help.js")
 const PERIOD = 1000
 const CLEAR_SCREEN = "\x1b[H\x1b[2J"
 
-/** `ipc-mutex status <url> [--json] [--watch]` */
+/** `ipc-mutex status <url> [--name <name>] [--json] [--watch]` */
 const status = {
     name: "ipc-mutex",
     help: help.STATUS,
     read (given, speaker) {
         const { before, command } = args.atDashes(given)
-        const { values, positionals } = args.parse(before, { json: { type: "boolean" }, watch: { type: "boolean" } })
+        const { values, positionals } = args.parse(before, { name: { type: "string" }, json: { type: "boolean" }, watch: { type: "boolean" } })
         return {
             values,
             run: async () => {
                 if (command !== undefined)
                     throw usage("status runs no command (see --help)")
-                return show(url(positionals), values, speaker)
+                return show(lockOf(values, positionals), values, speaker)
             }
         }
     }
 }
 
-async function show (text, { json: asJson = false, watch = false }, speaker) {
+async function show ({ url, name }, { json: asJson = false, watch = false }, speaker) {
     const Mutex = require("../../index.js")
-    if (/^[sm]pm:/.test(text))
-        throw usage(`${text.slice(0, 4)} locks are only visible to their own processes: use lpm: or rpm+<server>: instead`)
-    const isOne = !/^lpm:(\?|$)/.test(text)
-    const seen = isOne ? new Mutex(text) : new Mutex.LockManager(text)
-    const look = async () => isOne ? [ [ seen.id, await seen.query() ] ] : byName(await seen.query())
+    const meaning = require("../url.js").inspectUrl(url, name === undefined ? "either" : "namespace")
+    const { model, isPgsql } = meaning.target
+    if (model === "spm" || model === "mpm")
+        throw usage(`${model}: locks are only visible to their own processes: use lpm: or rpm+<server>: instead`)
+    const isOne = name !== undefined || "url" in meaning
+    // An empty list would say that no lock is held.
+    if (isPgsql && !isOne)
+        throw usage("PostgreSQL stores no names of locks, so they cannot be listed: give --name")
+    const seen = isOne ? new Mutex(url, { name }) : new Mutex.LockManager(url)
+    const look = async () => isOne ? [ [ name ?? seen.id, await seen.query() ] ] : byName(await seen.query())
     const render = (locks, as = asJson ? json : table) => locks.map((lock) => as(...lock)).join("") || (asJson ? "" : "no lock is held\n")
     const signals = new Signals()
     const write = writer()

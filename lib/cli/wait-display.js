@@ -18,7 +18,7 @@ const LOG = Object.freeze({ first: 5000, again: 600_000 })
  * @param {{ verbose?: boolean, first?: number, again?: number }} [options]
  * @returns {() => void} stops it and takes the words away
  */
-function showWait (mutex, speaker, { verbose = false, first = verbose ? PATIENCE : LOG.first, again = LOG.again } = {}) {
+function showWait (mutex, speaker, { name = mutex.id, verbose = false, first = verbose ? PATIENCE : LOG.first, again = LOG.again } = {}) {
     const begun = performance.now()
     let timer
     const show = async () => {
@@ -27,7 +27,7 @@ function showWait (mutex, speaker, { verbose = false, first = verbose ? PATIENCE
         const who = seen === undefined ? "its server does not answer" : inTheWay(seen)
         if (timer === undefined)
             return
-        const text = `waiting ${span(performance.now() - begun)} for lock "${mutex.id}", ${who}`
+        const text = `waiting ${span(performance.now() - begun)} for lock "${name}", ${who}`
         if (speaker.isTerminal)
             speaker.status(text)
         else

@@ -19,7 +19,7 @@ function inOrder (names, place) {
     })
     if (ids.length === 0)
         throw wrongValue("an array of names must not be empty")
-    const keys = place.isPgsql ? native.remoteOrderKeys(place.urlOf(ids[0]), ids.join(" ")) : ids
+    const keys = place.isPgsql ? native.remoteOrderKeys(place.lockOf(names[0]).url, ids.join(" ")) : ids
     const locks = new Map()
     for (const [ at, name ] of unique.entries()) {
         const key = keys[at]

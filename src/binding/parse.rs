@@ -1,32 +1,73 @@
-//! URLs, as JavaScript's constructor needs them.
+//! URLs, as `lib/url.js` needs them.
 
 use super::raw::{Function, Js, Value, entry};
-use crate::url::{self, Parsed, Target};
+use crate::options::Tls;
+use crate::url::{self, Caret, Resolved, Role, Scheme, Target, Url, Variables};
 
-pub const FUNCTIONS: &[Function] = &[("parseUrl", parse_url)];
+pub const FUNCTIONS: &[Function] = &[("parseUrl", parse_url), ("urlVariables", url_variables)];
 
 entry! {
-    /// `parseUrl(text)`: `{ target: { model, id, ttl }, unknown: [names], ignored: path }` or `{ error: { code, message, cause } }`.
-    /// `ttl` is the time to live of a hold in milliseconds, undefined where holds have none.
-    parse_url(1) |js, args| {
+    /// `parseUrl(text, role, escapesCaret, variables)`: `{ target, url, warnings }` for a lock, `{ target, before, after, warnings }` for a
+    /// namespace, or `{ error }`.
+    parse_url(4) |js, args| {
         let text = js.string(args[0]).unwrap_or_default();
-        match url::parse(&text) {
-            Ok(parsed) => described(js, &parsed),
+        let caret = if js.bool(args[2]) { Caret::Escaped } else { Caret::Kept };
+        let variables = js.string(args[3]).unwrap_or_default();
+        match url::resolve(&text, role(js, args[1]), caret, Variables(&variables)) {
+            Ok(resolved) => described(js, &resolved),
             Err(error) => js.object(&[("error", js.error(&error))]),
         }
     }
 }
 
-fn described(js: Js, parsed: &Parsed) -> Value {
-    let (model, id, ttl) = match &parsed.target {
-        Target::Spm { id } => ("spm", id.as_str(), None),
-        Target::Mpm { id } => ("mpm", id.as_str(), None),
-        Target::Lpm { id, .. } => ("lpm", id.as_str(), None),
-        Target::Remote(remote) => ("rpm", url::shown(&remote.id), Some(remote.server.options.ttl)),
-    };
-    let ttl = ttl.map_or_else(|| js.undefined(), |ttl| js.number(ttl.as_secs_f64() * 1000.0));
-    let target = js.object(&[("model", js.text(model)), ("id", js.text(id)), ("ttl", ttl)]);
-    let unknown = js.array(parsed.unknown_parameters.iter().map(|name| js.text(name)));
-    let ignored = js.text(&parsed.ignored_path);
-    js.object(&[("target", target), ("unknown", unknown), ("ignored", ignored)])
+entry! {
+    /// `urlVariables(text, role)`: the names of the environment variables that `parseUrl` needs.
+    url_variables(2) |js, args| {
+        let text = js.string(args[0]).unwrap_or_default();
+        js.array(url::variables_for(&text, role(js, args[1])).into_iter().map(|name| js.text(name)))
+    }
+}
+
+fn role(js: Js, name: Value) -> Role {
+    match js.string(name).as_deref() {
+        Some("namespace") => Role::Namespace,
+        Some("either") => Role::Either,
+        Some("connection string") => Role::ConnectionString,
+        _ => Role::Lock,
+    }
+}
+
+fn described(js: Js, resolved: &Resolved) -> Value {
+    let warnings = resolved
+        .warnings
+        .iter()
+        .map(|warning| js.object(&[("code", js.text(warning.code)), ("message", js.text(&warning.message))]));
+    let result = js.object(&[
+        ("target", target(js, &resolved.target)),
+        ("warnings", js.array(warnings)),
+    ]);
+    match &resolved.url {
+        Url::Lock(url) => js.set(result, "url", js.text(url)),
+        Url::Namespace { before, after } => {
+            js.set(result, "before", js.text(before));
+            js.set(result, "after", js.text(after));
+        }
+    }
+    result
+}
+
+fn target(js: Js, target: &Target) -> Value {
+    let local = |model, id| js.object(&[("model", js.text(model)), ("id", js.text(id))]);
+    match target {
+        Target::Spm { id } => local("spm", id),
+        Target::Mpm { id } => local("mpm", id),
+        Target::Lpm { id, .. } => local("lpm", id),
+        Target::Remote(url::Remote { server, id }) => js.object(&[
+            ("model", js.text("rpm")),
+            ("id", js.text(url::shown(id))),
+            ("ttl", js.number(server.options.ttl.as_secs_f64() * 1000.0)),
+            ("isPgsql", js.flag(server.scheme == Scheme::Pgsql)),
+            ("usesTls", js.flag(server.options.tls != Tls::Off)),
+        ]),
+    }
 }

@@ -123,7 +123,7 @@ fn is_name(host: &str) -> bool {
     !host.is_empty() && host.len() <= 253 && host.bytes().all(ordinary)
 }
 
-fn number(port: &str) -> Option<u16> {
+pub(super) fn number(port: &str) -> Option<u16> {
     let digits = port.bytes().all(|byte| byte.is_ascii_digit());
     port.parse().ok().filter(|&port: &u16| digits && port > 0)
 }

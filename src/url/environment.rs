@@ -5,16 +5,26 @@ use crate::options::Tls;
 use crate::secret::Secret;
 use std::mem::take;
 
+/// Environment variables as `NAME=value`, separated by NUL. They come from `process.env`, which is not the environment of the process in a worker
+/// thread or under Bun.
+#[derive(Clone, Copy)]
+pub struct Variables<'a>(pub &'a str);
+
+impl Variables<'_> {
+    /// An empty variable counts as not set.
+    pub(super) fn get(self, name: &str) -> Option<String> {
+        let mut values = self
+            .0
+            .split('\0')
+            .filter_map(|each| each.strip_prefix(name)?.strip_prefix('='));
+        values.find(|value| !value.is_empty()).map(str::to_owned)
+    }
+}
+
 impl Server {
-    /// Fills in what the URL has left open, as node-postgres does. `variables` are `NAME=value`, separated by NUL. They come from `process.env`,
-    /// which is not the environment of the process in a worker thread or under Bun.
+    /// Fills in what the URL has left open from [`Variables`], as node-postgres does.
     pub fn complete(&mut self, variables: &str) {
-        let variable = |name: &str| {
-            let mut values = variables
-                .split('\0')
-                .filter_map(|each| each.strip_prefix(name)?.strip_prefix('='));
-            values.find(|value| !value.is_empty()).map(str::to_owned)
-        };
+        let variable = |name: &str| Variables(variables).get(name);
         let Self {
             credentials, options, ..
         } = self;

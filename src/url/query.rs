@@ -27,11 +27,7 @@ pub(super) fn read(scheme: Scheme, query: &str) -> Result<Query> {
     for part in query.split('&').filter(|part| !part.is_empty()) {
         let (name, raw) = named(part);
         let name = name.as_str();
-        if is_hidden_in(raw) {
-            return Err(invalid(
-                "separate the parameters in URL by \"&\", not by \"?\" or \";\"",
-            ));
-        }
+        check_separators(raw)?;
         if !is_known(scheme, name) {
             foreign.push((name.to_owned(), raw));
             continue;
@@ -153,17 +149,27 @@ pub(super) fn unknown_parts(scheme: Scheme, query: &str) -> impl Iterator<Item =
 }
 
 /// The name of a parameter, in whatever way it is written, and its raw value. A URL in several lines has spaces before its names.
-fn named(part: &str) -> (String, &str) {
+pub(super) fn named(part: &str) -> (String, &str) {
     let (name, raw) = part.split_once('=').unwrap_or((part, ""));
     let name = name.replace('+', " ");
     (percent_decode_str(&name).decode_utf8_lossy().trim().to_owned(), raw)
 }
 
 /// A name in messages. One of other characters may be the rest of a password that was not percent-encoded.
-fn shown(name: &str) -> String {
+pub(super) fn shown(name: &str) -> String {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte);
     let text = if name.bytes().all(plain) { name } else { "***" };
     shorten(text)
+}
+
+/// Refuses a value that has swallowed a parameter about TLS or a password.
+pub(super) fn check_separators(raw: &str) -> Result<()> {
+    if is_hidden_in(raw) {
+        return Err(invalid(
+            "separate the parameters in URL by \"&\", not by \"?\" or \";\"",
+        ));
+    }
+    Ok(())
 }
 
 /// Whether parameters about TLS or passwords stand in a path or a value, where they would be ignored: `foo&tls=true`.
@@ -184,7 +190,7 @@ pub(super) fn is_hidden_in(text: &str) -> bool {
             })
 }
 
-fn is_known(scheme: Scheme, name: &str) -> bool {
+pub(super) fn is_known(scheme: Scheme, name: &str) -> bool {
     match name {
         "tls" | "ca" | "crt" | "key" | "ttl" | "connect_timeout" | "max_hold" => true,
         "lockdelay" | "readwait" => scheme == Scheme::Consul,
@@ -232,7 +238,7 @@ pub(super) fn folder(query: &str) -> Result<Folder> {
 }
 
 /// As in every query, `+` stands for a space; a plus sign is written `%2B`.
-fn value(name: &str, raw: &str) -> Result<String> {
+pub(super) fn value(name: &str, raw: &str) -> Result<String> {
     let spaced = raw.replace('+', " ");
     match percent_decode_str(&spaced).decode_utf8() {
         Ok(value) if !value.contains('\0') => Ok(value.into_owned()),
@@ -242,7 +248,7 @@ fn value(name: &str, raw: &str) -> Result<String> {
     }
 }
 
-fn tls_mode(scheme: Scheme, value: &str) -> Result<Tls> {
+pub(super) fn tls_mode(scheme: Scheme, value: &str) -> Result<Tls> {
     match (value, scheme) {
         ("true", _) => Ok(Tls::Verify),
         ("false", _) => Ok(Tls::Off),
@@ -256,6 +262,17 @@ fn tls_mode(scheme: Scheme, value: &str) -> Result<Tls> {
         _ => Err(invalid(
             "invalid parameter tls in URL: expected true, false or insecure (encrypted, but nothing verified)",
         )),
+    }
+}
+
+/// The reverse of [`tls_mode`].
+pub(super) fn tls_name(tls: Tls) -> &'static str {
+    match tls {
+        Tls::Verify => "true",
+        Tls::Off => "false",
+        Tls::Insecure => "insecure",
+        Tls::Chain => "verify-ca",
+        Tls::Prefer => "prefer",
     }
 }
 

@@ -5,18 +5,16 @@ const { encodeRequest } = require("../../addon/codes.js")
 const port = require("../../addon/port.js")
 const credentials = require("./credentials.js")
 const { MutexError } = require("../../errors.js")
+const { variables } = require("../../url.js")
 const lanes = require("./lane.js")
 const { Place, Sequence } = require("./sequence.js")
 const snapshot = require("../../addon/snapshot.js")
 
 const VARIABLES = [ "PGUSER", "PGPASSWORD", "PGSSLMODE", "PGSSLROOTCERT", "PGSSLCERT", "PGSSLKEY" ]
 
-/** As src/url/environment.rs takes them. */
-const variablesFor = (url) => url.startsWith("rpm+pgsql:") ? VARIABLES.map((name) => `${name}=${process.env[name] ?? ""}`).join("\0") : ""
-
 /** Small container images have no CA certificates; programs there rely on those of Node.js. */
-function completeRoots (url) {
-    if ((/[?&](tls|crt)=/i.test(url) || process.env.PGSSLMODE) && native.remoteRoots(undefined))
+function completeRoots ({ usesTls }) {
+    if ((usesTls || process.env.PGSSLMODE) && native.remoteRoots(undefined))
         native.remoteRoots(require("node:tls").rootCertificates.join("\n"))
 }
 
@@ -53,12 +51,13 @@ class RpmModel {
     }
 
     async open () {
-        completeRoots(this.session.url)
+        const { url, target } = this.session
+        completeRoots(target)
         port.enter()
         this.number = credentials.enter(this.provide)
         try {
             await port.call((number) => {
-                this.mutex = native.remoteOpen(port.attach(), number, this.session.url, this.label, this.number, variablesFor(this.session.url))
+                this.mutex = native.remoteOpen(port.attach(), number, url, this.label, this.number, target.isPgsql ? variables(VARIABLES) : "")
                 port.mutexes.set(this.mutex, this)
             })
         }

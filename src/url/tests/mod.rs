@@ -1,8 +1,16 @@
 mod authority;
 mod query;
+mod resolve;
 
 use super::*;
 use crate::fuzz::fuzz;
+use crate::options::{Credentials, RemoteOptions};
+
+/// With the checks that a user's URL passes first.
+fn parse(text: &str) -> Result<Parsed> {
+    typed::check(text)?;
+    super::parse(text)
+}
 
 fn remote_of(text: &str) -> Remote {
     match parse(text).unwrap_or_else(|error| panic!("{text}: {error}")).target {
@@ -252,10 +260,10 @@ fn a_password_in_the_path_is_no_lock_and_is_not_quoted() {
 #[test]
 fn a_url_of_another_library_is_told_what_it_would_be_here() {
     for (text, meant) in [
-        ("redis://h/x", "rpm+redis://"),
+        ("RPM+redis://h/x", "rpm+redis://"),
         ("rpm+rediss://h/x", "rpm+redis:// with tls=true"),
         ("rpm+valkey://h/x", "rpm+redis://"),
-        ("postgres://u:hunter2@h/x", "rpm+pgsql://"),
+        ("pgsql://u:hunter2@h/x", "rpm+pgsql://"),
         ("rpm+PostgreSQL://h/x", "rpm+pgsql://"),
         ("etcd://h/x", "rpm+etcd://"),
     ] {
@@ -310,8 +318,15 @@ fn whatever_stands_in_a_url_it_is_read_or_refused() {
     fuzz(include_str!("../../../tests/corpus/url.txt"), 3000, |text| {
         let text = String::from_utf8_lossy(text);
         let _ = mask(&text);
-        if let Err(error) = parse(&text) {
-            assert_eq!(error.kind, Kind::InvalidUrl);
+        let standard = text.replace("rpm+pgsql", "postgres").replace("rpm+", "");
+        for (text, role) in [
+            (&*text, Role::Either),
+            (&standard, Role::Namespace),
+            (&standard, Role::ConnectionString),
+        ] {
+            if let Err(error) = resolve(text, role, Caret::Kept, Variables("PGUSER=me")) {
+                assert_eq!(error.kind, Kind::InvalidUrl);
+            }
         }
     });
 }

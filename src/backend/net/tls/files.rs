@@ -1,6 +1,6 @@
 //! The files of TLS. They may lie on a network file system that hangs, so they are never read on the runtime's thread, which keeps the leases.
 
-use super::{Loaded, load, system};
+use super::{Loaded, load, provider, system};
 use crate::error::{Error, Kind, Result};
 use crate::options::{RemoteOptions, Tls};
 use parking_lot::Mutex;
@@ -58,10 +58,23 @@ pub fn identity(crt: &Path, key: Option<&Path>) -> Result<(Vec<CertificateDer<'s
     let pem = read("crt", crt)?;
     let chain = certificates(&pem, "crt", crt)?;
     let pem = key.map_or(Ok(pem), |key| read("key", key))?;
-    // The parser's own message may quote a line of the key.
-    let key = PrivateKeyDer::from_pem_slice(&pem)
-        .map_err(|_| unusable("key", key.unwrap_or(crt), "contains no private key in PEM format"))?;
+    let key = private_key(&pem).map_err(|why| unusable("key", key.unwrap_or(crt), why))?;
     Ok((chain, key))
+}
+
+/// The error says what is wrong with the file. The parser's own message may quote a line of the key.
+fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, &'static str> {
+    let key = PrivateKeyDer::from_pem_slice(pem).ok();
+    let is_usable = |key: &PrivateKeyDer| provider().key_provider.load_private_key(key.clone_key()).is_ok();
+    match key {
+        Some(key) if is_usable(&key) => Ok(key),
+        // The word stands in the label of PKCS #8, and in a header of the older formats.
+        _ if String::from_utf8_lossy(pem).contains("ENCRYPTED") => {
+            Err("is encrypted: decrypt it with `openssl pkey -in <file> -out <new file>`")
+        }
+        Some(_) => Err("has an unsupported key: use the curve P-256 or P-384, Ed25519, or RSA of 2048 to 4096 bits"),
+        None => Err("contains no private key in PEM format"),
+    }
 }
 
 pub fn roots(options: &RemoteOptions) -> Result<RootCertStore> {

@@ -1,0 +1,36 @@
+// @ts-check
+"use strict"
+
+/* How large the input of a call may be. Each check takes constant time, and comes before any other work. docs/url.md states the limits. */
+
+const { MutexError } = require("./errors.js")
+
+/** Bytes of a lock's URL with the percent-encoded name in it, as in src/url.rs. */
+const MAX_URL = 4096
+/** Bytes of a label. Servers store one with every request. */
+const MAX_LABEL = 4096
+/** Names in one call. */
+const MAX_NAMES = 100_000
+
+/** @param {string} message */
+const outOfRange = (message) => Object.assign(new RangeError(message), { code: "ERR_OUT_OF_RANGE" })
+
+/** @param {string} text a name, or the URL that contains it */
+function checkName (text) {
+    if (text.length > MAX_URL)
+        throw new MutexError("ERR_INVALID_URL", `name too long: percent-encoded, and together with the URL, it may have ${MAX_URL} bytes`)
+}
+
+/** @param {unknown[]} names */
+function checkCount (names) {
+    if (names.length > MAX_NAMES)
+        throw outOfRange(`one call takes at most ${MAX_NAMES} names, not ${names.length}`)
+}
+
+/** @param {string} label */
+function checkLabel (label) {
+    if (label.length > MAX_LABEL || Buffer.byteLength(label) > MAX_LABEL)
+        throw outOfRange(`"options.label" is too long: it may have ${MAX_LABEL} bytes`)
+}
+
+module.exports = { checkName, checkCount, checkLabel, outOfRange }

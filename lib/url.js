@@ -1,0 +1,65 @@
+// @ts-check
+"use strict"
+
+/* What a URL means. The grammar is in src/url; this file passes text there, and throws and warns. */
+
+const native = require("./addon/native.js")
+const { MutexError } = require("./errors.js")
+
+/** @typedef {import("./addon/native.js").Roles} Roles */
+/** @typedef {import("./addon/native.js").Warnings} Warnings */
+
+/** An id is what this runtime's `URL` makes of a path, as in 1.x, and runtimes differ in this one character. */
+const ESCAPES_CARET = new URL("rpm://h/^").pathname !== "/^"
+
+/**
+ * @param {any} url text, or a `URL` of any realm
+ * @returns {string}
+ */
+function textOf (url) {
+    if (typeof url === "string")
+        return url
+    if (typeof url?.href === "string" && typeof url.protocol === "string")
+        return url.href
+    throw new MutexError("ERR_INVALID_URL", `a mutex URL must be a string or a URL, not ${url === null ? "null" : typeof url}`,
+        url === undefined ? "if it comes from an environment variable, that variable is not set" : undefined)
+}
+
+/**
+ * Environment variables as the addon takes them.
+ * @param {string[]} names
+ */
+const variables = (names) => names.map((name) => `${name}=${process.env[name] ?? ""}`).join("\0")
+
+/**
+ * Reads a URL, and emits no warning.
+ * @template {keyof Roles} Role
+ * @param {unknown} url
+ * @param {Role} role what it is expected to name
+ * @returns {Roles[Role] & Warnings}
+ * @throws {MutexError} ERR_INVALID_URL
+ */
+function inspectUrl (url, role) {
+    const text = textOf(url)
+    const result = native.parseUrl(text, role, ESCAPES_CARET, variables(native.urlVariables(text, role)))
+    if ("error" in result)
+        throw new MutexError(result.error.code, result.error.message, result.error.cause)
+    return result
+}
+
+/**
+ * Reads a URL, and warns of what is probably not meant in it.
+ * @template {keyof Roles} Role
+ * @param {unknown} url
+ * @param {Role} role what it is expected to name
+ * @returns {Roles[Role]}
+ * @throws {MutexError} ERR_INVALID_URL
+ */
+function readUrl (url, role) {
+    const result = inspectUrl(url, role)
+    for (const { code, message } of result.warnings)
+        process.emitWarning(message, { type: "MutexWarning", code })
+    return result
+}
+
+module.exports = { inspectUrl, readUrl, variables }

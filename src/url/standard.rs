@@ -1,0 +1,53 @@
+//! The URLs of other clients. Each is translated to its `rpm+` form, so the two name the same locks.
+
+mod connection_string;
+pub(super) mod postgres;
+pub(super) mod redis;
+
+use super::Scheme;
+use super::warning::Warning;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+
+/// A manager's `rpm+` URL, and what was left out of it.
+pub struct Translation {
+    pub url: String,
+    pub warnings: Vec<Warning>,
+}
+
+/// For whom a PostgreSQL URL is read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Dialect {
+    /// As in node-postgres, `+` in a value is a space, and `#` begins a fragment.
+    Manager,
+    /// As in libpq, `+` and `#` stand for themselves.
+    AdvisoryLock,
+}
+
+/// The server of a standard URL.
+pub(super) fn scheme(text: &str) -> Option<Scheme> {
+    match text.split_once("://")?.0.to_ascii_lowercase().as_str() {
+        "redis" | "rediss" | "valkey" | "valkeys" => Some(Scheme::Redis),
+        "postgres" | "postgresql" | "pg" => Some(Scheme::Pgsql),
+        _ => None,
+    }
+}
+
+/// The same as `encodeURIComponent()`.
+fn encode(text: &str) -> String {
+    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+    const ESCAPED: &AsciiSet = &RESERVED
+        .remove(b'!')
+        .remove(b'*')
+        .remove(b'\'')
+        .remove(b'(')
+        .remove(b')');
+    utf8_percent_encode(text, ESCAPED).to_string()
+}
+
+/// Whether `name` is among the space-separated `names`, in camel case or with underscores.
+fn is_listed(names: &str, name: &str) -> bool {
+    let name = name.replace('_', "");
+    names
+        .split(' ')
+        .any(|listed| listed.replace('_', "").eq_ignore_ascii_case(&name))
+}

@@ -1,0 +1,102 @@
+//! What is accepted in a URL, but probably not meant.
+
+use super::parts::Parts;
+use super::{Parsed, Remote, Scheme, Target, mask, query, shown, typed};
+use std::time::Duration;
+
+/// A time to live that is probably meant in milliseconds. Holds are renewed, so nobody needs such a long one.
+const LONG_TTL: Duration = Duration::from_secs(1000);
+
+/// A process warning.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Warning {
+    pub code: &'static str,
+    pub message: String,
+}
+
+impl Warning {
+    pub(super) fn parameter(message: String) -> Self {
+        Self {
+            code: "IPC_MUTEX_UNKNOWN_PARAMETER",
+            message,
+        }
+    }
+
+    fn path(message: String) -> Self {
+        Self {
+            code: "IPC_MUTEX_IGNORED_PATH",
+            message,
+        }
+    }
+}
+
+/// The warnings about a manager's URL.
+pub(super) fn of_namespace(parsed: &Parsed) -> Vec<Warning> {
+    collect(parsed, "")
+}
+
+/// The warnings about a mutex URL, which was `given` and is read as `url`.
+pub(super) fn of_lock(parsed: &Parsed, given: &str, url: &str) -> Vec<Warning> {
+    let Target::Remote(remote) = &parsed.target else {
+        return collect(parsed, "");
+    };
+    // `${DATABASE_URL}/job` appends the name to the last parameter.
+    let last = Parts::of(url).query.rsplit('&').next().unwrap_or_default();
+    let is_misplaced = query::unknown_parts(remote.server.scheme, last).any(|part| part.contains('/'));
+    let hint = match is_misplaced {
+        true => format!(": {}; a name stands before the \"?\"", taken(remote)),
+        false => String::new(),
+    };
+    let mut warnings = collect(parsed, &hint);
+    // `new URL()` keeps such a character, so earlier versions take another lock.
+    let end = given.chars().rfind(|&char| char > ' ');
+    if let Some(char) = end.filter(|&char| typed::is_invisible(char) && url.ends_with(&remote.id)) {
+        warnings.push(Warning::path(format!(
+            "the invisible character U+{:04X} at the end of a mutex URL is ignored: {}; remove it, as earlier versions count it into the id",
+            u32::from(char),
+            taken(remote)
+        )));
+    }
+    warnings
+}
+
+fn taken(remote: &Remote) -> String {
+    let id = shown(&remote.id);
+    match &remote.server.database {
+        Some(database) => format!("the lock is \"{id}\" in database \"{}\"", mask::shorten(database)),
+        None => format!("the lock is \"{id}\""),
+    }
+}
+
+/// `hint` follows each warning about an unknown parameter.
+fn collect(parsed: &Parsed, hint: &str) -> Vec<Warning> {
+    let unknown = |name| Warning::parameter(format!("unknown parameter \"{name}\" in a mutex URL is ignored{hint}"));
+    let mut warnings: Vec<_> = parsed.unknown_parameters.iter().map(unknown).collect();
+    let Target::Remote(remote) = &parsed.target else {
+        return warnings;
+    };
+    let ignored = &parsed.ignored_path;
+    if !ignored.is_empty() {
+        let advice = match (remote.server.scheme, remote.id.parse::<u8>()) {
+            (Scheme::Redis, Ok(number)) if ignored.starts_with('/') => {
+                format!("for a lock in database {number}, write /<id>?db={number}")
+            }
+            _ => "in a name, write \"%2F\" for \"/\" and \"%23\" for \"#\"".to_owned(),
+        };
+        warnings.push(Warning::path(format!(
+            "\"{ignored}\" behind the id in a mutex URL is ignored: {}; {advice}",
+            taken(remote)
+        )));
+    }
+    let ttl = remote.server.options.ttl;
+    if ttl >= LONG_TTL {
+        warnings.push(Warning {
+            code: "IPC_MUTEX_LONG_TTL",
+            message: format!(
+                "the ttl of a mutex URL is in seconds: after a crash of its holder, a lock may stay locked for {} s",
+                ttl.as_secs_f64()
+            ),
+        });
+    }
+    warnings
+}
