@@ -88,9 +88,9 @@ test("the README is short, and the guide has a block for each model and feature"
     assert.ok(blocks("docs/guide.md", [ "js", "ts" ]).length >= 15)
 })
 
-test("version 1 is a matter of the migration page", () => {
+test("version 1 is a matter of the pages on formats and migration", () => {
     const about = PAGES.filter((path) => PACKED.includes(path) && /\b1\.1\.2\b|\b1\.x\b/.test(page(path)))
-    assert.deepEqual(about, [ "docs/migration.md" ])
+    assert.deepEqual(about, [ "docs/formats.md", "docs/migration.md" ])
 })
 
 test("URLs in plain blocks are accepted", () => {

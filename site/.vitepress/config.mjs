@@ -49,6 +49,7 @@ export default defineConfig({
                 page("Guarantees", "/docs/guarantees"),
                 page("Rare limits", "/docs/limits"),
                 page("How the locks work", "/docs/protocols"),
+                page("Stored formats", "/docs/formats"),
                 page("Reliability", "/docs/reliability"),
                 page("Performance", "/docs/performance")
             ] },
