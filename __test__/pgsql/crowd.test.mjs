@@ -317,3 +317,28 @@ test("a try that a waiting reader has joined is answered at once", async (t) => 
     await writer.release()
     await waiting
 })
+
+test("a call for many names needs far fewer statements than names, since each costs the server a walk through all its locks", async (t) => {
+    const server = await postgres(t)
+    const proxy = await startProxy(server, t)
+    const [ manager, other ] = [ proxy.port, server.port ].map((port) => new Mutex.LockManager(server.url("", {}, port), { label: "batch" }))
+    t.after(() => Promise.all([ manager.close(), other.close() ]))
+    await manager.withLock("first", () => {})
+    const names = Array.from({ length: 1000 }, (_, number) => `record:${number}`)
+    let statements = 0
+    // No answer comes before all requests are made, however slow this thread is.
+    proxy.freeze()
+    const asked = manager.lock(names)
+    await proxy.pass({ keep: true })
+    proxy.lie((data) => { statements += data.toString("latin1").split("Z\0\0\0\x05").length - 1 })
+    const set = await asked
+    assert.equal((await server.admin.locks()).length, names.length)
+    t.diagnostic(`${statements} statements`)
+    assert.ok(statements > 0 && statements < names.length, `${statements} statements`)
+    await set.release()
+    // Each caller in a batch gets the answer for its own lock.
+    const isTaken = (_, at) => at % 3 === 0
+    await other.lock(names.filter(isTaken))
+    const tries = await Promise.all(names.map((name) => manager.tryLock(name)))
+    assert.deepEqual(tries.map((lock) => lock === null), names.map(isTaken))
+})

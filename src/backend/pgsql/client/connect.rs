@@ -1,10 +1,9 @@
 //! From an address to a connection that is fit for locks: is this a server that can keep them, and on our terms?
 
-mod key_data;
-
 use super::abandoned::Attempt;
-use super::login::{self, Instance, Login, SessionId};
-use super::sql;
+use super::fault;
+use super::key_data::pid_told_to;
+use super::login::Login;
 use super::wire::{self, Wire};
 use crate::backend::net::bounded::BytesRead;
 use crate::backend::net::endpoints::{ConnectError, Severity};
@@ -14,7 +13,6 @@ use crate::error::{Error, Kind, Result};
 use crate::url::Address;
 use futures_util::TryFutureExt;
 use futures_util::future::BoxFuture;
-use key_data::pid_told_to;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
@@ -25,6 +23,34 @@ use tokio_postgres::{Client, Config, NoTls, SimpleQueryMessage};
 
 /// How often two connections through a pooler are compared.
 const COMPARISONS: usize = 5;
+
+/// What must be known about a new session before it is used. A limit that might end this is off meanwhile, and so is another role that the user is set to
+/// become, who could not see this session. Both only so long: the session may turn out to be one that a pooler lends to others.
+const INTRODUCTION: &str = "SET LOCAL statement_timeout = 0; SET LOCAL ROLE NONE; SELECT pg_catalog.pg_backend_pid(), pg_catalog.pg_is_in_recovery(), \
+     (EXTRACT(epoch FROM a.backend_start) * 1000000)::bigint, pg_catalog.current_setting('server_version_num'), \
+     (EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time()) * 1000000)::bigint \
+     FROM pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid()) a";
+
+/// What tells a session from all others of its server, also from a later one with the same process id.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct SessionId {
+    pub pid: i32,
+    /// Microseconds since 1970, by the server's clock.
+    pub started: i64,
+    /// When its server was started: after a restart, process ids repeat.
+    pub server: i64,
+    /// Behind a pooler, which lends one server session to client after client: a random number for our use of it, see `session::sql::mark`.
+    pub marker: Option<i32>,
+}
+
+/// Which start of which server a session belongs to. Sessions of different ones share no locks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Instance {
+    /// Microseconds since 1970, by the server's clock.
+    pub started: i64,
+    /// As `server_version_num`.
+    pub version: i32,
+}
 
 /// The part of a connection that moves bytes; its end is the end of the connection.
 pub type Pump = BoxFuture<'static, Result<(), tokio_postgres::Error>>;
@@ -63,7 +89,12 @@ pub async fn to_any_host<T>(login: &Login, open: impl AsyncFn(&Address, Duration
         kind => u8::from(kind == Kind::Connect && login.was_in.get()),
     };
     let outcome = login.endpoints.any_host(limit, severity, at_host).await;
-    outcome.map_err(|errors| errors.into_iter().max_by_key(weight).unwrap_or_else(|| login.silence()))
+    outcome.map_err(|errors| {
+        errors
+            .into_iter()
+            .max_by_key(weight)
+            .unwrap_or_else(|| fault::timed_out(login))
+    })
 }
 
 /// Connects to `address` within `limit`, and makes sure that locks can be kept there.
@@ -80,7 +111,7 @@ pub async fn connect(login: &Login, address: &Address, limit: Duration) -> Resul
     match timeout_at(deadline, meet(login, address, deadline, &mut link)).await {
         Ok(met) => met.map(|introduction| (link, introduction)),
         Err(_) if login.is_pooled.get() => Err(no_session(&link.peer)),
-        Err(_) => Err(login::silent(&link.peer, limit).because(
+        Err(_) => Err(fault::silent(&link.peer, limit).because(
             "it accepted the connection; a connection pooler whose sessions are all in use does that as well",
         )),
     }
@@ -102,7 +133,7 @@ async fn dial_pooler(login: &Login, address: &Address, deadline: Instant) -> Res
         answer.map(|()| link)
     });
     let link = timeout_at(deadline, served).await.map_err(|_| no_session(&peer))?;
-    let link = link.map_err(|failure| login::describe(login, &peer, &failure))?;
+    let link = link.map_err(|failure| fault::describe(login, &peer, &failure))?;
     login.attempts.served(&attempt);
     Ok(link)
 }
@@ -173,17 +204,17 @@ async fn introduce(login: &Login, link: &mut Link) -> Result<Introduction> {
         // The connection is not yet anybody's, so it is moved by this very future.
         let answer = tokio::select! {
             biased;
-            answer = link.client.simple_query(sql::INTRODUCTION) => answer,
+            answer = link.client.simple_query(INTRODUCTION) => answer,
             Err(failure) = &mut link.pump => Err(failure),
         };
         match answer {
             Ok(rows) => {
                 let understood = rows.iter().find_map(|message| read(message, sent));
-                return understood.ok_or_else(|| login::not_postgresql(&link.peer));
+                return understood.ok_or_else(|| fault::not_postgresql(&link.peer));
             }
             // The limit of a role is so tight that it hit the statement that ends it.
             Err(failure) if failure.code() == Some(&SqlState::QUERY_CANCELED) => {}
-            Err(failure) => return Err(login::describe(login, &link.peer, &failure)),
+            Err(failure) => return Err(fault::describe(login, &link.peer, &failure)),
         }
     }
 }
@@ -214,7 +245,7 @@ fn read(message: &SimpleQueryMessage, sent: Moment) -> Option<Introduction> {
 /// ours while we are idle; otherwise another client would be handed the session with our locks, and enter at once.
 ///
 /// A pooler that shares sessions gives away the one just used first, or takes turns: either our own session changes
-/// from one statement to the next, or a second connection finds itself in ours. This is for a clear answer to `open()`; from then on, [`sql::guard`]
+/// from one statement to the next, or a second connection finds itself in ours. This is for a clear answer to `open()`; from then on, `session::sql::guard`
 /// keeps the locks safe.
 async fn refuse_shared_sessions(
     login: &Login,
@@ -235,7 +266,7 @@ async fn refuse_shared_sessions(
             others = introduce(login, &mut other).await?.id;
         }
         if others == id || introduce(login, ours).await?.id != id || introduce(login, ours).await?.id != id {
-            return Err(login::shares_sessions(&ours.peer));
+            return Err(fault::shares_sessions(&ours.peer));
         }
     }
     Ok(())
@@ -305,10 +336,10 @@ async fn log_in(
             came,
             peer,
         }),
-        Ok(Err(failure)) if stranger => Err(login::not_postgresql(&peer).because(failure)),
-        Err(_) if stranger => Err(login::not_postgresql(&peer)),
-        Ok(Err(failure)) => Err(login::describe(login, &peer, &failure)),
-        Err(_) => Err(login::silent(&peer, limit)),
+        Ok(Err(failure)) if stranger => Err(fault::not_postgresql(&peer).because(failure)),
+        Err(_) if stranger => Err(fault::not_postgresql(&peer)),
+        Ok(Err(failure)) => Err(fault::describe(login, &peer, &failure)),
+        Err(_) => Err(fault::silent(&peer, limit)),
     }
 }
 

@@ -3,6 +3,7 @@
 use crate::url::PAIR;
 use std::cell::RefCell;
 use std::collections::HashMap;
+use std::fmt;
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -14,6 +15,9 @@ pub enum Key {
     /// `pg_advisory_lock(int4, int4)`: what the package advisory-lock uses.
     Pair(i32, i32),
 }
+
+/// `classid`, `objid` and `objsubid` of a key in `pg_locks`.
+pub type Locator = (i64, i64, i16);
 
 /// Which of the two a statement is written for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -49,11 +53,26 @@ impl Key {
         }
     }
 
-    /// `classid`, `objid` and `objsubid` of this key in `pg_locks`.
-    pub fn locator(self) -> (i64, i64, i16) {
+    /// All 64 bits.
+    pub fn bits(self) -> u64 {
+        let (class, object, _) = self.locator();
+        class.cast_unsigned() << 32 | object.cast_unsigned()
+    }
+
+    pub fn locator(self) -> Locator {
         match self {
             Key::Big(n) => (n >> 32 & 0xffff_ffff, n & 0xffff_ffff, 1),
             Key::Pair(a, b) => (i64::from(a.cast_unsigned()), i64::from(b.cast_unsigned()), 2),
+        }
+    }
+}
+
+/// As the arguments of `pg_advisory_lock`.
+impl fmt::Display for Key {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Key::Big(n) => write!(out, "{n}"),
+            Key::Pair(a, b) => write!(out, "{a},{b}"),
         }
     }
 }

@@ -4,7 +4,8 @@
 //! touches them. Names are qualified, so that nobody's `search_path` can slip other functions in.
 
 use super::key::{Key, Shape};
-use super::login::Purpose;
+use crate::backend::pgsql::session::dedicated::Prepared;
+use crate::backend::pgsql::session::sql::{MARKERS, WAIT};
 use crate::core::mode::Mode;
 
 /// What to do with a lock.
@@ -15,6 +16,9 @@ pub enum Verb {
     Try,
     /// Give it back.
     Free,
+    /// The same two for arrays of keys, with an array of answers.
+    TryEach,
+    FreeEach,
     /// Tell whether a writer waits for it behind the session with the process id that is the last parameter, which has it shared, or waits
     /// for that. The server's own word for "behind" is "blocked by", also where both wait.
     IsAwaited,
@@ -43,6 +47,10 @@ impl Call {
             (Try, Shared),
             (Free, Exclusive),
             (Free, Shared),
+            (TryEach, Exclusive),
+            (TryEach, Shared),
+            (FreeEach, Exclusive),
+            (FreeEach, Shared),
             (IsAwaited, Shared),
             (Number, Exclusive),
             (Token, Exclusive),
@@ -50,13 +58,14 @@ impl Call {
         let shaped = |(verb, mode)| [Shape::Big, Shape::Pair].map(|shape| Self { verb, mode, shape });
         all.into_iter().flat_map(shaped)
     }
+}
 
-    /// For the session with this [marker](mark). The comment is for a Pgpool-II that was not recognized, which might ask a replica.
-    pub fn sql(self, marker: Option<i32>) -> String {
-        format!("/*NO LOAD BALANCE*/{}{}", self.select(), guard(marker))
+impl Prepared for Call {
+    fn id(&self) -> [u8; 3] {
+        [self.verb as u8, self.mode as u8, self.shape as u8]
     }
 
-    fn select(self) -> String {
+    fn select(&self) -> String {
         let suffix = suffix(self.mode);
         let (key, pid, locator) = match self.shape {
             Shape::Big => ("($1)", "$2", "(($1::bigint >> 32) & 4294967295, $1 & 4294967295, 1)"),
@@ -66,9 +75,15 @@ impl Call {
                 "($1::int::bigint & 4294967295, $2::int::bigint & 4294967295, 2)",
             ),
         };
+        let each = match self.shape {
+            Shape::Big => "(a) FROM pg_catalog.unnest($1::bigint[]) k(a)",
+            Shape::Pair => "(a,b) FROM ROWS FROM (pg_catalog.unnest($1::int[]), pg_catalog.unnest($2::int[])) k(a,b)",
+        };
         match self.verb {
             Verb::Try => format!("SELECT pg_catalog.pg_try_advisory_lock{suffix}{key}"),
             Verb::Free => format!("SELECT pg_catalog.pg_advisory_unlock{suffix}{key}"),
+            Verb::TryEach => format!("SELECT ARRAY(SELECT pg_catalog.pg_try_advisory_lock{suffix}{each})"),
+            Verb::FreeEach => format!("SELECT ARRAY(SELECT pg_catalog.pg_advisory_unlock{suffix}{each})"),
             Verb::IsAwaited => format!(
                 "SELECT EXISTS (SELECT FROM pg_catalog.pg_locks l WHERE l.locktype = 'advisory' AND NOT l.granted AND {DATABASE} \
                  AND l.mode = 'ExclusiveLock' AND (l.classid::bigint, l.objid::bigint, l.objsubid) = {locator} \
@@ -92,9 +107,8 @@ fn suffix(mode: Mode) -> &'static str {
     }
 }
 
-/// How a wait begins, by which others recognise it in `pg_stat_activity`; and what follows if it is a thief's, before the lock's locator.
-/// That view and `pg_locks` are read at different moments, between which a session may go on to another lock.
-const WAIT: &str = "DO $$/* ipc-mutex waits for a lock ";
+/// What follows [`WAIT`] in a thief's statement, before the lock's locator.
+/// `pg_stat_activity` and `pg_locks` are read at different moments, between which a session may go on to another lock.
 const STEALS: &str = "to steal ";
 
 /// The key of the lock that [`begin_anew`] holds while it runs.
@@ -108,10 +122,6 @@ const RESTART: (i32, i32) = (1_768_973_101, 1_970_632_053);
 /// An interrupted reader stays out of the queue until [`begin_anew`] interrupts it once more, or has ended.
 pub fn wait(mode: Mode, key: Key, steals: bool, again: bool, guard: &str) -> String {
     let suffix = suffix(mode);
-    let number = match key {
-        Key::Big(n) => n.to_string(),
-        Key::Pair(a, b) => format!("{a},{b}"),
-    };
     let (class, object, sub) = key.locator();
     let what = if steals {
         format!("{STEALS}({class},{object},{sub}) ")
@@ -131,7 +141,7 @@ pub fn wait(mode: Mode, key: Key, steals: bool, again: bool, guard: &str) -> Str
         }
     };
     format!(
-        "{WAIT}{what}*/BEGIN {first}LOOP BEGIN PERFORM pg_catalog.pg_advisory_lock{suffix}({number}){guard}; RETURN; \
+        "{WAIT}{what}*/BEGIN {first}LOOP BEGIN PERFORM pg_catalog.pg_advisory_lock{suffix}({key}){guard}; RETURN; \
          {interrupted} {look}END; COMMIT; {aside}END LOOP; END$$"
     )
 }
@@ -212,142 +222,23 @@ pub fn begin_anew(version: i32, seconds: u64) -> String {
     )
 }
 
-/// The sessions `s` with the process ids `$1`, started at `$2` on a server started at `$3` (microseconds since 1970), with the [markers](mark) `$4`, and
-/// what they do, `a`. The start of a session of another user is not shown, which `credentials` may have named for it: it passes for the one that is asked for.
-const SESSIONS: &str = "ROWS FROM (pg_catalog.unnest($1), pg_catalog.unnest($2), pg_catalog.unnest($3), pg_catalog.unnest($4)) \
-     WITH ORDINALITY s(pid, started, server, marker, place) \
-     JOIN pg_catalog.pg_stat_activity a ON a.pid = s.pid AND COALESCE((EXTRACT(epoch FROM a.backend_start) * 1000000)::bigint = s.started, true) \
-     AND (EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time()) * 1000000)::bigint = s.server";
-
-/// One of the [`SESSIONS`] behind a pooler is ours only while it has its marker. That is asked of the lock itself: `pg_locks` is older.
-fn is_ours() -> String {
-    format!("(s.marker IS NULL OR NOT pg_catalog.pg_try_advisory_xact_lock({MARKERS}, s.marker))")
-}
-
-/// Those of the [`SESSIONS`] that execute something, and do not wait for their client in the middle of it. The state of another user's session is not
-/// shown, but the lock that each transaction has on itself is.
-pub fn at_work() -> String {
-    format!(
-        "SELECT s.place FROM {SESSIONS} WHERE a.wait_event_type IS DISTINCT FROM 'Client' AND {} \
-         AND (a.state = 'active' OR a.pid IN (SELECT l.pid FROM pg_catalog.pg_locks l WHERE l.locktype = 'virtualxid'))",
-        is_ours()
-    )
-}
-
 const DATABASE: &str = "l.database = (SELECT datid FROM pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid()))";
 
-/// Who holds and who waits for the key with the locator `$1`, `$2`, `$3`; for every key if these are null.
-pub fn who(version: i32) -> String {
+/// Who holds and who waits for `key`, or for every key. All columns are text, which both of the server's protocols deliver alike.
+pub fn who(version: i32, key: Option<Key>) -> String {
     let waiting = waiting_since(version);
+    let is_wanted = key.map_or_else(|| "true".to_owned(), is_about);
     format!(
-        "SELECT l.pid, l.mode = 'ShareLock', l.granted, COALESCE(a.application_name, ''), \
-         CASE WHEN l.granted THEN NULL ELSE (EXTRACT(epoch FROM {waiting}) * 1000)::bigint END, \
-         l.classid::bigint, l.objid::bigint, l.objsubid \
+        "SELECT l.pid::text, l.mode, l.granted::text, a.application_name, \
+         CASE WHEN NOT l.granted THEN (EXTRACT(epoch FROM {waiting}) * 1000)::bigint::text END, \
+         l.classid::text, l.objid::text, l.objsubid::text \
          FROM pg_catalog.pg_locks l LEFT JOIN pg_catalog.pg_stat_activity a ON a.pid = l.pid \
-         WHERE l.locktype = 'advisory' AND {DATABASE} AND ($1 IS NULL OR l.classid::bigint = $1 AND l.objid::bigint = $2 AND l.objsubid = $3) \
+         WHERE l.locktype = 'advisory' AND {DATABASE} AND {is_wanted} \
          ORDER BY l.granted DESC, {waiting} NULLS LAST, l.pid"
     )
 }
 
-/// What must be known about a new session before it is used. A limit that might end this is off meanwhile, and so is another role that the user is set to
-/// become, who could not see this session. Both only so long: the session may turn out to be one that a pooler lends to others.
-pub const INTRODUCTION: &str = "SET LOCAL statement_timeout = 0; SET LOCAL ROLE NONE; SELECT pg_catalog.pg_backend_pid(), pg_catalog.pg_is_in_recovery(), \
-     (EXTRACT(epoch FROM a.backend_start) * 1000000)::bigint, pg_catalog.current_setting('server_version_num'), \
-     (EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time()) * 1000000)::bigint \
-     FROM pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid()) a";
-
-/// Gives the session another name.
-pub const RENAME: &str = "SELECT pg_catalog.set_config('application_name', $1, false)";
-
-/// The first half of the key of each [marker](mark).
-const MARKERS: i32 = 1_768_973_102;
-
-/// What the error of a [`guard`] quotes.
-pub const SHARED_SESSION: &str = "ipc-mutex: a shared session";
-const MARKER: &str = "pg_catalog.current_setting('ipc_mutex.marker', true)";
-
-/// A clause that makes its statement fail unless `condition` holds.
-fn unless(condition: &str) -> String {
-    format!(" WHERE CAST(CASE WHEN {condition} THEN 't' ELSE '{SHARED_SESSION}' END AS boolean)")
-}
-
-/// Follows the [`settings`] behind a pooler, and marks the session as ours, unless it is another client's. The marker is a lock, so other sessions
-/// see it, and the pooler releases it with our other locks before the next client gets the session. It is a setting as well, for the [`guard`].
-pub fn mark(pid: i32, marker: i32) -> String {
-    let is_free = unless(&format!(
-        "pg_catalog.pg_backend_pid() = {pid} AND COALESCE({MARKER}, '') IN ('', '{marker}')"
-    ));
-    format!(
-        "; SELECT{is_free}; SET ipc_mutex.marker = '{marker}'; SELECT pg_catalog.pg_advisory_lock_shared({MARKERS}, {marker})"
-    )
-}
-
-/// Ends a statement that is only good in the session with this marker. Several poolers behind one address can hide that they share sessions, and a
-/// session grants its own locks again to whoever asks there.
-pub fn guard(marker: Option<i32>) -> String {
-    marker.map_or_else(String::new, |marker| unless(&format!("{MARKER} = '{marker}'")))
-}
-
-/// Ends the [`SESSIONS`], and tells which of them there still were.
-///
-/// A pooler may have seen the same cut and lend the session out any moment, so whether it [is ours](is_ours) is asked again right before the
-/// signal. One of another user is not ours to end, nor can it be told from a later one without a marker:
-/// while it has to do with a lock, it passes for the one it was. Where sessions `are_shared`, a busy one may be at work for another client, and is spared.
-pub fn terminate(are_shared: bool) -> String {
-    let may_end = format!(
-        "a.backend_start IS NOT NULL AND (pg_catalog.pg_has_role(a.usesysid, 'USAGE') OR pg_catalog.pg_has_role('pg_signal_backend', 'USAGE')) \
-         AND (NOT {are_shared} OR a.state = 'idle' OR pg_catalog.starts_with(a.query, '{WAIT}'))"
-    );
-    let is_ours = is_ours();
-    format!(
-        "SELECT s.place, CASE WHEN {may_end} AND {is_ours} THEN pg_catalog.pg_terminate_backend(s.pid) END FROM {SESSIONS} \
-         WHERE {is_ours} AND ({may_end} OR s.pid IN (SELECT l.pid FROM pg_catalog.pg_locks l \
-         WHERE l.locktype = 'advisory' AND (l.classid::bigint, l.objsubid) <> ({MARKERS}, 2)))"
-    )
-}
-
-/// Settings of the session, those that the server's version has.
-///
-/// A role's own time limits would end a wait or the session of a hold. The TCP settings decide when the server gives up a
-/// client that has gone silent: later than that client gives up its holds, which is `ttl` after its last successful
-/// heartbeat, and soon after. Something in between may acknowledge what a dead client never sees: a session that keeps locks
-/// is ended as well when it hears no statement for as long. `lock_timeout` is the net below [`begin_anew`], see [`wait`]; where each error
-/// ends its session (`exit_on_error`), an interruption would end the wait. On the main session it is short: heartbeats wait behind a statement that finds a catalog locked.
-/// Users that Vault makes are often set to become their application's role, which may neither see nor end their sessions.
-pub fn settings(ttl: std::time::Duration, purpose: Purpose) -> String {
-    let silent = ttl.as_millis().div_ceil(1000) + 1;
-    let idle = if purpose == Purpose::Service { 0 } else { silent * 1000 };
-    let blocked = if purpose == Purpose::Main {
-        ttl.as_millis().div_ceil(50)
-    } else {
-        30_000
-    };
-    // A restart of the waits must outlast its client: cut off, it would leave the queues out of order.
-    let check = if purpose == Purpose::Service { 0 } else { 500 };
-    let interval = (silent / 5).clamp(1, 10);
-    let values = [
-        ("lock_timeout", blocked.to_string()),
-        ("idle_session_timeout", idle.to_string()),
-        ("idle_in_transaction_session_timeout", "0".to_owned()),
-        ("transaction_timeout", "0".to_owned()),
-        // With a planner switch of the role off, every statement looks costly enough to be compiled, for a second.
-        ("jit", "off".to_owned()),
-        ("exit_on_error", "off".to_owned()),
-        ("default_transaction_isolation", "read committed".to_owned()),
-        ("default_transaction_deferrable", "off".to_owned()),
-        ("tcp_keepalives_idle", silent.to_string()),
-        ("tcp_keepalives_interval", interval.to_string()),
-        ("tcp_keepalives_count", "3".to_owned()),
-        ("tcp_user_timeout", (silent * 1000).to_string()),
-        ("client_connection_check_interval", check.to_string()),
-    ];
-    let values: Vec<String> = values
-        .iter()
-        .map(|(name, value)| format!("('{name}','{value}')"))
-        .collect();
-    format!(
-        "SET statement_timeout = 0; SET ROLE NONE; SELECT pg_catalog.set_config(s.name, v.value, false) FROM (VALUES {}) v(name, value) \
-         JOIN pg_catalog.pg_settings s ON s.name = v.name",
-        values.join(",")
-    )
+/// Whether the row `l` of `pg_locks` belongs to `key`.
+fn is_about(key: Key) -> String {
+    format!("(l.classid::bigint, l.objid::bigint, l.objsubid) = {:?}", key.locator())
 }

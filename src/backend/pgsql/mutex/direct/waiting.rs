@@ -3,13 +3,15 @@
 //! A session that waits can do nothing else, so each wait has a session of its own, which then holds the lock until it is given
 //! back. It waits only while it holds nothing, so that PostgreSQL's deadlock detector never sees a circle through us.
 
-use super::control::Control;
-use super::key::Key;
-use super::login::{self, Login, Purpose, uncancelled};
-use super::query;
+use super::calls;
 use super::request::{Claim, Claims, State, withdrawn};
-use super::session::Session;
-use super::sql;
+use crate::backend::pgsql::client::fault::{self, uncancelled};
+use crate::backend::pgsql::mutex::key::Key;
+use crate::backend::pgsql::mutex::{label, sql};
+use crate::backend::pgsql::session::control::Control;
+use crate::backend::pgsql::session::dedicated::Session;
+use crate::backend::pgsql::session::group::{Group, Purpose};
+use crate::backend::pgsql::session::sql::guard;
 use crate::backend::task::background::Detached;
 use crate::backend::{AcquireError, Event};
 use crate::clock;
@@ -53,16 +55,29 @@ pub async fn until_next_look() {
     sleep(LOOK + clock::part_of(LOOK)).await;
 }
 
+/// A session that holds nothing and executes nothing.
+struct Spare {
+    session: Rc<Session>,
+    since: Instant,
+    /// The lock that the session waited for, see [`Claim::contended`].
+    contended: Option<(Key, u8)>,
+}
+
+impl Spare {
+    fn waited_for(&self, key: Key) -> bool {
+        self.contended.is_some_and(|(seen, _)| seen == key)
+    }
+}
+
 pub struct Waiting {
-    login: Rc<Login>,
+    group: Rc<Group>,
     control: Rc<Control>,
     claims: Rc<Claims>,
     /// Each wait costs a connection, of which a server has 100 by default.
     pub slots: Arc<Semaphore>,
     /// The same for thieves, who must not wait for those: one from the wait to the release.
     thefts: Arc<Semaphore>,
-    /// Sessions that hold nothing and execute nothing, and since when.
-    idle: RefCell<Vec<(Instant, Rc<Session>)>>,
+    idle: RefCell<Vec<Spare>>,
     /// One for each session that is being opened.
     takers: RefCell<Vec<Weak<RefCell<Taker>>>>,
     /// Whether the last wait that failed had spent most of its time on a login.
@@ -73,10 +88,10 @@ pub struct Waiting {
 }
 
 impl Waiting {
-    pub fn new(login: &Rc<Login>, control: &Rc<Control>, claims: &Rc<Claims>) -> Rc<Self> {
-        let slots = usize::try_from(login.options.max_waiting).unwrap_or(usize::MAX);
+    pub fn new(group: &Rc<Group>, control: &Rc<Control>, claims: &Rc<Claims>) -> Rc<Self> {
+        let slots = usize::try_from(group.login.options.max_waiting).unwrap_or(usize::MAX);
         Rc::new(Self {
-            login: login.clone(),
+            group: group.clone(),
             control: control.clone(),
             claims: claims.clone(),
             slots: Arc::new(Semaphore::new(slots.min(Semaphore::MAX_PERMITS))),
@@ -92,19 +107,17 @@ impl Waiting {
     /// Whether another wait may begin: each one that is granted keeps its connection.
     pub fn has_room(&self) -> bool {
         let held = Rc::strong_count(&self.granted) - 1;
-        held / HELD < usize::try_from(self.login.options.max_waiting).unwrap_or(usize::MAX)
+        held / HELD < usize::try_from(self.group.login.options.max_waiting).unwrap_or(usize::MAX)
     }
 
     /// The right to wait for a lock that was contended a moment ago, if the session is at hand on which that was seen. To wait
     /// at once spares a try that would be in vain, and costs no more than the try should the lock be free.
-    pub fn slot_without_a_try(&self, key: Key) -> Option<Slot> {
+    pub fn slot_without_a_try(&self, claim: &Claim) -> Option<Slot> {
         let idle = self.idle.borrow();
-        let (session, left) = idle.iter().find_map(|(_, session)| match session.contended.get() {
-            Some((seen, left)) if seen == key && session.is_of_use() => Some((session, left)),
-            _ => None,
-        })?;
+        let fits = |spare: &&Spare| spare.waited_for(claim.key) && spare.session.is_of_use();
+        let (_, left) = idle.iter().find(fits)?.contended?;
         let slot = self.slots.clone().try_acquire_owned().ok()?;
-        session.contended.set(left.checked_sub(1).map(|left| (key, left)));
+        claim.contended.set(left.checked_sub(1));
         Some(slot)
     }
 
@@ -141,7 +154,7 @@ impl Waiting {
 
     /// How long a thief waits. The lease of a process that stands still is over by then.
     fn patience(&self) -> Duration {
-        2 * self.login.terms.ttl + self.login.options.connect_timeout
+        2 * self.group.login.terms.ttl + self.group.login.options.connect_timeout
     }
 
     /// Resolves when the server has granted the lock to a session of its own. On `Err` that session is at its end on this side, and to be ended
@@ -156,7 +169,7 @@ impl Waiting {
         };
         let login = begun.elapsed();
         if was_tried {
-            session.contended.set(Some((claim.key, TAKEN_FOR_GRANTED)));
+            claim.contended.set(Some(TAKEN_FOR_GRANTED));
         }
         claim.moves_to(Some(&session));
         for member in claim.members() {
@@ -165,7 +178,7 @@ impl Waiting {
         }
         self.watch();
         if let Some(first) = claim.members().first() {
-            query::rename(&session, first, &self.login.context.identity).await;
+            label::rename(&session, claim.key, &first.ask).await;
         }
         let answer = self.control.patiently(&session, self.answer(&session, claim)).await;
         match answer {
@@ -227,22 +240,16 @@ impl Waiting {
         if let Some(taker) = Rc::into_inner(taker)
             && let Err(Ok(spare)) = taker.into_inner().send(ready.map(|(session, _)| session))
         {
-            self.give_back(spare);
-            self.login.has_opened();
+            self.give_back(spare, None);
+            self.group.has_opened();
         }
     }
 
     async fn answer(&self, session: &Session, claim: &Rc<Claim>) -> Result<(), AcquireError> {
-        let ttl = self.login.terms.ttl;
+        let ttl = self.group.login.terms.ttl;
         let granted = async {
             uncancelled(async |again| {
-                let wait = sql::wait(
-                    claim.mode,
-                    claim.key,
-                    claim.steals,
-                    again,
-                    &sql::guard(session.id.marker),
-                );
+                let wait = sql::wait(claim.mode, claim.key, claim.steals, again, &guard(session.id.marker));
                 session.execute(&wait).await
             })
             .await?;
@@ -263,13 +270,13 @@ impl Waiting {
     /// Somebody who has the lock does not let go of it: not one of us, or not in the same role. Unless nobody else has it, and only the
     /// answer has not come.
     async fn stubborn(&self, session: &Session, claim: &Claim) -> AcquireError {
-        let holders = match query::holders(&self.control, claim.key).await {
-            Ok(holders) if holders.iter().all(|pid| *pid == Some(session.id.pid)) => {
-                return login::silent(&session.peer, self.login.terms.ttl).into();
-            }
-            Ok(holders) => holders,
+        let holders: Vec<_> = match calls::who(&self.control, Some(claim.key)).await {
+            Ok(rows) => rows.iter().filter(|row| row.is_granted).map(|row| row.pid).collect(),
             Err(error) => return error.into(),
         };
+        if holders.iter().all(|pid| *pid == Some(session.id.pid)) {
+            return fault::silent(&session.peer, self.group.login.terms.ttl).into();
+        }
         let cause = match holders.into_iter().collect::<Option<Vec<i32>>>() {
             Some(pids) => format!(
                 "held by the server's sessions {pids:?}, which their role or one with pg_signal_backend can end by pg_terminate_backend()"
@@ -326,7 +333,7 @@ impl Waiting {
                 .filter(|claim| claim.key.locator() == locator)
                 .flat_map(|claim| claim.members())
             {
-                self.login.context.tell(Event::Stolen(member.ask.owner.clone()));
+                self.group.login.context.tell(Event::Stolen(member.ask.owner.clone()));
             }
             let pid = row.try_get::<_, i32>(4).ok();
             let is_it = |thief: &&Rc<Claim>| thief.session().is_some_and(|at| Some(at.id.pid) == pid);
@@ -345,31 +352,33 @@ impl Waiting {
             }
             session.close();
         }
-        Session::open(&self.login, Purpose::Wait).await
+        Session::open(&self.group, Purpose::Wait).await
     }
 
     /// The idle session that had to wait for `key` before, else the one that has been idle for the shortest time.
     fn pop(&self, key: Key) -> Option<Rc<Session>> {
         let mut idle = self.idle.borrow_mut();
         let last = idle.len().checked_sub(1)?;
-        let at = idle
-            .iter()
-            .rposition(|(_, session)| session.contended.get().is_some_and(|(seen, _)| seen == key));
-        Some(idle.remove(at.unwrap_or(last)).1)
+        let at = idle.iter().rposition(|spare| spare.waited_for(key));
+        Some(idle.remove(at.unwrap_or(last)).session)
     }
 
     /// Takes a session back that holds nothing and executes nothing. It is closed unless somebody needs it soon.
-    pub fn give_back(&self, session: Rc<Session>) {
-        if self.login.is_closed.get() || self.idle.borrow().len() >= IDLING {
+    pub fn give_back(&self, session: Rc<Session>, contended: Option<(Key, u8)>) {
+        if self.group.is_closed.get() || self.idle.borrow().len() >= IDLING {
             return session.close();
         }
-        self.idle.borrow_mut().push((Instant::now(), session));
+        self.idle.borrow_mut().push(Spare {
+            session,
+            since: Instant::now(),
+            contended,
+        });
     }
 
     /// Closes the sessions that nobody has needed for a while. Whether there are others.
     pub fn tidy(&self) -> bool {
         let mut idle = self.idle.borrow_mut();
-        idle.retain(|(since, session)| {
+        idle.retain(|Spare { since, session, .. }| {
             let stays = since.elapsed() < IDLE;
             if !stays {
                 session.close();
@@ -381,7 +390,7 @@ impl Waiting {
 
     /// Closes the idle sessions.
     pub fn close(&self) -> impl Iterator<Item = Rc<Session>> {
-        self.idle.take().into_iter().map(|(_, session)| {
+        self.idle.take().into_iter().map(|Spare { session, .. }| {
             session.close();
             session
         })

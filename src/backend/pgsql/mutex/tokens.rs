@@ -1,54 +1,69 @@
 //! Fencing tokens, drawn in rounds. A commit cannot be taken back and may take long. So one round is under way at a time, its commit serves all locks that
 //! were granted before it began, and a caller that leaves before its round costs nothing.
 
-use super::control::Control;
 use super::key::Key;
-use super::request::Request;
 use crate::error::{Error, Kind, Result};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
 use tokio::sync::oneshot;
 
-struct Caller {
-    request: Rc<Request>,
+/// Where tokens come from.
+pub trait Source: 'static {
+    /// What the source needs to know of a caller.
+    type Holder;
+
+    /// Exactly `count` growing tokens, each larger than all before.
+    async fn draw(&self, count: usize, holders: &[&Self::Holder]) -> Result<Vec<u64>>;
+}
+
+struct Caller<S: Source> {
+    key: Key,
+    holder: S::Holder,
     answer: oneshot::Sender<Result<u64>>,
 }
 
-#[derive(Default)]
-pub struct Tokens {
-    waiting: RefCell<Vec<Caller>>,
+pub struct Tokens<S: Source> {
+    source: S,
+    waiting: RefCell<Vec<Caller<S>>>,
     is_drawing: Cell<bool>,
 }
 
-impl Tokens {
+impl<S: Source> Tokens<S> {
+    pub fn new(source: S) -> Rc<Self> {
+        Rc::new(Self {
+            source,
+            waiting: RefCell::default(),
+            is_drawing: Cell::new(false),
+        })
+    }
+
     /// A token that is drawn after this call.
-    pub async fn next(self: &Rc<Self>, control: &Rc<Control>, request: &Rc<Request>) -> Result<u64> {
+    pub async fn next(self: &Rc<Self>, key: Key, holder: S::Holder) -> Result<u64> {
         let (answer, answered) = oneshot::channel();
-        let request = request.clone();
         let mut waiting = self.waiting.take();
         // Before the list grows: a round may last for as long as a standby is away.
         if waiting.len() == waiting.capacity() {
             waiting.retain(|caller| !caller.answer.is_closed());
         }
-        waiting.push(Caller { request, answer });
+        waiting.push(Caller { key, holder, answer });
         self.waiting.replace(waiting);
         if !self.is_drawing.replace(true) {
             // It goes on when its callers give up: with short timeouts, nobody else would find out that the session is silent.
-            tokio::task::spawn_local(self.clone().serve(control.clone()));
+            tokio::task::spawn_local(self.clone().serve());
         }
         let ended = |_| Error::new(Kind::Connect, "the connection was closed");
         answered.await.map_err(ended)?
     }
 
-    async fn serve(self: Rc<Self>, control: Rc<Control>) {
+    async fn serve(self: Rc<Self>) {
         loop {
             let round = self.next_round();
             let Some(last) = round.iter().map(|(at, _)| *at).max() else {
                 return self.is_drawing.set(false);
             };
-            let holder = || round.iter().find_map(|(_, caller)| caller.request.held_at());
-            let tokens = control.draw(last + 1, holder).await;
+            let holders: Vec<_> = round.iter().map(|(_, caller)| &caller.holder).collect();
+            let tokens = self.source.draw(last + 1, &holders).await;
             for (at, caller) in round {
                 let _ = caller
                     .answer
@@ -58,11 +73,11 @@ impl Tokens {
     }
 
     /// Takes the waiting callers, and numbers them per lock: readers get a token each.
-    fn next_round(&self) -> Vec<(usize, Caller)> {
+    fn next_round(&self) -> Vec<(usize, Caller<S>)> {
         let mut counts = HashMap::<Key, usize>::new();
         let callers = self.waiting.take().into_iter().filter(|each| !each.answer.is_closed());
-        let numbered = |caller: Caller| {
-            let count = counts.entry(caller.request.key).or_default();
+        let numbered = |caller: Caller<S>| {
+            let count = counts.entry(caller.key).or_default();
             (std::mem::replace(count, *count + 1), caller)
         };
         callers.map(numbered).collect()

@@ -1,20 +1,17 @@
-//! A session: one connection and what it is asked.
+//! A server session that belongs to one connection of this process.
 //!
 //! Locks belong to a session. Its end, for whatever reason, is the end of everything it held, and is told at once.
 
-use super::connect::{self, Introduction, Link};
-use super::key::{Key, Shape};
-use super::login::{self, Fault, Instance, Login, Purpose, SessionId, uncancelled};
-use super::request::until;
-use super::sql::{self, Call, Verb};
+use super::group::{Group, Purpose};
+use super::sql;
 use crate::backend::Event;
 use crate::backend::net::bounded::BytesRead;
+use crate::backend::pgsql::client::connect::{self, Instance, Introduction, Link, SessionId};
+use crate::backend::pgsql::client::fault::{self, Fault, uncancelled};
 use crate::clock;
-use crate::core::mode::Mode;
 use crate::core::time::Moment;
 use crate::error::{Error, Kind, Result};
 use crate::url::Address;
-use futures_util::future::{join_all, try_join_all};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::future::poll_fn;
 use std::pin::pin;
@@ -39,11 +36,19 @@ const CLOCK: Duration = Duration::from_secs(1);
 /// standby, would keep the connection for ever.
 const GOODBYE: Duration = Duration::from_millis(500);
 
-/// Who only takes a lock and gives it back does not pay for what makes longer holds safe.
-const SOON: Duration = Duration::from_millis(50);
+/// How many calls of [`Session::confirm`] send a message at a time. The others share those answers.
+const CONFIRMING: usize = 8;
+
+/// A statement that a session prepares at its first use.
+pub trait Prepared {
+    /// Tells the statement from all others.
+    fn id(&self) -> [u8; 3];
+    /// A `SELECT` without `WHERE`, whose answer is one value.
+    fn select(&self) -> String;
+}
 
 pub struct Session {
-    pub login: Rc<Login>,
+    pub group: Rc<Group>,
     /// `host:port`, for messages.
     pub peer: String,
     pub id: SessionId,
@@ -51,19 +56,16 @@ pub struct Session {
     pub purpose: Purpose,
     /// When the last message was sent that was answered: the server has the session since then, at least.
     pub heard: Cell<Moment>,
-    /// Which lock it had to wait for, and how often more that may be taken for granted.
-    pub contended: Cell<Option<(Key, u8)>>,
     client: RefCell<Option<Rc<Client>>>,
     came: BytesRead,
-    /// Further tries wait here. In line for the window, thousands would take their locks before one is given back, and fill the server's table.
-    pub tries: Semaphore,
+    confirming: Semaphore,
     window: Semaphore,
     /// What a statement takes of it: all, after one was cancelled. While a catalog is locked each keeps the heartbeats waiting, and is repeated.
     share: Cell<u32>,
-    /// Those that are prepared: about a dozen.
-    statements: RefCell<Vec<(Call, Statement)>>,
-    /// What it is called in `pg_stat_activity`, and because of which lock.
-    named_for: RefCell<Option<(Key, String)>>,
+    /// Those that are prepared: about twenty.
+    statements: RefCell<Vec<([u8; 3], Statement)>>,
+    /// What it is called in `pg_stat_activity`, and the topic of that name.
+    named_for: RefCell<Option<(u64, String)>>,
     /// Why it is over. [`Kind::Closed`] if that was in good order.
     end: OnceCell<Error>,
     ended: Notify,
@@ -79,37 +81,33 @@ impl Drop for Session {
 
 impl Session {
     /// Opens a session at the first host that lets us in, ready for what it is for.
-    pub async fn open(login: &Rc<Login>, purpose: Purpose) -> Result<Rc<Self>> {
-        connect::to_any_host(login, async |address, limit| {
-            Self::open_at(login, purpose, address, limit).await
+    pub async fn open(group: &Rc<Group>, purpose: Purpose) -> Result<Rc<Self>> {
+        connect::to_any_host(&group.login, async |address, limit| {
+            Self::open_at(group, purpose, address, limit).await
         })
         .await
     }
 
-    async fn open_at(login: &Rc<Login>, purpose: Purpose, address: &Address, limit: Duration) -> Result<Rc<Self>> {
-        let (link, introduction) = connect::connect(login, address, limit).await?;
-        let session = Self::start(login.clone(), purpose, link, &introduction);
+    async fn open_at(group: &Rc<Group>, purpose: Purpose, address: &Address, limit: Duration) -> Result<Rc<Self>> {
+        let (link, introduction) = connect::connect(&group.login, address, limit).await?;
+        let session = Self::start(group.clone(), purpose, link, &introduction);
         let settled = tokio::time::timeout(limit, session.settle()).await;
-        let settled = settled.unwrap_or_else(|_| Err(login::silent(&session.peer, limit)));
+        let settled = settled.unwrap_or_else(|_| Err(fault::silent(&session.peer, limit)));
         settled.inspect_err(|error| session.cut(error.clone()))?;
-        if purpose == Purpose::Main {
-            tokio::task::spawn_local(session.clone().prepare());
-        }
         Ok(session)
     }
 
-    fn start(login: Rc<Login>, purpose: Purpose, link: Link, introduction: &Introduction) -> Rc<Self> {
+    fn start(group: Rc<Group>, purpose: Purpose, link: Link, introduction: &Introduction) -> Rc<Self> {
         let session = Rc::new(Self {
-            login,
+            group,
             peer: link.peer,
             id: introduction.id,
             server: introduction.server,
             purpose,
             heard: Cell::new(introduction.sent),
-            contended: Cell::new(None),
             client: RefCell::new(Some(Rc::new(link.client))),
             came: link.came,
-            tries: Semaphore::new(WINDOW as usize),
+            confirming: Semaphore::new(CONFIRMING),
             window: Semaphore::new(WINDOW as usize),
             share: Cell::new(1),
             statements: RefCell::default(),
@@ -136,8 +134,8 @@ impl Session {
             if let Some(session) = weak.upgrade() {
                 session.finish(match outcome {
                     Some(Ok(())) => Error::new(Kind::Closed, format!("the connection to {} was closed", session.peer)),
-                    Some(Err(failure)) => login::describe(&session.login, &session.peer, &failure),
-                    None => login::silent(&session.peer, GOODBYE),
+                    Some(Err(failure)) => fault::describe(&session.group.login, &session.peer, &failure),
+                    None => fault::silent(&session.peer, GOODBYE),
                 });
             }
         });
@@ -147,37 +145,33 @@ impl Session {
 
     /// Makes its settings, and sure that it is where the others are.
     async fn settle(&self) -> Result<()> {
-        let login = &self.login;
-        let mut settings = sql::settings(login.terms.ttl, self.purpose);
+        let group = &self.group;
+        let mut settings = sql::settings(group.login.terms.ttl, self.purpose);
         settings.extend(self.id.marker.map(|marker| sql::mark(self.id.pid, marker)));
         uncancelled(async |_| self.execute(&settings).await).await?;
-        if login.is_closed.get() {
+        if group.is_closed.get() {
             return Err(Error::new(Kind::Closed, "the server's last mutex was closed"));
         }
         // Only now: the main session may have moved meanwhile.
-        if self.purpose != Purpose::Main && login.home.get().is_some_and(|home| home != self.server) {
+        if self.purpose != Purpose::Main && group.home.get().is_some_and(|home| home != self.server) {
             let message = format!("the server at {} is not the one that keeps the other locks", self.peer);
             return Err(Error::new(Kind::Connect, message));
         }
-        login.home.set(Some(self.server));
+        group.home.set(Some(self.server));
         if self.purpose == Purpose::Main {
-            login.main.set(Some(self.id));
-            if login.is_away.take() {
-                login.context.tell(Event::Reconnected);
+            group.main.set(Some(self.id));
+            if group.is_away.take() {
+                group.login.context.tell(Event::Reconnected);
             }
         }
-        login.was_in.set(true);
+        group.login.was_in.set(true);
         Ok(())
     }
 
-    /// Has the server read its catalogs for all that is asked of a session that holds locks: whoever has one locked later, be it VACUUM FULL, would
-    /// keep the signs of life waiting behind that. What fails here is done at its first use.
-    async fn prepare(self: Rc<Self>) {
-        sleep(SOON).await;
-        let session = &self;
-        let one = |call: Call| session.exchange(async move |client| session.statement(client, call).await);
-        let look = sql::look_around(self.server.version, 0);
-        let _ = tokio::join!(join_all(Call::all().map(one)), self.rows(&look, &[]));
+    /// Prepares a statement ahead of its first use.
+    pub async fn prepare(&self, call: impl Prepared) -> Result<(), Fault> {
+        self.exchange(async |client| self.statement(client, &call).await.map(drop))
+            .await
     }
 
     pub fn is_open(&self) -> bool {
@@ -186,60 +180,42 @@ impl Session {
 
     /// Whether more can be asked of it: it is open, and at the server that keeps the other locks.
     pub fn is_of_use(&self) -> bool {
-        self.is_open() && self.login.home.get() == Some(self.server)
+        self.is_open() && self.group.home.get() == Some(self.server)
     }
 
     /// Resolves when the connection is closed.
     pub async fn ended(&self) {
-        until(&self.ended, || self.end.get()).await;
+        if self.end.get().is_none() {
+            self.ended.notified().await;
+        }
     }
 
-    /// Executes a statement about the lock `key`, prepared at its first use. `pid` is for those that are about a session as well.
-    pub async fn call(&self, verb: Verb, mode: Mode, key: Key, pid: Option<i32>) -> Result<bool, Fault> {
-        let shape = key.shape();
+    /// [`value`](Self::value) for statements that come in crowds, which must not hold up a heartbeat.
+    pub async fn call<T: for<'a> FromSql<'a>>(
+        &self,
+        call: impl Prepared,
+        parameters: &[Parameter<'_>],
+    ) -> Result<T, Fault> {
         // It is never closed.
         let _turn = self.window.acquire_many(self.share.get()).await;
-        let mut parameters: Vec<Parameter<'_>> = match &key {
-            Key::Big(n) => vec![(n, Type::INT8)],
-            Key::Pair(a, b) => vec![(a, Type::INT4), (b, Type::INT4)],
-        };
-        parameters.extend(pid.as_ref().map(|pid| -> Parameter<'_> { (pid, Type::INT4) }));
-        let answer = self.value(Call { verb, mode, shape }, &parameters).await;
+        let answer = self.value(call, parameters).await;
         let is_cancelled = matches!(answer, Err(Fault::Cancelled(_)));
         self.share.set(if is_cancelled { WINDOW } else { 1 });
         answer
     }
 
-    /// Draws `count` fencing tokens, each larger than all before. The last is a commit, which takes as long as the server's disk and its synchronous standbys,
-    /// and stands for the others.
-    pub async fn tokens(&self, count: usize) -> Result<Vec<u64>, Fault> {
-        let draw = async |verb| {
-            let (mode, shape) = (Mode::Exclusive, Shape::Big);
-            self.value(Call { verb, mode, shape }, &[])
-                .await
-                .map(i64::cast_unsigned)
-        };
-        let mut tokens = Vec::new();
-        // The first alone, which may have to prepare the statement.
-        for some in [1..count.min(2), 2..count] {
-            tokens.extend(try_join_all(some.map(|_| draw(Verb::Number))).await?);
-        }
-        tokens.push(draw(Verb::Token).await?);
-        tokens.sort_unstable();
-        Ok(tokens)
-    }
-
     /// Executes a statement with one answer, prepared at its first use. Not behind a pooler: all processes give their statements the same names, so in
     /// a session that is shared after all, a name would run another's statement, whose guard passes.
-    async fn value<T: for<'a> FromSql<'a>>(&self, call: Call, parameters: &[Parameter<'_>]) -> Result<T, Fault> {
+    pub async fn value<T: for<'a> FromSql<'a>>(
+        &self,
+        call: impl Prepared,
+        parameters: &[Parameter<'_>],
+    ) -> Result<T, Fault> {
         self.exchange(async |client| {
             if self.id.marker.is_some() {
-                return client
-                    .query_typed_one(&call.sql(self.id.marker), parameters)
-                    .await?
-                    .try_get(0);
+                return client.query_typed_one(&self.text(&call), parameters).await?.try_get(0);
             }
-            let statement = self.statement(client, call).await?;
+            let statement = self.statement(client, &call).await?;
             let values: Vec<_> = parameters.iter().map(|(value, _)| *value).collect();
             client.query_one(&statement, &values).await?.try_get(0)
         })
@@ -268,7 +244,7 @@ impl Session {
                 self.ended().await;
                 Err(Fault::Gone(self.lost()))
             }
-            Err(failure) => Err(login::fault_of(&self.login, &self.peer, &failure)),
+            Err(failure) => Err(fault::fault_of(&self.group.login, &self.peer, &failure)),
         };
         if let Err(Fault::Gone(why)) = &outcome {
             self.finish(why.clone());
@@ -289,12 +265,22 @@ impl Session {
         }
     }
 
+    /// Resolves when the server has answered a message that left after this call.
+    pub async fn confirm(&self) -> Result<(), Fault> {
+        let called = clock::now();
+        let _turn = self.confirming.acquire().await;
+        match self.is_open() && self.heard.get() > called {
+            true => Ok(()),
+            false => self.ping().await,
+        }
+    }
+
     /// Asks for a sign of life, on this very connection, because the server gives up a connection and not a process. Resolves
     /// when there is an answer, or the session is over: if it stays silent, it is ended on this side when its lease is over.
     pub async fn beat(&self) {
         let lease_over = async {
             loop {
-                let left = self.login.terms.valid_until(self.heard.get()).since(clock::now());
+                let left = self.group.login.terms.valid_until(self.heard.get()).since(clock::now());
                 if left.is_zero() {
                     return;
                 }
@@ -304,33 +290,42 @@ impl Session {
         tokio::select! {
             biased;
             _ = self.ping() => {}
-            () = lease_over => self.cut(login::silent(&self.peer, self.login.terms.ttl)),
+            () = lease_over => self.cut(fault::silent(&self.peer, self.group.login.terms.ttl)),
         }
     }
 
-    /// Sends the name that the session is to have in `pg_stat_activity` because of `key`, if that is another one, ahead
+    /// Sends the name that the session is to have in `pg_stat_activity` because of `topic`, if that is another one, ahead
     /// of whatever is sent next, and waits for nothing. A name that the user has chosen stays.
-    pub async fn rename(&self, key: Key, name: String) {
-        let is_same = |(_, named): &(Key, String)| *named == name;
-        if self.login.options.application_name.is_some() || self.named_for.borrow().as_ref().is_some_and(is_same) {
+    pub async fn rename(&self, topic: u64, name: String) {
+        let is_same = |(_, named): &(u64, String)| *named == name;
+        if self.group.login.options.application_name.is_some() || self.named_for.borrow().as_ref().is_some_and(is_same)
+        {
             return;
         }
-        self.named_for.replace(Some((key, name.clone())));
+        self.named_for.replace(Some((topic, name.clone())));
+        // Of the names that are given in one burst, only the last is sent.
+        yield_now().await;
+        if !self.named_for.borrow().as_ref().is_some_and(is_same) {
+            return;
+        }
         let parameters: [Parameter<'_>; 1] = [(&name, Type::TEXT)];
         let mut change = pin!(self.rows(sql::RENAME, &parameters));
         // The first poll hands the statement over; its answer is of no interest.
         poll_fn(|cx| Poll::Ready(change.as_mut().poll(cx).is_ready())).await;
     }
 
-    /// Whether its name is about the lock `key`.
-    pub fn is_named_for(&self, key: Key) -> bool {
-        self.named_for.borrow().as_ref().is_some_and(|(about, _)| *about == key)
+    /// Whether its name is about `topic`.
+    pub fn is_named_for(&self, topic: u64) -> bool {
+        self.named_for
+            .borrow()
+            .as_ref()
+            .is_some_and(|(about, _)| *about == topic)
     }
 
     /// Says good-bye to the server once everything sent so far is answered.
     pub fn close(&self) {
         self.statements.take();
-        self.login.main.update(|main| main.filter(|id| *id != self.id));
+        self.group.main.update(|main| main.filter(|id| *id != self.id));
         self.client.borrow_mut().take();
         self.closing.notify_one();
     }
@@ -361,37 +356,47 @@ impl Session {
         if self.end.set(why.clone()).is_err() {
             return;
         }
-        let login = &self.login;
-        let leads = login.home.get() == Some(self.server)
-            && login
+        let group = &self.group;
+        let leads = group.home.get() == Some(self.server)
+            && group
                 .main
                 .get()
                 .map_or(self.purpose == Purpose::Service, |main| main == self.id);
         if is_cut {
-            login.left_behind.borrow_mut().push(self.id);
+            group.left_behind.borrow_mut().push(self.id);
         }
         self.close();
         self.ended.notify_waiters();
-        if let Some(tell) = login.on_end.get() {
+        if let Some(tell) = group.on_end.get() {
             tell(self.id, &why);
         }
         if is_cut && is_in_use && leads {
             // Whoever connects next finds out which server there is now.
-            login.home.set(None);
-            if self.purpose == Purpose::Main && !login.is_away.replace(true) {
-                login.context.tell(Event::Disconnected);
+            group.home.set(None);
+            if self.purpose == Purpose::Main && !group.is_away.replace(true) {
+                group.login.context.tell(Event::Disconnected);
             }
         }
     }
 
-    async fn statement(&self, client: &Client, call: Call) -> Result<Statement, Failure> {
-        let known = self.statements.borrow().iter().find(|known| known.0 == call).cloned();
+    /// The comment is for a Pgpool-II that was not recognized, which might ask a replica.
+    fn text(&self, call: &impl Prepared) -> String {
+        format!("/*NO LOAD BALANCE*/{}{}", call.select(), sql::guard(self.id.marker))
+    }
+
+    async fn statement(&self, client: &Client, call: &impl Prepared) -> Result<Statement, Failure> {
+        let known = self
+            .statements
+            .borrow()
+            .iter()
+            .find(|known| known.0 == call.id())
+            .cloned();
         if let Some((_, statement)) = known {
             return Ok(statement);
         }
         // In a box of its own, so that those who find it prepared carry no room for this.
-        let statement = Box::pin(client.prepare(&call.sql(self.id.marker))).await?;
-        self.statements.borrow_mut().push((call, statement.clone()));
+        let statement = Box::pin(client.prepare(&self.text(call))).await?;
+        self.statements.borrow_mut().push((call.id(), statement.clone()));
         Ok(statement)
     }
 }

@@ -1,8 +1,9 @@
 //! A request: one ask of the runtime from its first `acquire` to its last `release`. And a claim: what one session has of a lock, or asks
 //! of it, for one writer or for several readers.
 
-use super::key::Key;
-use super::session::Session;
+use crate::backend::pgsql::mutex::key::Key;
+use crate::backend::pgsql::mutex::query::OwnRequest;
+use crate::backend::pgsql::session::dedicated::Session;
 use crate::backend::{AcquireError, Attempt, Grant, LockRequest, Released};
 use crate::clock;
 use crate::core::mode::Mode;
@@ -14,7 +15,7 @@ use std::rc::Rc;
 use tokio::sync::{Mutex, Notify, OwnedSemaphorePermit};
 
 /// Resolves with what `look` finds, which looks again with all news.
-pub async fn until<T>(news: &Notify, look: impl Fn() -> Option<T>) -> T {
+async fn until<T>(news: &Notify, look: impl Fn() -> Option<T>) -> T {
     loop {
         let more = news.notified();
         if let Some(found) = look() {
@@ -100,6 +101,26 @@ impl Request {
         self.claim().filter(|claim| claim.state() == State::Held)?.session()
     }
 
+    /// What a query shows of the request.
+    pub fn shown(&self) -> Option<OwnRequest> {
+        let claim = self.claim()?;
+        Some(OwnRequest {
+            request: self.ask.clone(),
+            key: self.key,
+            pid: claim.session().map(|session| session.id.pid),
+            is_waiting: match claim.state() {
+                State::Waiting => true,
+                State::Held => false,
+                State::Trying | State::Ending => return None,
+            },
+            token: match self.phase() {
+                Phase::Held(grant) => grant.token,
+                _ => None,
+            },
+            since: self.since.get(),
+        })
+    }
+
     /// It is to end, wherever it is. Nothing more may be done for it than what undoes it.
     pub fn withdraw(&self) {
         self.is_withdrawn.set(true);
@@ -124,6 +145,14 @@ pub fn withdrawn() -> Error {
     Error::new(Kind::Connect, "the request was withdrawn")
 }
 
+/// Whether several requests in this mode can share a claim.
+pub fn is_joinable(mode: Mode) -> bool {
+    match mode {
+        Mode::Shared => true,
+        Mode::Exclusive => false,
+    }
+}
+
 /// The steps of a claim. Requests may join it until it is ending.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum State {
@@ -143,6 +172,8 @@ pub struct Claim {
     pub steals: bool,
     /// Counts it among those that keep a session of their own.
     pub counted: Cell<Option<Rc<()>>>,
+    /// How many later claims may assume that the lock is still contended.
+    pub contended: Cell<Option<u8>>,
     /// A thief's right to such a session.
     pub theft: Cell<Option<Rc<OwnedSemaphorePermit>>>,
     /// When it was last asked whether a writer waits behind it, and the answer. Locked while that is asked.
@@ -161,6 +192,7 @@ impl Claim {
             mode: first.ask.mode,
             steals: first.ask.attempt == Attempt::Steal,
             counted: Cell::new(None),
+            contended: Cell::new(None),
             theft: Cell::new(None),
             last_look: Mutex::default(),
             state: Cell::new(State::Trying),
@@ -314,15 +346,8 @@ impl Claims {
             State::Ending => false,
         };
         let claims = self.0.borrow();
-        let mut shared = claims
-            .get(&request.key)?
-            .iter()
-            .rev()
-            .filter(|claim| claim.mode == Mode::Shared);
-        match request.ask.mode {
-            Mode::Shared => shared.find(is_open).cloned(),
-            Mode::Exclusive => None,
-        }
+        let mut newest_first = claims.get(&request.key)?.iter().rev().filter(is_open);
+        is_joinable(request.ask.mode).then(|| newest_first.find(|claim| is_joinable(claim.mode)).cloned())?
     }
 
     /// Another claim on the same lock, at `session`.

@@ -1,6 +1,6 @@
 //! The process id that the server tells a new connection.
 
-use crate::backend::pgsql::wire::Wire;
+use super::wire::Wire;
 use std::future::{Ready, ready};
 use std::io;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

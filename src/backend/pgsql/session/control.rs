@@ -1,12 +1,14 @@
-//! Sessions that are opened when they are needed, and two of them that hold nothing: the control session looks after the others, so that
+//! Two sessions that hold nothing: the control session looks after the others, so that
 //! no sign of life and no question waits behind work; the one for fencing tokens does the work that may take long, so that none of the others does.
 
-use super::login::{self, Fault, Login, Purpose, SessionId, uncancelled};
-use super::session::{Parameter, Session};
+use super::dedicated::{Parameter, Session};
+use super::group::{Group, Purpose};
 use super::sql;
-use crate::backend::{SingleFlight, catch_panic};
+use super::standing::Standing;
+use crate::backend::SingleFlight;
+use crate::backend::pgsql::client::connect::SessionId;
+use crate::backend::pgsql::client::fault::{self, Fault, uncancelled};
 use crate::error::{Error, Kind, Result};
-use futures_util::FutureExt;
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
 use std::time::Duration;
@@ -19,74 +21,6 @@ const END: Duration = Duration::from_secs(1);
 /// How often a token is asked for again when the session was cut meanwhile, perhaps unnoticed.
 const RETRIES: u32 = 2;
 
-/// A session that is opened when it is needed, again after a cut, and closed when nobody needs it.
-pub struct Standing {
-    login: Rc<Login>,
-    purpose: Purpose,
-    session: RefCell<Option<Rc<Session>>>,
-    opening: SingleFlight<Result<Rc<Session>>>,
-}
-
-impl Standing {
-    pub fn new(login: &Rc<Login>, purpose: Purpose) -> Rc<Self> {
-        Rc::new(Self {
-            login: login.clone(),
-            purpose,
-            session: RefCell::default(),
-            opening: SingleFlight::default(),
-        })
-    }
-
-    /// The session if it is there.
-    pub fn current(&self) -> Option<Rc<Session>> {
-        self.session.borrow().clone().filter(|session| session.is_of_use())
-    }
-
-    /// The session, opened if it is not there.
-    pub async fn session(self: &Rc<Self>) -> Result<Rc<Session>> {
-        if let Some(session) = self.current() {
-            return Ok(session);
-        }
-        let this = self.clone();
-        let opening = self.opening.join(async move {
-            let session = catch_panic(Session::open(&this.login, this.purpose)).await?;
-            if let Some(former) = this.session.replace(Some(session.clone())) {
-                // What ended the main session may have silenced this one, and a good-bye would not show that.
-                // Closed first: it is out of use, and its end says nothing about the server.
-                former.close();
-                former.cut(former.lost());
-            }
-            // Whoever wanted it may have left long ago.
-            this.login.has_opened();
-            Ok(session)
-        });
-        opening.await
-    }
-
-    /// The session, or a `stand_in` if none can be had.
-    async fn session_or(self: &Rc<Self>, stand_in: impl Fn() -> Option<Rc<Session>>) -> Result<Rc<Session>> {
-        let login = &self.login;
-        // Another host may have room, and is given its time first.
-        let others = match login.has_several_hosts {
-            false => Duration::ZERO,
-            true => login.options.connect_timeout * 3 / 4,
-        };
-        let queued = sleep(others).then(|()| login.attempts.queued());
-        tokio::select! {
-            biased;
-            opened = self.session() => opened.or_else(|error| stand_in().ok_or(error)),
-            Some(session) = queued.map(|()| stand_in()), if login.is_pooled.get() => Ok(session),
-        }
-    }
-
-    /// Gives the connection back. The next who needs it opens another.
-    pub fn close(&self) -> Option<Rc<Session>> {
-        let session = self.session.take()?;
-        session.close();
-        Some(session)
-    }
-}
-
 /// A statement that may take long.
 struct Patient {
     session: Rc<Session>,
@@ -96,7 +30,7 @@ struct Patient {
 }
 
 pub struct Control {
-    login: Rc<Login>,
+    group: Rc<Group>,
     main: Rc<Standing>,
     standing: Rc<Standing>,
     pub tokens: Rc<Standing>,
@@ -105,12 +39,12 @@ pub struct Control {
 }
 
 impl Control {
-    pub fn new(login: &Rc<Login>, main: &Rc<Standing>) -> Self {
+    pub fn new(group: &Rc<Group>, main: &Rc<Standing>) -> Self {
         Self {
-            login: login.clone(),
+            group: group.clone(),
             main: main.clone(),
-            standing: Standing::new(login, Purpose::Service),
-            tokens: Standing::new(login, Purpose::Service),
+            standing: Standing::new(group, Purpose::Service, |_| {}),
+            tokens: Standing::new(group, Purpose::Service, |_| {}),
             patients: RefCell::default(),
             ending: SingleFlight::default(),
         }
@@ -138,14 +72,14 @@ impl Control {
         sql: impl Fn(i32) -> String,
         parameters: &[Parameter<'_>],
     ) -> Result<Vec<Row>> {
-        let limit = self.login.options.patience();
+        let limit = self.group.login.options.patience();
         loop {
             let reused = self.standing.current().is_some();
             let session = self
                 .standing
                 .session_or(|| first.current().or_else(|| self.tokens.current()))
                 .await?;
-            let is_own = (self.standing.session.borrow().as_ref()).is_some_and(|own| Rc::ptr_eq(own, &session));
+            let is_own = self.standing.owns(&session);
             let text = sql(session.server.version);
             match timeout(limit, uncancelled(async |_| session.rows(&text, parameters).await)).await {
                 Ok(Ok(rows)) => return Ok(rows),
@@ -153,7 +87,7 @@ impl Control {
                 Ok(Err(Fault::Gone(_))) if reused => {}
                 Ok(Err(fault)) => return Err(fault.into()),
                 Err(_) => {
-                    let error = login::silent(&session.peer, limit);
+                    let error = fault::silent(&session.peer, limit);
                     if is_own {
                         session.cut(error.clone());
                     }
@@ -169,7 +103,7 @@ impl Control {
     /// # Errors
     /// The server has not confirmed it for all.
     pub async fn end_left_behind(self: &Rc<Self>) -> Result<()> {
-        if self.login.left_behind.borrow().is_empty() {
+        if self.group.left_behind.borrow().is_empty() {
             return Ok(());
         }
         // A cut leaves every request of its session with the same wish.
@@ -190,13 +124,15 @@ impl Control {
     async fn end_all(&self) -> Result<()> {
         let deadline = Instant::now() + END;
         loop {
-            let former = self.login.left_behind.borrow().clone();
+            let former = self.group.left_behind.borrow().clone();
             if former.is_empty() {
                 return Ok(());
             }
-            let left = self.among(&sql::terminate(self.login.is_shared.get()), &former).await?;
+            let left = self
+                .among(&sql::terminate(self.group.login.is_shared.get()), &former)
+                .await?;
             let over = |id: &SessionId| former.contains(id) && !left.contains(id);
-            self.login.left_behind.borrow_mut().retain(|id| !over(id));
+            self.group.left_behind.borrow_mut().retain(|id| !over(id));
             if left.is_empty() {
                 continue;
             }
@@ -242,7 +178,7 @@ impl Control {
     /// Looks at the server whether it still works on what takes long. A session whose question or answer got lost on the way is cut: whoever
     /// waits for it has to ask again, and the server must not keep a lock for nobody.
     pub async fn look(&self) -> Result<()> {
-        let patience = self.login.terms.renew_every / 2;
+        let patience = self.group.login.terms.renew_every / 2;
         let patients = self.patients.borrow().clone();
         let long = patients.iter().filter_map(Weak::upgrade);
         let long = long.filter(|patient| patient.session.is_open() && patient.since.elapsed() > patience);
@@ -267,19 +203,23 @@ impl Control {
         Ok(())
     }
 
-    /// Draws `count` [tokens](Session::tokens) on a session that holds nothing: while a commit waits for a standby, the server does not notice that a client has died.
+    /// Executes `work`, which commits, on a session that holds nothing: while a commit waits for a standby, the server does not notice that a client has died.
     /// Only where no further connection can be had, the control session stands in, or else that of a `holder`: who was granted the lock must
     /// not need another one to use it.
-    pub async fn draw(&self, count: usize, holder: impl Fn() -> Option<Rc<Session>>) -> Result<Vec<u64>> {
+    pub async fn commit<T>(
+        &self,
+        work: impl AsyncFn(&Session) -> Result<T, Fault>,
+        holder: impl Fn() -> Option<Rc<Session>>,
+    ) -> Result<T> {
         let mut failures = 0;
         loop {
             let session = self
                 .tokens
                 .session_or(|| self.standing.current().or_else(&holder))
                 .await?;
-            let all = uncancelled(async |_| session.tokens(count).await);
+            let all = uncancelled(async |_| work(&session).await);
             match self.patiently(&session, all).await {
-                Ok(tokens) => return Ok(tokens),
+                Ok(outcome) => return Ok(outcome),
                 Err(Fault::Gone(_)) if failures < RETRIES && holder().is_some() => failures += 1,
                 Err(fault) => return Err(fault.into()),
             }

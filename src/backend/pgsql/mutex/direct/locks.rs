@@ -1,39 +1,74 @@
 //! What this process has at one server: the requests, and how each gets its lock, keeps it and gives it back.
 
-mod idle;
-mod readers;
-
-use super::control::{Control, Standing};
-use super::key::Keys;
-use super::login::{Fault, Login, Purpose, SessionId, uncancelled};
-use super::query;
-use super::request::{Claim, Claims, Phase, Request, State, withdrawn};
-use super::session::Session;
-use super::sql::Verb;
-use super::tokens::Tokens;
+use super::batch::Batches;
+use super::calls;
+use super::request::{Claim, Claims, Phase, Request, State, is_joinable, withdrawn};
 use super::waiting::{Waiting, until_next_look};
+use crate::backend::pgsql::client::connect::SessionId;
+use crate::backend::pgsql::client::fault::{Fault, uncancelled};
+use crate::backend::pgsql::client::login::Login;
+use crate::backend::pgsql::mutex::key::Keys;
+use crate::backend::pgsql::mutex::label;
+use crate::backend::pgsql::mutex::sql::Verb;
+use crate::backend::pgsql::mutex::tokens::Tokens;
+use crate::backend::pgsql::session::control::Control;
+use crate::backend::pgsql::session::dedicated::Session;
+use crate::backend::pgsql::session::group::{Group, Purpose};
+use crate::backend::pgsql::session::standing::Standing;
 use crate::backend::task::background::Detached;
-use crate::backend::{AcquireError, Context, Grant, LockRequest, Owner, Released};
+use crate::backend::{AcquireError, Grant, LockRequest, Owner, Released};
+use crate::clock;
 use crate::core::mode::Mode;
 use crate::error::{Error, Kind, Result};
 use crate::url::Server;
 use futures_util::future::OptionFuture;
-use idle::Idle;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::{Rc, Weak};
+use std::time::Duration;
 use tokio::sync::Semaphore;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
+
+/// How long connections stay open when nobody holds or waits, at most.
+const IDLE: Duration = Duration::from_secs(10);
+/// The same in a template, which nobody can copy meanwhile: CREATE DATABASE waits for up to 5 s.
+const IDLE_IN_TEMPLATE: Duration = Duration::from_secs(1);
+/// How often somebody looks whether there are connections to close.
+const TIDY: Duration = Duration::from_millis(500);
+
+/// Connections that nobody needs go back to the server.
+struct Idle {
+    /// How long connections stay open when nobody holds or waits.
+    longest: Duration,
+    used: Cell<Instant>,
+    is_tidying: Cell<bool>,
+}
+
+impl Idle {
+    fn new(server: &Server) -> Self {
+        Self {
+            longest: match server.database.as_deref() {
+                None | Some("template1") => IDLE_IN_TEMPLATE,
+                Some(_) => IDLE.min(server.options.ttl),
+            },
+            used: Cell::new(Instant::now()),
+            is_tidying: Cell::new(false),
+        }
+    }
+}
 
 /// What this process has at one server.
 pub struct Locks {
-    pub login: Rc<Login>,
+    pub group: Rc<Group>,
     pub main: Rc<Standing>,
     pub control: Rc<Control>,
     pub waiting: Rc<Waiting>,
     pub requests: RefCell<HashMap<Owner, Rc<Request>>>,
     pub claims: Rc<Claims>,
-    tokens: Rc<Tokens>,
+    tokens: Rc<Tokens<Rc<Control>>>,
+    batches: Rc<Batches>,
+    /// Tries at a time. Without a limit, thousands would take their locks before one is given back, and fill the server's table.
+    tries: Semaphore,
     keys: Keys,
     idle: Idle,
     /// Questions whether a writer waits, at a time. Each scans the server's whole lock table, before the heartbeats.
@@ -41,32 +76,33 @@ pub struct Locks {
 }
 
 impl Locks {
-    pub fn new(server: &Server, context: Context) -> Rc<Self> {
-        let name = query::plain(&context.identity);
-        let login = Rc::new(Login::new(server, context, name));
-        let main = Standing::new(&login, Purpose::Main);
-        let control = Rc::new(Control::new(&login, &main));
+    pub fn new(server: &Server, login: Login) -> Rc<Self> {
+        let group = Group::new(login);
+        let main = Standing::new(&group, Purpose::Main, calls::prepare_soon);
+        let control = Rc::new(Control::new(&group, &main));
         let claims: Rc<Claims> = Rc::default();
         let idle = Idle::new(server);
         Rc::new_cyclic(|this: &Weak<Locks>| {
             let (this, tidy) = (this.clone(), this.clone());
-            // A new login has nobody yet who listens.
-            let _ = login
+            // A new group has nobody yet who listens.
+            let _ = group
                 .on_open
                 .set(Box::new(move || tidy.upgrade().iter().for_each(Self::tidy_soon)));
-            let _ = login.on_end.set(Box::new(move |session, why| {
+            let _ = group.on_end.set(Box::new(move |session, why| {
                 if let Some(this) = this.upgrade() {
                     this.lose(session, why);
                 }
             }));
             Locks {
                 main,
-                waiting: Waiting::new(&login, &control, &claims),
+                waiting: Waiting::new(&group, &control, &claims),
+                tokens: Tokens::new(control.clone()),
                 control,
-                login,
+                group,
                 requests: RefCell::default(),
                 claims,
-                tokens: Rc::default(),
+                batches: Batches::new(),
+                tries: Semaphore::new(64),
                 keys: Keys::default(),
                 idle,
                 looking: Semaphore::new(16),
@@ -107,7 +143,7 @@ impl Locks {
                     biased;
                     () = Detached::new(self.clone().serve(request.clone())) => {}
                     // A try that waiting readers have joined is answered before they are.
-                    _ = request.leaves(|phase| matches!(phase, Phase::Asking)), if request.ask.mode == Mode::Shared => {}
+                    _ = request.leaves(|phase| matches!(phase, Phase::Asking)), if is_joinable(request.ask.mode) => {}
                 }
                 request
             }
@@ -124,13 +160,60 @@ impl Locks {
         }
     }
 
+    /// Lets a reader join those of this process that have the lock or wait for it, if that passes no writer. All others get their own claim.
+    async fn claim(self: &Rc<Self>, request: &Rc<Request>) -> Result<Option<Rc<Claim>>> {
+        loop {
+            let Some(others) = self.claims.readers_before(request) else {
+                return Ok(Some(self.claims.begin(request)));
+            };
+            let is_awaited = self.is_awaited(&others, request).await?;
+            if request.is_withdrawn() {
+                return Err(withdrawn());
+            }
+            // Meanwhile they may have left, or another reader with the same answer may have gone behind the writer.
+            let are_last = (self.claims.readers_before(request)).is_some_and(|last| Rc::ptr_eq(&last, &others));
+            if !are_last {
+                continue;
+            }
+            if is_awaited {
+                return Ok(Some(self.claims.begin(request)));
+            }
+            others.join(request);
+            if others.state() == State::Held {
+                self.complete(request.clone()).await;
+            }
+            return Ok(None);
+        }
+    }
+
+    /// Whether a writer stands behind these readers in the server's queue. As long as they are not in the queue themselves, nobody does.
+    async fn is_awaited(&self, readers: &Claim, request: &Request) -> Result<bool> {
+        let Some(session) = readers.session().filter(|_| readers.state() != State::Trying) else {
+            return Ok(false);
+        };
+        // A question that was sent after this reader came serves it too.
+        let (came, main) = (clock::now(), self.main.session().await?);
+        let mut last = readers.last_look.lock().await;
+        if let Some((_, answer)) = last.filter(|(sent, _)| *sent > came) {
+            return Ok(answer);
+        }
+        let _turn = self.looking.acquire().await;
+        if request.is_withdrawn() {
+            return Err(withdrawn());
+        }
+        let sent = clock::now();
+        let is_awaited =
+            async |_| calls::one(&main, Verb::IsAwaited, Mode::Shared, readers.key, Some(session.id.pid)).await;
+        Ok(last.insert((sent, uncancelled(is_awaited).await?)).1)
+    }
+
     /// Sees a claim through until its requests have the lock, or know why not.
     async fn see_through(self: &Rc<Self>, claim: &Rc<Claim>) {
         let refusal = match self.obtain(claim).await {
             Ok(()) if claim.state() != State::Ending => {
                 claim.granted();
                 let members = claim.members();
-                if claim.mode == Mode::Shared {
+                if is_joinable(claim.mode) {
                     // A former session of ours may share the lock, and would keep it. Only now is the server known to be there.
                     let _ = Box::pin(self.control.end_left_behind()).await;
                 }
@@ -157,10 +240,10 @@ impl Locks {
 
     /// Takes the lock on the main session if it is free, else waits for it.
     async fn obtain(self: &Rc<Self>, claim: &Rc<Claim>) -> Result<(), AcquireError> {
-        let is_tidy = || self.login.left_behind.borrow().is_empty();
+        let is_tidy = || self.group.left_behind.borrow().is_empty();
         if claim.waits()
             && is_tidy()
-            && let Some(slot) = self.waiting.slot_without_a_try(claim.key)
+            && let Some(slot) = self.waiting.slot_without_a_try(claim)
         {
             return self.waiting.wait(claim, Rc::new(slot), false).await;
         }
@@ -228,18 +311,17 @@ impl Locks {
             other.gone().await;
         }
         claim.moves_to(Some(&main));
-        let turn = main.tries.acquire().await;
+        let turn = self.tries.acquire().await;
         if claim.state() == State::Ending {
             claim.moves_to(None);
             return Err(withdrawn());
         }
-        let call = |verb| main.call(verb, claim.mode, claim.key, None);
         let tried = uncancelled(async |again| {
             if again {
                 // It may have taken the lock before it was cancelled, and would have it twice.
-                call(Verb::Free).await?;
+                self.batches.unlock(&main, claim.mode, claim.key).await?;
             }
-            call(Verb::Try).await
+            self.batches.try_lock(&main, claim.mode, claim.key).await
         });
         let tried = tried.await;
         drop(turn);
@@ -260,7 +342,7 @@ impl Locks {
     /// Makes a grant of the server a hold, with a token if one is wanted.
     async fn complete(self: &Rc<Self>, request: Rc<Request>) {
         if let Some(session) = request.held_at() {
-            query::rename(&session, &request, &self.login.context.identity).await;
+            label::rename(&session, request.key, &request.ask).await;
         }
         if !request.ask.fenced {
             return Self::settle(&request, None);
@@ -287,9 +369,9 @@ impl Locks {
 
     /// A token that was drawn while the lock was held: one of later would be larger than that of the next holder.
     async fn token(&self, request: &Rc<Request>) -> Result<u64> {
-        let token = self.tokens.next(&self.control, request).await?;
+        let token = self.tokens.next(request.key, request.clone()).await?;
         if let Some(session) = request.held_at() {
-            session.ping().await?;
+            session.confirm().await?;
         }
         Ok(token)
     }
@@ -319,10 +401,10 @@ impl Locks {
             claim.dissolve();
             return phase;
         }
-        if session.is_named_for(claim.key)
+        if session.is_named_for(claim.key.bits())
             && let Some(other) = claim.members().last()
         {
-            query::rename(&session, other, &self.login.context.identity).await;
+            label::rename(&session, claim.key, &other.ask).await;
             // Who asks after the release sees that.
             let _ = session.ping().await;
         }
@@ -339,7 +421,8 @@ impl Locks {
         let freed = self.free(&session, claim).await;
         self.claims.remove(claim);
         if freed.is_some() && session.purpose == Purpose::Wait {
-            self.waiting.give_back(session);
+            let contended = claim.contended.get().map(|left| (claim.key, left));
+            self.waiting.give_back(session, contended);
             self.tidy_soon();
         }
         match freed {
@@ -350,8 +433,8 @@ impl Locks {
     }
 
     /// Whether the session had the lock, which it has no more. `None`: the session has ended.
-    async fn free(&self, session: &Session, claim: &Claim) -> Option<bool> {
-        let free = async |again| Ok(session.call(Verb::Free, claim.mode, claim.key, None).await? || again);
+    async fn free(&self, session: &Rc<Session>, claim: &Claim) -> Option<bool> {
+        let free = async |again| Ok(self.batches.unlock(session, claim.mode, claim.key).await? || again);
         let is_other_hold = |other: &Claim| other.state() == State::Held && other.is_at(session);
         loop {
             // If it was cancelled after it had done its work, the next one finds nothing.
@@ -376,9 +459,52 @@ impl Locks {
                     request.enters(Phase::Lost);
                 }
                 if was_held {
-                    self.login.context.lose(&request.ask, &why.message, why.cause.clone());
+                    self.group
+                        .login
+                        .context
+                        .lose(&request.ask, &why.message, why.cause.clone());
                 }
             }
         }
+    }
+
+    /// Closes the connections if nobody holds or waits. The next one may lead to another server.
+    pub fn leave_if_unused(&self) {
+        if self.requests.borrow().is_empty() {
+            self.main.close();
+            let _ = self.control.close();
+            self.group.home.set(None);
+        }
+    }
+
+    /// The main session could not be opened. In a pool that is nearly full, sessions that look after nothing may be what keeps it out.
+    pub fn make_room(&self) {
+        let is_at_server = |claim: &Claim| claim.session().is_some();
+        if self.claims.all(is_at_server).is_empty() {
+            let _ = self.control.close();
+        }
+    }
+
+    /// Closes connections when nobody has needed them for a while.
+    pub fn tidy_soon(self: &Rc<Self>) {
+        self.idle.used.set(Instant::now());
+        if self.idle.is_tidying.replace(true) {
+            return;
+        }
+        let this = Rc::downgrade(self);
+        tokio::task::spawn_local(async move {
+            loop {
+                sleep(TIDY).await;
+                let Some(this) = this.upgrade() else { return };
+                let (some_idle, in_use) = (this.waiting.tidy(), !this.requests.borrow().is_empty());
+                let is_over = this.idle.used.get().elapsed() >= this.idle.longest;
+                if is_over {
+                    this.leave_if_unused();
+                }
+                if !some_idle && (in_use || is_over) {
+                    return this.idle.is_tidying.set(false);
+                }
+            }
+        });
     }
 }

@@ -1,0 +1,295 @@
+//! Session-level advisory locks, for a direct connection or a pooler in session mode.
+//!
+//! A lock is one number ([`Key`]) and belongs to the session that took it; the server frees it when the session ends. The
+//! queue is the server's own, first come, first served, readers and writers alike.
+//!
+//! The invariant has three parts:
+//!
+//! 1. **A session has each lock once or not at all**, because it has one [claim](request::Claim) on it: for a writer, or for all readers that
+//!    share it. PostgreSQL would grant a session its own locks again, whatever the mode, and count. [`locks`] asks a session only for
+//!    what no claim has there, and gives back what a cancelled statement may have taken before it asks again.
+//! 2. **A request is believed to hold only while the session of its claim answers.** [`Session`] dates each answer by when its question was
+//!    sent, sends the heartbeats, and tells of its end, which is the end of all claims there.
+//! 3. **A session of ours that no longer answers to us is ended at the server before anybody is told that nothing of its requests is left.**
+//!    `session::control` ends what was left behind until the server confirms it, and finds those that wait in vain. The server's own time limits,
+//!    which each session sets for itself (`session::sql::settings`), come later than ours.
+//!
+//! What is free when it is asked for is held on the main session, one for all locks of the process, where no statement waits. Who finds a lock
+//! taken waits for it on a session of its own, and holds it there ([`waiting`]). Fencing tokens are transaction ids, taken after the lock, on
+//! yet another session, because a commit may take long ([`super::tokens`]). Sessions are opened when they are needed, and closed when nobody holds or waits.
+//!
+//! Nobody can take a lock from a session but by ending it, and with it other locks. So a thief stands at the head of the queue, and whoever has the
+//! lock looks with each heartbeat whether there is one, and lets go.
+
+mod batch;
+mod calls;
+mod locks;
+mod request;
+mod waiting;
+
+use self::locks::Locks;
+use self::request::{Claim, Phase, Request, State};
+use super::key::{Key, Shape};
+use super::query::LockTable;
+use crate::backend::pgsql::client::fault;
+use crate::backend::pgsql::client::login::Login;
+use crate::backend::pgsql::session::dedicated::Session;
+use crate::backend::pgsql::session::group::Purpose;
+use crate::backend::task::background::Detached;
+use crate::backend::{AcquireError, Attempt, Backend, Grant, LockRequest, Owner, Released, Snapshot, Snapshots, Stage};
+use crate::clock;
+use crate::core::lease::LeaseConfig;
+use crate::error::{Error, Kind, Result};
+use crate::url::Server;
+use async_trait::async_trait;
+use std::collections::{BTreeSet, HashMap};
+use std::pin::pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, timeout, timeout_at};
+
+/// An answer that is not older than this is as good as a new one.
+const FRESH: Duration = Duration::from_millis(500);
+/// How long the end of all connections may take.
+const GOODBYE: Duration = Duration::from_millis(900);
+
+pub async fn connect(server: &Server, login: Login) -> Result<Rc<dyn Backend>> {
+    let locks = Locks::new(server, login);
+    locks.main.session().await?;
+    Ok(Rc::new(Direct(locks)))
+}
+
+struct Direct(Rc<Locks>);
+
+impl Direct {
+    /// A try that is repeated after a cut may have taken the lock the first time. Until that session has ended, "taken" proves no other holder.
+    async fn decide_try(&self, ask: Rc<LockRequest>) -> (Rc<Request>, Phase) {
+        let ended = match self.0.find(&ask.owner) {
+            Some(_) => Box::pin(self.0.control.end_left_behind()).await,
+            None => Ok(()),
+        };
+        match (self.0.decide(ask).await, ended) {
+            ((request, Phase::Refused(AcquireError::Busy)), Err(error)) => (request, Phase::Refused(error.into())),
+            (decided, _) => decided,
+        }
+    }
+
+    /// Releases an ask that has nothing on the sessions that are open.
+    async fn clear(&self, ask: &LockRequest) -> Result<Released> {
+        if ask.was_sent() {
+            self.0.control.end_left_behind().await?;
+        }
+        self.0.forget(&ask.owner);
+        Ok(Released::NotHeld)
+    }
+
+    async fn snapshots(&self, wanted: Vec<(Arc<str>, Key)>) -> Result<Snapshots> {
+        let locks = &self.0;
+        locks.tidy_soon();
+        let only = wanted.first().filter(|_| wanted.len() == 1).map(|(_, key)| *key);
+        let rows = calls::who(&locks.control, only).await;
+        // The server may have been replaced, and only a request would find that out.
+        let rows = rows.inspect_err(|_| locks.leave_if_unused())?;
+        let own = locks
+            .requests
+            .borrow()
+            .values()
+            .filter_map(|request| request.shown())
+            .collect();
+        let table = LockTable::new(rows, own, &locks.group.login.context.identity);
+        Ok(wanted.into_iter().map(|(id, key)| (id, table.snapshot(key))).collect())
+    }
+}
+
+#[async_trait(?Send)]
+impl Backend for Direct {
+    fn terms(&self) -> LeaseConfig {
+        self.0.group.login.terms
+    }
+
+    fn answered_recently(&self) -> bool {
+        self.0
+            .main
+            .current()
+            .is_some_and(|session| clock::now().since(session.heard.get()) < FRESH)
+    }
+
+    async fn ping(&self) -> Result<()> {
+        let limit = self.0.group.login.options.connect_timeout;
+        let look = async {
+            let session = self.0.main.session().await?;
+            match session.ping().await {
+                Ok(()) => Ok(()),
+                // It was cut unnoticed: a new one tells whether the server is there.
+                Err(_) => self.0.main.session().await.map(|_| ()),
+            }
+        };
+        self.0.tidy_soon();
+        let answer = timeout(limit, look).await;
+        answer.unwrap_or_else(|_| Err(fault::timed_out(&self.0.group.login)))
+    }
+
+    async fn acquire(&self, ask: Rc<LockRequest>) -> Result<Grant, AcquireError> {
+        let limit = self.0.group.login.options.connect_timeout;
+        let (request, phase) = match ask.attempt {
+            Attempt::Wait | Attempt::Steal => self.0.decide(ask).await,
+            Attempt::Try => timeout(limit, self.decide_try(ask))
+                .await
+                .map_err(|_| fault::timed_out(&self.0.group.login))?,
+        };
+        match phase {
+            Phase::Held(taken) => Ok(taken),
+            Phase::Refused(refusal) => {
+                request.ask.refused();
+                if refusal == AcquireError::Busy {
+                    // Nothing is left to release, and nobody will.
+                    self.0.forget(&request.ask.owner);
+                }
+                Err(refusal)
+            }
+            Phase::Asking | Phase::Freeing | Phase::Over(_) | Phase::Lost => {
+                let message = format!("the connection that held lock \"{}\" was lost", request.ask.name());
+                Err(Error::new(Kind::Connect, message).into())
+            }
+        }
+    }
+
+    async fn release(&self, ask: Rc<LockRequest>) -> Result<Released> {
+        let Some(request) = self.0.find(&ask.owner) else {
+            return self.clear(&ask).await;
+        };
+        let mut freeing = false;
+        loop {
+            match request.phase() {
+                Phase::Asking => {
+                    request.withdraw();
+                    request.leaves(|phase| matches!(phase, Phase::Asking)).await;
+                }
+                Phase::Held(_) => {
+                    freeing = true;
+                    request.enters(Phase::Freeing);
+                    let (locks, request) = (self.0.clone(), request.clone());
+                    Detached::new(async move { request.enters(locks.give_back(&request).await) }).await;
+                }
+                Phase::Freeing => {
+                    freeing = true;
+                    request.leaves(|phase| matches!(phase, Phase::Freeing)).await;
+                }
+                Phase::Over(released) => {
+                    self.0.forget(&ask.owner);
+                    return Ok(released);
+                }
+                // Whether the server had still heard of the release, nobody knows.
+                Phase::Lost if freeing => {
+                    let message = format!("the connection was lost while lock \"{}\" was released", ask.name());
+                    return Err(Error::new(Kind::Connect, message));
+                }
+                Phase::Lost | Phase::Refused(_) => return self.clear(&ask).await,
+            }
+        }
+    }
+
+    /// Sessions that were left behind are on a list of their own, which every renewal and every ask that finds a lock taken sees to.
+    fn abandon(&self, ask: &LockRequest) -> bool {
+        let phase = self.0.find(&ask.owner).map(|request| request.phase());
+        let is_over = matches!(phase, None | Some(Phase::Lost | Phase::Refused(_)));
+        if is_over {
+            self.0.forget(&ask.owner);
+        }
+        is_over
+    }
+
+    async fn renew(&self, asks: Vec<Rc<LockRequest>>) -> Result<Vec<Owner>> {
+        let locks = &self.0;
+        let deadline = Instant::now() + locks.group.login.terms.renew_every;
+        // One that is giving a lock back as well: silent, it would keep it. One that waits cannot answer.
+        let answering = |claim: &Claim| matches!(claim.state(), State::Held | State::Ending);
+        let held = locks.claims.all(answering);
+        let sessions = held.iter().filter_map(|claim| claim.session());
+        let first = locks.main.current().or_else(|| sessions.clone().next());
+        let looks_for_thieves = first.filter(|_| !held.is_empty()).map(|session| session.id);
+        let by_id = |session: Rc<Session>| (session.id, session);
+        let sessions: HashMap<_, _> = sessions.chain(locks.main.current()).map(by_id).collect();
+        let beat = |session: Rc<Session>| {
+            let (claims, waiting) = (locks.claims.clone(), locks.waiting.clone());
+            async move {
+                let limit = session.group.login.options.connect_timeout;
+                let mut beat = pin!(session.beat());
+                if timeout(limit, &mut beat).await.is_err() {
+                    // Only holds are worth waiting for the end of the lease.
+                    if claims
+                        .all(|claim| claim.state() == State::Held && claim.is_at(&session))
+                        .is_empty()
+                    {
+                        session.cut(fault::silent(&session.peer, limit));
+                    }
+                    beat.await;
+                }
+                // Each hold lives as long as its own session, whatever is heard of the others.
+                for claim in claims.all(|claim| session.is_open() && claim.is_at(&session)) {
+                    claim
+                        .members()
+                        .iter()
+                        .for_each(|member| member.ask.confirmed(session.heard.get()));
+                }
+                if looks_for_thieves == Some(session.id) {
+                    let _ = waiting.look_for_thieves(&session).await;
+                }
+            }
+        };
+        let beats: Vec<_> = sessions.into_values().map(beat).map(tokio::task::spawn_local).collect();
+        // To its end, whoever waits for that: only then it finds out that the control session itself is silent. What fails is looked at again the next time.
+        let control = locks.control.clone();
+        let look = tokio::task::spawn_local(async move { control.look().await });
+        let control = locks.control.clone();
+        tokio::task::spawn_local(async move { control.end_left_behind().await });
+        let _ = timeout_at(deadline, look).await;
+        for beat in beats {
+            let _ = timeout_at(deadline, beat).await;
+        }
+        // Each loss was told at once; but nobody may believe in what is not held here.
+        let is_held = |ask: &Rc<LockRequest>| {
+            let phase = locks.find(&ask.owner).map(|request| request.phase());
+            matches!(phase, Some(Phase::Held(_) | Phase::Freeing | Phase::Over(_)))
+        };
+        let gone = |ask: &&Rc<LockRequest>| ask.stage() == Stage::Held && !is_held(ask);
+        Ok(asks.iter().filter(gone).map(|ask| ask.owner.clone()).collect())
+    }
+
+    async fn query(&self, id: Arc<str>) -> Result<Snapshot> {
+        let key = Key::of(&id);
+        Ok(self.snapshots(vec![(id, key)]).await?.pop().unwrap_or_default().1)
+    }
+
+    async fn list(&self, known: BTreeSet<Arc<str>>) -> Result<Snapshots> {
+        let keys = known.into_iter().map(|id| (id.clone(), Key::of(&id)));
+        // Not those of the API of the package advisory-lock: a pair of numbers is no name.
+        self.snapshots(keys.filter(|(_, key)| key.shape() == Shape::Big).collect())
+            .await
+    }
+
+    async fn close(&self) {
+        let deadline = Instant::now() + GOODBYE;
+        let locks = &self.0;
+        let mut open: Vec<_> = locks.waiting.close().chain(locks.control.tokens.close()).collect();
+        for session in locks.claims.all(|_| true).iter().filter_map(|claim| claim.session()) {
+            if session.purpose == Purpose::Wait {
+                session.cut(Error::new(Kind::Connect, "the server's last mutex was closed"));
+            }
+        }
+        // Some may turn out to be left behind.
+        for session in open.drain(..) {
+            let _ = timeout_at(deadline, session.ended()).await;
+        }
+        let _ = timeout_at(deadline, locks.control.end_left_behind()).await;
+        locks.group.is_closed.set(true);
+        locks.group.login.attempts.close();
+        open.extend(locks.main.close());
+        open.extend(locks.control.close());
+        for session in open {
+            let _ = timeout_at(deadline, session.ended()).await;
+        }
+        locks.requests.borrow_mut().clear();
+    }
+}
