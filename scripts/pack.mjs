@@ -4,7 +4,7 @@
 // Both tarballs together install without a registry: npm install ./ipc-mutex-*.tgz
 import { execFileSync } from "node:child_process"
 import { createRequire } from "node:module"
-import { copyFileSync, cpSync, existsSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from "node:fs"
+import { copyFileSync, cpSync, existsSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join, resolve } from "node:path"
 import { fileURLToPath } from "node:url"
@@ -25,14 +25,25 @@ export function pack (folder) {
     // In a copy: test files pack at the same time, and one must not rewrite what another reads.
     const copy = mkdtempSync(join(tmpdir(), "ipc-mutex-pack-"))
     try {
-        cpSync(packageFolder(id), copy, { recursive: true })
-        copyFileSync(binary, join(copy, binaryName(id)))
-        complete(id, copy)
-        return [ root, copy ].map((source) => join(folder, npmPack([ "--pack-destination", folder ], source).filename))
+        const main = join(copy, "main"), platform = join(copy, "platform")
+        copyMain(main)
+        cpSync(packageFolder(id), platform, { recursive: true })
+        copyFileSync(binary, join(platform, binaryName(id)))
+        complete(id, platform)
+        return [ main, platform ].map((source) => join(folder, npmPack([ "--pack-destination", folder ], source).filename))
     }
     finally {
         rmSync(copy, { recursive: true, force: true })
     }
+}
+
+/** Copies the main package without its "prepare" script, which is for installs from git. npm warns of it in a tarball. */
+function copyMain (folder) {
+    for (const { path } of npmPack([ "--dry-run" ], root).files)
+        cpSync(join(root, path), join(folder, path))
+    const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8"))
+    delete manifest.scripts.prepare
+    writeFileSync(join(folder, "package.json"), JSON.stringify(manifest, null, 4) + "\n")
 }
 
 /** Puts the licences into the package of platform `id`. */

@@ -59,6 +59,11 @@ describe("both packages in an empty folder", () => {
         user = project("user", tarballs)
     })
 
+    it("have no script that npm would ask to approve", () => {
+        const { scripts } = JSON.parse(readFileSync(join(user, "node_modules/ipc-mutex/package.json"), "utf8"))
+        assert.deepEqual(Object.keys(scripts).filter((name) => /install|prepare/.test(name)), [])
+    })
+
     it("can be required, and lock", () => {
         const code = `const Mutex = require("ipc-mutex");
             (async () => { ${ROUND_TRIP}; console.log(Mutex === Mutex.Mutex, typeof Mutex.MutexError) })()`
