@@ -1,4 +1,5 @@
 // A private Redis Cluster.
+import { setTimeout as sleep } from "node:timers/promises"
 import { waitFor } from "../waiting.mjs"
 import { ADMIN } from "./redis.mjs"
 import { DETECTION, RedisTopology, eventually, holdsForAll, isUp, replication } from "./redis-topology.mjs"
@@ -14,6 +15,9 @@ async function viewOf (node) {
 }
 
 class RedisCluster extends RedisTopology {
+    /** When each node last won an election. */
+    #elected = new Map()
+
     async form () {
         const { primaries = 3, replicas = 1 } = this.options
         for (let count = 0; count < primaries * (1 + replicas); count++) {
@@ -62,6 +66,18 @@ class RedisCluster extends RedisTopology {
             if (await this.primary(`${prefix}${number}`) === node)
                 return `${prefix}${number}`
         throw new Error(`the node at port ${node.port} serves no lock`)
+    }
+
+    async failover (how, id) {
+        const won = (await this.replicas(id)).flatMap((node) => this.#elected.get(node) ?? [])
+        // For four node timeouts, Redis counts the votes of a node's last election again, and promotes it with an outdated epoch. No command shows this.
+        if (won.length > 0) {
+            await sleep(Math.max(Math.max(...won) + 4 * DETECTION.quick - performance.now(), 0))
+            await this.detectFailureAfter(DETECTION.quick)
+        }
+        const change = await super.failover(how, id)
+        this.#elected.set(change.next, performance.now())
+        return change
     }
 
     async promote (_old, how, id) {

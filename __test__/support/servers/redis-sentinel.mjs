@@ -65,7 +65,7 @@ class RedisSentinels extends RedisTopology {
             }
         await eventually(() => holdsForAll(this.sentinels, async (sentinel) => {
             const known = [ ...await this.#ask(sentinel, "REPLICAS"), ...await this.#ask(sentinel, "SENTINELS") ]
-            return known.filter((each) => [ "slave", "sentinel" ].includes(field(each, "flags"))).length === this.members.length - 2
+            return known.filter((each) => !/s_down|disconnected/.test(field(each, "flags"))).length === this.members.length - 2
         }), "the Sentinels to know every member")
     }
 
