@@ -106,7 +106,7 @@ test("the page of errors has every code of the typings, and no other", () => {
 })
 
 test("the page of URLs has every parameter that a URL may have", () => {
-    const [ , known ] = page("src/url/query.rs").match(/^fn is_known[^]*?\{([^]*?)^\}/m)
+    const [ , known ] = page("src/url/query.rs").match(/\bfn is_known[^]*?\{([^]*?)^\}/m)
     for (const [ , name ] of known.matchAll(/"(\w+)"/g))
         assert.match(page("docs/url.md"), new RegExp("`([^`]*&)?" + name + "[`=]"), name)
 })
