@@ -2,6 +2,9 @@
 //!
 //! The lane itself, and what it is for, is in `runtime/express`. It carries questions for an exclusive lock and for its release, over a
 //! connection that somebody else owns, and hears there when a lock that was waited for is handed over.
+//!
+//! Only Redis has a lane: its holds belong to no connection, so the runtime can adopt them. A PostgreSQL hold belongs to its connection; on etcd
+//! and Consul the server's own time dominates.
 
 use super::{LockRequest, Owner};
 

@@ -254,7 +254,7 @@ fn heard(wire: &mut dyn Wire, message: &[u8], size: usize) -> (Vec<Answer>, Opti
 
 #[test]
 fn whatever_a_server_says_it_is_heard_the_same_in_pieces_of_any_size() {
-    fuzz(include_str!("../../../../tests/corpus/redis.txt"), 1000, |message| {
+    fuzz(include_str!("../../../../../tests/corpus/redis.txt"), 1000, |message| {
         let whole = heard(&mut *wire("rpm+redis://h/foo"), message, message.len().max(1));
         assert_eq!(heard(&mut *wire("rpm+redis://h/foo"), message, 1), whole);
     });

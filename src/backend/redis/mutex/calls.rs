@@ -1,7 +1,8 @@
 //! What the scripts are told: one place for both ways to the server, this backend's connections and the express lane.
 
 use super::info;
-use super::script::{self, Call, Script};
+use super::scripts::{self, LockScript};
+use crate::backend::redis::client::script::Call;
 use crate::backend::{Identity, LockRequest};
 use crate::clock;
 use crate::url::Server;
@@ -38,49 +39,49 @@ impl Calls {
         let (mode, channel) = (info::letter(ask.mode), channel.unwrap_or("-"));
         let info = info::write(ask, &self.identity);
         let arguments = [&*ask.owner.0, mode, attempt, fenced(ask), &self.ttl, channel, &info];
-        script::ACQUIRE.call(&ask.id, &arguments)
+        scripts::ACQUIRE.call(&ask.id, &arguments)
     }
 
     /// Takes the lock from whoever has it.
     pub fn steal(&self, ask: &LockRequest) -> Call {
-        self.insist(&script::STEAL, ask)
+        self.insist(&scripts::STEAL, ask)
     }
 
     /// A call that takes the lock exclusively and at once.
-    fn insist(&self, script: &'static Script, ask: &LockRequest) -> Call {
+    fn insist(&self, script: &'static LockScript, ask: &LockRequest) -> Call {
         let info = info::write(ask, &self.identity);
         script.call(&ask.id, &[&ask.owner.0, fenced(ask), &self.ttl, &info])
     }
 
     /// Takes the lock if that is the simplest case, else does nothing.
     pub fn acquire_simply(&self, ask: &LockRequest) -> Call {
-        self.insist(&script::EXPRESS_ACQUIRE, ask)
+        self.insist(&scripts::EXPRESS_ACQUIRE, ask)
     }
 
     /// Releases the lock if that is the simplest case, else does nothing.
     pub fn release_simply(&self, ask: &LockRequest) -> Call {
-        script::EXPRESS_RELEASE.call(&ask.id, &[&held_by(ask)])
+        scripts::EXPRESS_RELEASE.call(&ask.id, &[&held_by(ask)])
     }
 
     pub fn release(&self, ask: &LockRequest) -> Call {
         let knows = !ask.lease.is_valid(clock::now());
         let note = if knows { "DEL" } else { "EXISTS" };
-        script::RELEASE.call(&ask.id, &[&ask.owner.0, note])
+        scripts::RELEASE.call(&ask.id, &[&ask.owner.0, note])
     }
 
     /// Renews the holds and places of `asks`, which are for the same lock.
     pub fn renew(&self, asks: &[Rc<LockRequest>]) -> Call {
         let owners = asks.iter().map(|ask| &*ask.owner.0);
-        script::RENEW.call(&asks[0].id, &Vec::from_iter(once(&*self.ttl).chain(owners)))
+        scripts::RENEW.call(&asks[0].id, &Vec::from_iter(once(&*self.ttl).chain(owners)))
     }
 
     /// Renews an exclusive hold if it is there, else does nothing.
     pub fn renew_simply(&self, ask: &LockRequest) -> Call {
-        script::EXPRESS_RENEW.call(&ask.id, &[&held_by(ask), &self.ttl])
+        scripts::EXPRESS_RENEW.call(&ask.id, &[&held_by(ask), &self.ttl])
     }
 
     pub fn query(&self, id: &str) -> Call {
-        script::QUERY.call(id, &[])
+        scripts::QUERY.call(id, &[])
     }
 }
 

@@ -139,13 +139,14 @@ fn standing(value: &Value) -> Option<Standing> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::backend::redis::{frame, info};
+    use crate::backend::redis::client::frame;
+    use crate::backend::redis::mutex::info;
     use crate::fuzz::fuzz;
 
     #[test]
     fn whatever_a_server_answers_is_understood_or_refused() {
         let ttl = Duration::from_secs(10);
-        fuzz(include_str!("../../../tests/corpus/redis.txt"), 3000, |bytes| {
+        fuzz(include_str!("../../../../tests/corpus/redis.txt"), 3000, |bytes| {
             let mut rest = bytes;
             while let Ok(Some(length)) = frame::length(rest) {
                 let Ok(value) = redis::parse_redis_value(&rest[..length]) else {

@@ -1,31 +1,42 @@
 //! What a failure of the connection or an answer of the server means for a lock, and what may be done about it.
 
 use crate::backend::AcquireError;
+use crate::backend::net::endpoints::{Endpoints, Severity};
 use crate::backend::net::tls;
 use crate::error::{Error, Kind};
-use crate::url::Server;
+use crate::url::{Address, Server};
 use redis::{ErrorKind, RedisError};
 use std::rc::Rc;
 use std::time::Duration;
 
 /// What may end a failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Cure {
+pub enum Retry {
     /// Nothing before somebody changes something.
-    Nothing,
+    Never,
     /// Memory, a disk or replicas, which the server lacks. Who waits already goes on waiting.
-    Means,
+    IfQueued,
     /// Time.
-    Time,
+    Later,
     /// Another connection: it may lead to another server, or log in anew.
-    Connection,
+    Reconnect,
 }
 
 /// An error, and what may end it.
 #[derive(Debug, Clone)]
-pub(super) struct Fault {
+pub struct Fault {
     pub error: Error,
-    pub cure: Cure,
+    pub retry: Retry,
+}
+
+impl Fault {
+    /// What a server has said tells more than that another did not answer.
+    pub fn severity(&self) -> Severity {
+        match self.error.kind {
+            Kind::Connect => Severity::Unavailable,
+            _ => Severity::Refused,
+        }
+    }
 }
 
 impl From<Fault> for Error {
@@ -36,9 +47,9 @@ impl From<Fault> for Error {
 
 impl From<Fault> for AcquireError {
     fn from(fault: Fault) -> Self {
-        match fault.cure {
-            Cure::Nothing | Cure::Means => AcquireError::Fatal(fault.error),
-            Cure::Time | Cure::Connection => AcquireError::Unavailable(fault.error),
+        match fault.retry {
+            Retry::Never | Retry::IfQueued => AcquireError::Fatal(fault.error),
+            Retry::Later | Retry::Reconnect => AcquireError::Unavailable(fault.error),
         }
     }
 }
@@ -46,31 +57,42 @@ impl From<Fault> for AcquireError {
 /// Only time helps against failures to connect, and nothing against others.
 impl From<Error> for Fault {
     fn from(error: Error) -> Self {
-        let cure = match error.kind {
-            Kind::Connect => Cure::Time,
-            _ => Cure::Nothing,
+        let retry = match error.kind {
+            Kind::Connect => Retry::Later,
+            _ => Retry::Never,
         };
-        Self { error, cure }
+        Self { error, retry }
     }
 }
 
 /// Which server an error is about, for messages, and what must not be in them.
-#[derive(Debug, Clone)]
-pub(super) struct Peer {
+#[derive(Clone)]
+pub struct Peer {
     /// `host:port`, with brackets around an IPv6 address, or the path of a Unix socket.
     pub name: String,
     pub server: Rc<Server>,
+    /// Shared by all links to the server: where there is a choice, they choose the same address.
+    pub endpoints: Rc<Endpoints>,
 }
 
 impl Peer {
     pub fn new(server: &Server) -> Self {
         let name = server.addresses[0].to_string();
         let server = Rc::new(server.clone());
-        Self { name, server }
+        let endpoints = Rc::new(Endpoints::new(&server.addresses));
+        Self {
+            name,
+            server,
+            endpoints,
+        }
+    }
+
+    pub fn host(&self) -> &Address {
+        &self.server.addresses[0]
     }
 
     /// The limit of every exchange that the server should answer at once.
-    pub fn patience(&self) -> Duration {
+    pub fn timeout(&self) -> Duration {
         self.server.options.patience()
     }
 
@@ -100,14 +122,14 @@ impl Peer {
         let text = self.masked(&error.to_string());
         let fault = Fault::from(self.classify(error).because(text));
         Fault {
-            cure: cure(error).unwrap_or(fault.cure),
+            retry: retry(error).unwrap_or(fault.retry),
             ..fault
         }
     }
 
     /// The same while a connection is set up, where nothing but a change helps against a wrong password.
     pub fn refused(&self, cause: &RedisError) -> Fault {
-        let Fault { error, cure } = self.explain(cause);
+        let Fault { error, retry } = self.explain(cause);
         match error.kind {
             Kind::Auth => error.into(),
             // Whoever does not understand the first words hangs up.
@@ -119,9 +141,9 @@ impl Peer {
                         "the connection was cut before the first answer (does a Redis listen there, perhaps with TLS only?)",
                     )
                 },
-                cure,
+                retry,
             },
-            _ => Fault { error, cure },
+            _ => Fault { error, retry },
         }
     }
 
@@ -181,10 +203,10 @@ impl Peer {
 
 /// What may end a refusal of the server. After a failover, the endpoint may lead to the new primary while connections to the old one stay. In a cluster,
 /// that one says MOVED and not READONLY.
-pub(super) fn cure(error: &RedisError) -> Option<Cure> {
+pub fn retry(error: &RedisError) -> Option<Retry> {
     match code(error) {
-        "READONLY" | "MOVED" | "MASTERDOWN" | "LOADING" | "CLUSTERDOWN" | "NOAUTH" => Some(Cure::Connection),
-        "OOM" | "MISCONF" | "NOREPLICAS" => Some(Cure::Means),
+        "READONLY" | "MOVED" | "MASTERDOWN" | "LOADING" | "CLUSTERDOWN" | "NOAUTH" => Some(Retry::Reconnect),
+        "OOM" | "MISCONF" | "NOREPLICAS" => Some(Retry::IfQueued),
         _ => None,
     }
 }
@@ -229,35 +251,35 @@ mod tests {
     #[test]
     fn a_refusal_inside_a_script_is_told_by_all_versions() {
         let wrapped = "ERR Error running script (call to f_ff96): @user_script:1: @user_script: 1: ";
-        for (answer, kind, words, cure) in [
+        for (answer, kind, words, retry) in [
             (
                 "OOM command not allowed when used memory > 'maxmemory'.",
                 Kind::Server,
                 "out of memory",
-                Cure::Means,
+                Retry::IfQueued,
             ),
             (
                 "READONLY You can't write against a read only replica.",
                 Kind::Server,
                 "read-only replica",
-                Cure::Connection,
+                Retry::Reconnect,
             ),
             (
                 "NOREPLICAS Not enough good replicas to write.",
                 Kind::Server,
                 "lacks replicas",
-                Cure::Means,
+                Retry::IfQueued,
             ),
             (
                 "CLUSTERDOWN The cluster is down",
                 Kind::Connect,
                 "not ready",
-                Cure::Connection,
+                Retry::Reconnect,
             ),
         ] {
             for text in [answer.to_owned(), format!("{wrapped}-{answer}")] {
                 let fault = explained("rpm+redis://[::1]:7/x", &text);
-                assert_eq!((fault.error.kind, fault.cure), (kind, cure), "{text}");
+                assert_eq!((fault.error.kind, fault.retry), (kind, retry), "{text}");
                 assert!(fault.error.message.contains(words), "{text}: {fault:?}");
             }
         }

@@ -108,14 +108,6 @@ impl Waiting {
             wait.send_modify(news);
         }
     }
-
-    /// What all know may no longer be true.
-    pub fn ask_again(&self) {
-        let now = clock::now();
-        for wait in self.entries.borrow().values() {
-            wait.send_modify(|wait| wait.ask_by(now));
-        }
-    }
 }
 
 /// One who waits; it leaves by being dropped.

@@ -1,9 +1,10 @@
 //! Opening a connection: TCP, TLS, authentication, database, and a look at who answers.
 
-use super::fault::{Cure, Fault, Peer};
+use super::fault::{Fault, Peer, Retry};
 use crate::backend::express::Name;
 use crate::backend::net::bounded::{Bounded, BytesRead};
-use crate::backend::net::dial::{self, Stream};
+use crate::backend::net::dial::Stream;
+use crate::backend::net::endpoints::ConnectError;
 use crate::backend::net::tls;
 use crate::error::{Kind, Result};
 use crate::options::{Credentials, Tls};
@@ -11,17 +12,16 @@ use crate::url::Server;
 use futures_util::future::{FutureExt, LocalBoxFuture};
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Cmd, Pipeline, ProtocolVersion, PushInfo, RedisConnectionInfo, Value};
-use std::cell::Cell;
-use std::cmp::Ordering;
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use tokio::net::TcpStream;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
 
 /// A connection that is ready for use once somebody polls its driver.
-pub(super) struct Opened {
+pub struct Opened {
     pub connection: MultiplexedConnection,
     pub came: BytesRead,
     pub driver: LocalBoxFuture<'static, ()>,
@@ -31,86 +31,64 @@ pub(super) struct Opened {
     pub address: Option<SocketAddr>,
 }
 
-/// The address of the last connection, and whether it is tried before the others of its name or, because it went silent, after them.
-pub(super) type Reached = (SocketAddr, Ordering);
+/// What a new connection says of itself.
+pub struct Introduction {
+    pub name: String,
+    /// Where published messages go, if the connection listens.
+    pub pushes: Option<mpsc::UnboundedSender<PushInfo>>,
+    /// A connection that the server is to drop, because its last commands may still be on their way.
+    pub previous: Option<Name>,
+}
 
-/// Opens a connection called `name` within `connect_timeout`, and makes the server drop the connection `before`, whose last commands may
-/// still be on their way. Needs Redis 6.2 or Valkey, as a primary.
-///
-/// A name may have several addresses: each in turn has its share of the time.
-pub(super) async fn open(
-    peer: &Peer,
-    name: &str,
-    pushes: Option<mpsc::UnboundedSender<PushInfo>>,
-    before: Option<Name>,
-    reached: Option<Reached>,
-) -> Result<Opened, Fault> {
-    let deadline = Instant::now() + peer.patience();
-    let host = &peer.server.addresses[0];
-    // `None` is the Unix socket.
-    let addresses: Vec<Option<SocketAddr>> = if host.host.starts_with('/') {
-        vec![None]
-    } else {
-        let mut found = timeout_at(deadline, dial::Host::of(&host.host, host.port).resolve())
-            .await
-            .map_err(|_| peer.error(Kind::Connect, "its name was not resolved in time"))?
-            .map_err(|error| peer.unreachable().because(error))?;
-        found.sort_by_key(|address| match reached {
-            Some((last, place)) if last == *address => place,
-            _ => Ordering::Equal,
-        });
-        found.into_iter().map(Some).collect()
-    };
+/// Opens a connection within `connect_timeout`. Needs Redis 6.2 or Valkey, as a primary.
+pub async fn open(peer: &Peer, introduction: &Introduction) -> Result<Opened, Fault> {
+    let deadline = Instant::now() + peer.timeout();
     let server = &peer.server;
     let credentials = timeout_at(deadline, server.credentials.current(server.options.connect_timeout))
         .await
         .map_err(|_| peer.error(Kind::Connect, "no credentials in time (option credentials)"))??;
-    let mut failure = Fault::from(peer.error(Kind::Connect, "its name has no address"));
-    for (at, address) in (0_u32..).zip(&addresses) {
-        let rest = u32::try_from(addresses.len()).unwrap_or(u32::MAX) - at;
-        let share = deadline.saturating_duration_since(Instant::now()) / rest;
-        let step = Cell::default();
-        let attempt = attempt(
-            peer,
-            &credentials,
-            *address,
-            name,
-            pushes.clone(),
-            before.as_ref(),
-            &step,
-        );
-        let failed = match timeout(share, attempt).await {
-            Ok(Ok(opened)) => return Ok(opened),
-            Ok(Err(fault)) => fault,
-            Err(_) => peer.error(Kind::Connect, step.get()).into(),
-        };
-        // What a server has said tells more than that another did not answer.
-        if failure.error.kind == Kind::Connect {
-            failure = failed;
-        }
-    }
-    Err(failure)
+    reach(peer, &credentials, introduction, deadline).await
 }
 
-async fn attempt(
+/// Tries each address of the host once.
+async fn reach(
     peer: &Peer,
     credentials: &Credentials,
-    address: Option<SocketAddr>,
-    name: &str,
-    pushes: Option<mpsc::UnboundedSender<PushInfo>>,
-    before: Option<&Name>,
-    step: &Cell<&'static str>,
+    introduction: &Introduction,
+    deadline: Instant,
 ) -> Result<Opened, Fault> {
-    step.set("no TCP connection in time");
-    let stream = Bounded::new(dial(peer, address, step).await?);
+    let greet = async |stream, address| {
+        let greeted = timeout_at(deadline, handshake(peer, credentials, introduction, stream, address)).await;
+        greeted.map_err(|_| peer.silent())?
+    };
+    if peer.host().host.starts_with('/') {
+        return greet(unix_socket(peer).await?, None).await;
+    }
+    let over_tcp = async |stream, address| greet(secure(peer, stream, deadline).await?, Some(address)).await;
+    let opened = peer
+        .endpoints
+        .connect(peer.host(), deadline, Fault::severity, &over_tcp)
+        .await;
+    opened.map_err(|error| match error {
+        ConnectError::Unreachable(error) => peer.unreachable().because(error).into(),
+        ConnectError::Handshake(fault) => fault,
+    })
+}
+
+async fn handshake(
+    peer: &Peer,
+    credentials: &Credentials,
+    introduction: &Introduction,
+    stream: Box<dyn Stream>,
+    address: Option<SocketAddr>,
+) -> Result<Opened, Fault> {
+    let stream = Bounded::new(stream);
     let came = stream.came.clone();
-    step.set("no answer in time");
     // No time limit inside: each call brings its own.
     let mut config = AsyncConnectionConfig::new()
         .set_response_timeout(None)
         .set_connection_timeout(None);
-    let listens = pushes.is_some();
-    if let Some(pushes) = pushes {
+    if let Some(pushes) = introduction.pushes.clone() {
         config = config.set_push_sender(pushes);
     }
     let (mut connection, driver) =
@@ -119,7 +97,7 @@ async fn attempt(
             .map_err(|error| peer.refused(&error))?;
     let mut driver = driver.boxed_local();
     let hello = tokio::select! {
-        hello = introduce(&mut connection, name, before, listens) => hello.map_err(|error| peer.refused(&error))?,
+        hello = introduce(&mut connection, introduction) => hello.map_err(|error| peer.refused(&error))?,
         () = &mut driver => return Err(peer.error(Kind::Connect, "the connection was cut").into()),
     };
     let client_id = inspect(&hello, peer)?;
@@ -132,26 +110,29 @@ async fn attempt(
     })
 }
 
-async fn dial(peer: &Peer, address: Option<SocketAddr>, step: &Cell<&'static str>) -> Result<Box<dyn Stream>> {
-    let unreachable = |error| peer.unreachable().because(error);
-    let host = &peer.server.addresses[0].host;
-    let Some(address) = address else {
-        #[cfg(unix)]
-        return Ok(Box::new(
-            tokio::net::UnixStream::connect(host).await.map_err(unreachable)?,
-        ));
-        #[cfg(not(unix))]
-        return Err(peer.error(Kind::InvalidUrl, "this system has no Unix sockets"));
-    };
-    let stream = dial::connect(address).await.map_err(unreachable)?;
+#[cfg(unix)]
+async fn unix_socket(peer: &Peer) -> Result<Box<dyn Stream>> {
+    let stream = tokio::net::UnixStream::connect(&peer.host().host).await;
+    Ok(Box::new(stream.map_err(|error| peer.unreachable().because(error))?))
+}
+
+#[cfg(not(unix))]
+async fn unix_socket(peer: &Peer) -> Result<Box<dyn Stream>> {
+    Err(peer.error(Kind::InvalidUrl, "this system has no Unix sockets"))
+}
+
+/// Sets up TLS, if the URL asks for it.
+async fn secure(peer: &Peer, stream: TcpStream, deadline: Instant) -> Result<Box<dyn Stream>> {
     if peer.server.options.tls == Tls::Off {
         return Ok(Box::new(stream));
     }
-    step.set("the certificate files were not read in time");
-    let connector = TlsConnector::from(Arc::new(tls::client_config(&peer.server.options).await?));
-    let name = tls::server_name(host)?;
-    step.set("no answer to TLS in time (does the server speak TLS there?)");
-    let stream = connector.connect(name, stream).await.map_err(|error| {
+    let late = |what| peer.error(Kind::Connect, what);
+    let config = timeout_at(deadline, tls::client_config(&peer.server.options)).await;
+    let config = config.map_err(|_| late("the certificate files were not read in time"))??;
+    let name = tls::server_name(&peer.host().host)?;
+    let stream = timeout_at(deadline, TlsConnector::from(Arc::new(config)).connect(name, stream)).await;
+    let stream = stream.map_err(|_| late("no answer to TLS in time (does the server speak TLS there?)"))?;
+    let stream = stream.map_err(|error| {
         tls::describe(&error, &peer.name).unwrap_or_else(|| {
             peer.error(Kind::Connect, "the connection was cut while TLS was set up")
                 .because(&error)
@@ -175,25 +156,23 @@ fn login(server: &Server, credentials: &Credentials) -> RedisConnectionInfo {
     info
 }
 
-/// Names the connection, looks who answers, and ends the connection before this one if the server still has it. A connection that `listens` hears
+/// Names the connection, looks who answers, and ends the connection before this one if the server still has it. A connection that listens hears
 /// from now on which holds of its process are stolen: who may not subscribe finds that with a renewal.
-async fn introduce(
-    connection: &mut MultiplexedConnection,
-    name: &str,
-    before: Option<&Name>,
-    listens: bool,
-) -> redis::RedisResult<Value> {
+async fn introduce(connection: &mut MultiplexedConnection, introduction: &Introduction) -> redis::RedisResult<Value> {
+    let Introduction { name, pushes, previous } = introduction;
     let mut pipeline = redis::pipe();
     pipeline.cmd("CLIENT").arg("SETNAME").arg(name);
     pipeline.cmd("HELLO");
-    let before = before.and_then(|before| Some((before.client?, &before.text)));
+    let before = previous
+        .as_ref()
+        .and_then(|before| Some((before.client?, &before.text)));
     if let Some((number, _)) = before {
         pipeline.add_command(client("LIST", number));
     }
     let count = pipeline.len();
     let mut listener = connection.clone();
     let subscribed = async {
-        if listens {
+        if pushes.is_some() {
             // The channel of lua/steal.lua is that of the process, whose name is all before the number.
             let process = name.rsplit_once('-').map_or(name, |(process, _)| process);
             let _ = listener.subscribe(format!("IPC-Mutex-rpm:{process}")).await;
@@ -222,19 +201,19 @@ async fn introduce(
 }
 
 /// `LIST` shows the connection that the server numbers so. `KILL` ends it: nothing that is still on its way on it is done any more.
-pub(super) fn client(what: &str, number: i64) -> Cmd {
+pub fn client(what: &str, number: i64) -> Cmd {
     let mut command = redis::cmd("CLIENT");
     command.arg(what).arg("ID").arg(number);
     command
 }
 
 /// Whether the connection that is `listed` has this name.
-pub(super) fn is_called(listed: &Value, name: &str) -> bool {
+pub fn is_called(listed: &Value, name: &str) -> bool {
     redis::from_redis_value_ref::<String>(listed).is_ok_and(|line| line.contains(&format!(" name={name} ")))
 }
 
 /// What a connection says first that is made by hand: the same as [`login`] and [`introduce`].
-pub(super) fn greeting(server: &Server, name: &str) -> Pipeline {
+pub fn greeting(server: &Server, name: &str) -> Pipeline {
     let mut greeting = redis::pipe();
     greeting.cmd("HELLO").arg(3);
     if let Some(password) = &server.credentials.password {
@@ -249,7 +228,7 @@ pub(super) fn greeting(server: &Server, name: &str) -> Pipeline {
 }
 
 /// Whether an answer to [`greeting`] is a good one, and the server's number for the connection if that is in it.
-pub(super) fn welcomed(answer: &Value) -> Option<Option<i64>> {
+pub fn welcomed(answer: &Value) -> Option<Option<i64>> {
     match answer {
         Value::Okay => Some(None),
         hello => Hello::read(hello).filter(|hello| !hello.is_replica)?.id.map(Some),
@@ -288,7 +267,7 @@ fn inspect(answer: &Value, peer: &Peer) -> Result<Option<i64>, Fault> {
     if hello.is_replica {
         return Err(Fault {
             error: peer.error(Kind::Server, "the server is a read-only replica"),
-            cure: Cure::Connection,
+            retry: Retry::Reconnect,
         });
     }
     if let Some(version) = hello.version {

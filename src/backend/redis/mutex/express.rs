@@ -2,10 +2,10 @@
 
 use super::answer::{self, Message, Place, Standing};
 use super::calls::Calls;
-use super::connect;
-use super::fault::{self, Cure};
-use super::frame;
 use crate::backend::express::{Answer, Garbled, News, Question, Wire};
+use crate::backend::redis::client::connect;
+use crate::backend::redis::client::fault::{self, Retry};
+use crate::backend::redis::client::frame;
 use crate::backend::{Attempt, Identity, LockRequest, Owner};
 use crate::options::Tls;
 use crate::url::Server;
@@ -174,8 +174,8 @@ impl Wire for Express {
             };
             // The server may have forgotten the scripts.
             (self.lacks_acquire, self.lacks_release) = (true, true);
-            match fault::cure(&error.into()) {
-                Some(Cure::Connection) => Answer::Elsewhere,
+            match fault::retry(&error.into()) {
+                Some(Retry::Reconnect) => Answer::Elsewhere,
                 _ => Answer::Unclear,
             }
         })))

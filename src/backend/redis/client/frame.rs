@@ -7,7 +7,7 @@ use redis::Value;
 const LONGEST: usize = 1 << 16;
 
 /// The length of the first answer in `bytes`; `None` if it has not come whole.
-pub(super) fn length(bytes: &[u8]) -> Result<Option<usize>, Garbled> {
+pub fn length(bytes: &[u8]) -> Result<Option<usize>, Garbled> {
     // How many values are still to come: a list has its elements behind it.
     let (mut at, mut values) = (0, 1);
     while values > 0 {
@@ -30,7 +30,7 @@ pub(super) fn length(bytes: &[u8]) -> Result<Option<usize>, Garbled> {
 }
 
 /// What a whole answer says. Those of an uncontended lock skip the parser, which takes microseconds to set up.
-pub(super) fn value(answer: &[u8]) -> Result<Value, Garbled> {
+pub fn value(answer: &[u8]) -> Result<Value, Garbled> {
     match answer {
         b":1\r\n" => Ok(Value::Int(1)),
         b"$1\r\n-\r\n" => Ok(Value::BulkString(b"-".to_vec())),

@@ -1,16 +1,14 @@
 //! The scripts, how they are called, and the names of their keys.
 
-use redis::{Arg, Cmd, RedisWrite};
-use std::borrow::Cow;
+use crate::backend::redis::client::script::{Call, Script};
+use redis::Cmd;
 use std::sync::LazyLock;
 
 /// One script: the state that all of them share, then its own steps.
-pub(super) struct Script {
+pub(super) struct LockScript {
     /// Which keys it needs beside the main key.
     beside: &'static [&'static str],
-    text: &'static str,
-    /// The hexadecimal SHA-1 by which the server knows it.
-    digest: String,
+    script: Script,
 }
 
 macro_rules! script {
@@ -18,64 +16,34 @@ macro_rules! script {
         script!(&BESIDE, "words.lua", "state.lua", "legacy.lua", "queue.lua", $name)
     };
     ($beside:expr, $($part:literal),+) => {
-        LazyLock::new(|| Script::new($beside, concat!($(include_str!(concat!("lua/", $part)), "\n"),+)))
+        LazyLock::new(|| LockScript::new($beside, concat!($(include_str!(concat!("lua/", $part)), "\n"),+)))
     };
 }
 
 // All that is ever run on the server. Once for all connections: a digest each is work.
-pub(super) static ACQUIRE: LazyLock<Script> = script!("acquire.lua");
-pub(super) static RELEASE: LazyLock<Script> = script!("release.lua");
-pub(super) static RENEW: LazyLock<Script> = script!("renew.lua");
-pub(super) static STEAL: LazyLock<Script> = script!("steal.lua");
-pub(super) static QUERY: LazyLock<Script> = script!(&BESIDE, "words.lua", "state.lua", "query.lua");
-pub(super) static EXPRESS_ACQUIRE: LazyLock<Script> = script!(&["queue", "token"], "words.lua", "express_acquire.lua");
-pub(super) static EXPRESS_RELEASE: LazyLock<Script> = script!(&["queue", "turns"], "express_release.lua");
-pub(super) static EXPRESS_RENEW: LazyLock<Script> = script!(&[], "express_renew.lua");
+pub(super) static ACQUIRE: LazyLock<LockScript> = script!("acquire.lua");
+pub(super) static RELEASE: LazyLock<LockScript> = script!("release.lua");
+pub(super) static RENEW: LazyLock<LockScript> = script!("renew.lua");
+pub(super) static STEAL: LazyLock<LockScript> = script!("steal.lua");
+pub(super) static QUERY: LazyLock<LockScript> = script!(&BESIDE, "words.lua", "state.lua", "query.lua");
+pub(super) static EXPRESS_ACQUIRE: LazyLock<LockScript> =
+    script!(&["queue", "token"], "words.lua", "express_acquire.lua");
+pub(super) static EXPRESS_RELEASE: LazyLock<LockScript> = script!(&["queue", "turns"], "express_release.lua");
+pub(super) static EXPRESS_RENEW: LazyLock<LockScript> = script!(&[], "express_renew.lua");
 
-impl Script {
+impl LockScript {
     fn new(beside: &'static [&'static str], text: &'static str) -> Self {
-        let digest = redis::Script::new(text).get_hash().to_owned();
-        Self { beside, text, digest }
+        let script = Script::new(text);
+        Self { beside, script }
     }
 
     /// A call for the lock `id`.
     pub fn call(&'static self, id: &str, arguments: &[&str]) -> Call {
-        let keys = 1 + self.beside.len();
-        let bytes = (keys + 2) * KEY_ROOM + keys * id.len() + arguments.iter().map(|word| word.len()).sum::<usize>();
-        let mut command = Cmd::with_capacity(3 + keys + arguments.len(), bytes);
-        command.arg("EVALSHA").arg(&self.digest).arg(keys);
-        write_keys(id, self.beside, &mut command);
-        command.arg(arguments);
-        Call { script: self, command }
-    }
-}
-
-/// A call of one script for one lock.
-pub(super) struct Call {
-    script: &'static Script,
-    /// By the script's digest.
-    command: Cmd,
-}
-
-impl Call {
-    pub fn digest(&self) -> &'static str {
-        &self.script.digest
-    }
-
-    /// By the script's digest, which is all that goes over the wire once the server knows it; or `whole`, with its text, which the server keeps
-    /// from then on.
-    pub fn command(&self, whole: bool) -> Cow<'_, Cmd> {
-        if !whole {
-            return Cow::Borrowed(&self.command);
-        }
-        let mut command = redis::cmd("EVAL");
-        command.arg(self.script.text);
-        for word in self.command.args_iter().skip(2) {
-            if let Arg::Simple(bytes) = word {
-                command.write_arg(bytes);
-            }
-        }
-        Cow::Owned(command)
+        self.script.call(|command| {
+            command.arg(1 + self.beside.len());
+            write_keys(id, self.beside, command);
+            command.arg(arguments);
+        })
     }
 }
 
@@ -88,6 +56,11 @@ const BESIDE: [&str; 6] = ["queue", "token", "turns", "beats", "readers", "info"
 const MAIN: &str = "/lock.IPC-Mutex-rpm";
 /// What every key of a lock matches, as a pattern of SCAN.
 pub(super) const EVERY_LOCK: &str = "*/lock.IPC-Mutex-rpm*";
+
+/// The key that decides on which node a lock lives.
+pub(super) fn main_key(id: &str) -> String {
+    [id, MAIN].concat()
+}
 
 /// The lock of which this is the main key or the queue: while anybody holds it or waits for it, one of them is there.
 pub(super) fn lock_of(key: &str) -> Option<&str> {

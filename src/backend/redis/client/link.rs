@@ -1,17 +1,15 @@
 //! One connection to the server: opened on demand, shared by all calls, replaced when it breaks.
 
-use super::connect::{self, Reached};
-use super::fault::{Cure, Fault, Peer};
+use super::connect::{self, Introduction};
+use super::fault::{Fault, Peer, Retry};
 use super::script::Call;
-use super::waiting::Waiting;
 use crate::backend::express::Name;
 use crate::backend::net::bounded::BytesRead;
-use crate::backend::{Context, Event, SingleFlight, catch_panic};
+use crate::backend::{Context, Event, Latch, SingleFlight, catch_panic};
 use crate::clock;
 use crate::core::time::Moment;
 use redis::{Cmd, PushInfo, RedisError, Value};
 use std::cell::{Cell, RefCell};
-use std::cmp::Ordering as Order;
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -19,22 +17,21 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
 
 /// The number of the next connection, to any server: two URLs may lead to the same one.
 static COUNT: AtomicU64 = AtomicU64::new(1);
 
-/// The first and the longest pause between attempts to get a connection back. One that lasted no longer than the latter was new.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
 /// How many exchanges may be under way on one connection.
 const AT_ONCE: usize = 256;
 
 /// A connection that works, as far as is known.
-pub(super) struct Live {
+pub struct Live {
     connection: redis::aio::MultiplexedConnection,
     address: Option<SocketAddr>,
     /// Ends with this.
     driver: RefCell<JoinSet<()>>,
+    /// Set when the connection is given up.
+    pub ended: Latch,
     /// Where grants for those who wait on this connection are published: no other connection of any process has this channel.
     pub channel: String,
     /// Whether the channel is subscribed.
@@ -49,37 +46,28 @@ pub(super) struct Live {
     brought: RefCell<HashMap<&'static str, Moment>>,
 }
 
-/// Whoever waits for what the server says without being asked.
-pub(super) struct Listener {
-    pub pushes: mpsc::UnboundedSender<PushInfo>,
-    pub waiting: Rc<Waiting>,
-}
+/// Receives what the server publishes.
+pub type Pushes = mpsc::UnboundedSender<PushInfo>;
 
-pub(super) struct Link {
+pub struct Link {
     peer: Peer,
     context: Context,
-    listener: Option<Listener>,
+    listener: Option<Pushes>,
     /// The connection, unless it was given up.
     live: RefCell<Option<Rc<Live>>>,
     opening: SingleFlight<Result<Rc<Live>, Fault>>,
     /// The connection before the present one: it is closed at the server before anything is sent on a
     /// new one, so that a command still on its way on the old one cannot overtake.
     previous: RefCell<Option<Name>>,
-    /// Where the server was reached last, by any link to it: where there is a choice, they all choose that.
-    reached: Rc<Cell<Option<Reached>>>,
+    /// Where the last connection led.
+    address: Cell<Option<SocketAddr>>,
     /// When the last connection was opened.
     pub opened: Cell<Option<Moment>>,
-    recovering: SingleFlight<()>,
 }
 
 impl Link {
     /// A link that is not open yet. What becomes of it is told if it has a `listener`.
-    pub fn new(
-        peer: &Peer,
-        context: &Context,
-        reached: &Rc<Cell<Option<Reached>>>,
-        listener: Option<Listener>,
-    ) -> Rc<Self> {
+    pub fn new(peer: &Peer, context: &Context, listener: Option<Pushes>) -> Rc<Self> {
         Rc::new(Self {
             peer: peer.clone(),
             listener,
@@ -87,9 +75,8 @@ impl Link {
             live: RefCell::default(),
             opening: SingleFlight::default(),
             previous: RefCell::new(None),
-            reached: reached.clone(),
+            address: Cell::new(None),
             opened: Cell::new(None),
-            recovering: SingleFlight::default(),
         })
     }
 
@@ -120,17 +107,20 @@ impl Link {
             let number = COUNT.fetch_add(1, Ordering::Relaxed);
             // What the server shows of this process's connections, and of nobody else's, begins so.
             let name = format!("ipc-mutex:{}-{number}", link.context.identity.instance);
-            let (previous, reached) = (link.previous.borrow().clone(), link.reached.get());
-            let pushes = link.listener.as_ref().map(|listener| listener.pushes.clone());
-            let opening = connect::open(&link.peer, &name, pushes, previous, reached);
-            let opened = catch_panic(opening).await?;
+            let introduction = Introduction {
+                name: name.clone(),
+                pushes: link.listener.clone(),
+                previous: link.previous.borrow().clone(),
+            };
+            let opened = catch_panic(connect::open(&link.peer, &introduction)).await?;
             let (client, address) = (opened.client_id, opened.address);
             link.previous.replace(Some(Name { text: name, client }));
-            link.reached.set(address.map(|address| (address, Order::Less)));
+            link.address.set(address);
             let live = Rc::new(Live {
                 connection: opened.connection,
                 address,
                 driver: RefCell::default(),
+                ended: Latch::default(),
                 channel: format!("IPC-Mutex-rpm:{}:{number}", link.context.identity.instance),
                 listening: Cell::new(false),
                 subscribing: SingleFlight::default(),
@@ -155,7 +145,7 @@ impl Link {
     }
 
     pub fn address(&self) -> Option<SocketAddr> {
-        self.reached.get().map(|(address, _)| address)
+        self.address.get()
     }
 
     /// Gives up a connection: the next call opens a new one.
@@ -165,29 +155,10 @@ impl Link {
             return; // Somebody else did, or the link was closed.
         }
         live.driver.borrow_mut().abort_all();
-        if let Some(listener) = &self.listener {
+        live.ended.set();
+        if self.listener.is_some() {
             self.context.tell(Event::Disconnected);
-            listener.waiting.ask_again();
-            self.recover();
         }
-    }
-
-    /// Gets the connection back, so that a server that lost its data is found out soon.
-    fn recover(self: &Rc<Self>) {
-        let link = self.clone();
-        drop(self.recovering.join(async move {
-            let mut pause = PAUSES.0;
-            // A server that lets in and then refuses everything is not asked without a rest.
-            let lasted = link.opened.get().map(|opened| clock::now().since(opened));
-            if lasted.is_some_and(|lasted| lasted < PAUSES.1) {
-                sleep(PAUSES.1).await;
-            }
-            // Until nobody listens any more.
-            while !link.context.events.is_closed() && link.live().await.is_err() {
-                sleep(pause).await;
-                pause = (pause * 2).min(PAUSES.1);
-            }
-        }));
     }
 
     /// Closes without telling anybody.
@@ -215,7 +186,7 @@ impl Link {
     pub async fn ask(self: &Rc<Self>, live: &Live, command: &Cmd) -> Result<Value, Fault> {
         let mut connection = live.connection.clone();
         let answer = connection.send_packed_command(command);
-        match self.answer(live, answer, self.peer.patience()).await? {
+        match self.answer(live, answer, self.peer.timeout()).await? {
             Value::ServerError(error) => Err(self.refused(live, error).await),
             value => Ok(value),
         }
@@ -224,7 +195,7 @@ impl Link {
     /// Calls a script; gives also when the call that was answered was sent.
     pub async fn call(self: &Rc<Self>, live: &Live, call: &Call) -> Result<(Moment, Value), Fault> {
         let calls = std::slice::from_ref(call);
-        let (sent, mut values) = self.call_all(live, calls, self.peer.patience()).await?;
+        let (sent, mut values) = self.call_all(live, calls, self.peer.timeout()).await?;
         match values.pop() {
             Some(Value::ServerError(error)) => Err(self.refused(live, error).await),
             value => Ok((sent, value.unwrap_or_default())),
@@ -287,7 +258,7 @@ impl Link {
         let subscribing = live.subscribing.join(async move {
             let mut connection = own.connection.clone();
             let answer = connection.subscribe(&own.channel);
-            link.answer(&own, answer, link.peer.patience()).await?;
+            link.answer(&own, answer, link.peer.timeout()).await?;
             own.listening.set(true);
             Ok(())
         });
@@ -319,7 +290,7 @@ impl Link {
                 }
                 Err(_) if live.answered.get() > silent_since => silent_since = live.answered.get(),
                 Err(_) => {
-                    self.reached.set(live.address.map(|address| (address, Order::Greater)));
+                    self.peer.endpoints.failed(self.peer.host(), live.address);
                     self.discard(live);
                     return Err(self.peer.silent().into());
                 }
@@ -333,9 +304,9 @@ impl Link {
         let mut fault = self.peer.explain(&RedisError::from(error));
         if is_elsewhere && self.is_primary(live).await {
             // It has other slots, and another connection would lead to it again.
-            fault.cure = Cure::Nothing;
+            fault.retry = Retry::Never;
         }
-        if fault.cure == Cure::Connection {
+        if fault.retry == Retry::Reconnect {
             self.discard(live);
         }
         fault
@@ -346,7 +317,7 @@ impl Link {
         let mut connection = live.connection.clone();
         let hello = redis::cmd("HELLO");
         let answer = connection.send_packed_command(&hello);
-        let answer = self.answer(live, answer, self.peer.patience()).await;
+        let answer = self.answer(live, answer, self.peer.timeout()).await;
         answer.is_ok_and(|hello| connect::welcomed(&hello).is_some())
     }
 }

@@ -1,8 +1,8 @@
 //! What a process does: as the backend and the runtime do it, with the real rules by which a waiter waits.
 
 use super::{Cast, TERMS, World, channel};
-use crate::backend::redis::answer::{self, Message, Micros, Standing};
-use crate::backend::redis::waiting::{Next, Wait};
+use crate::backend::redis::mutex::answer::{self, Message, Micros, Standing};
+use crate::backend::redis::mutex::waiting::{Next, Wait};
 use crate::backend::{Attempt, Grant};
 use crate::core::mode::Mode;
 use crate::core::time::Moment;

@@ -2,8 +2,8 @@
 
 use super::client::{Phase, Reply};
 use super::{Cast, LONGEST_FREE, Role, TERMS, World, key, main_key, owner};
-use crate::backend::redis::answer;
-use crate::backend::redis::script::Call;
+use crate::backend::redis::client::script::Call;
+use crate::backend::redis::mutex::answer;
 use std::rc::Rc;
 
 /// As in `lua/state.lua`.

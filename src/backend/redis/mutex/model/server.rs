@@ -1,7 +1,7 @@
 //! What the scripts use of a Redis: keys with an expiry, a clock that stands still, and who listens. The scripts themselves run in the Lua
 //! that Redis has.
 
-use super::super::script::Call;
+use crate::backend::redis::client::script::Call;
 use mlua::{Function, Lua, MultiValue, Result, Table, Value as Word};
 use redis::{Arg, Cmd, Value};
 use std::cell::RefCell;

@@ -1,6 +1,7 @@
 -- For the express lane: takes a lock that is free and that nobody waits for; else does nothing. The simplest case of acquire.lua, at less than half the
 -- server's time, most of which goes into taking keys and arguments. Readers need no look: while they hold the lock the main key exists, and
 -- without it their holds are gone. Put behind words.lua.
+-- Not a plain SET NX: that would overtake a queue for which the lock is left free for a moment.
 --
 -- KEYS     MAIN, QUEUE and COUNTER
 -- ARGV[1]  owner     ARGV[2]  fenced, 1 or 0     ARGV[3]  ttl (ms)     ARGV[4]  info (JSON)

@@ -1,0 +1,72 @@
+//! One primary, and this process's two connections to it.
+
+use super::connect;
+use super::fault::{Fault, Peer, Retry};
+use super::link::{Link, Live, Pushes};
+use crate::backend::Context;
+use crate::backend::express::Name;
+use crate::error::Result;
+use futures_util::future::{FutureExt, select_ok};
+use std::rc::Rc;
+use std::time::Duration;
+
+pub struct Node {
+    pub peer: Peer,
+    /// For calls, and for what the server publishes.
+    pub foreground: Rc<Link>,
+    /// For renewals, which must not queue behind work. Opens with the first hold.
+    pub renewal: Rc<Link>,
+}
+
+impl Node {
+    /// A node that connects on demand.
+    pub fn new(peer: Peer, context: &Context, pushes: &Pushes) -> Rc<Self> {
+        Rc::new(Self {
+            foreground: Link::new(&peer, context, Some(pushes.clone())),
+            renewal: Link::new(&peer, context, None),
+            peer,
+        })
+    }
+
+    /// The connection for renewals. What ended it may have silenced the other one as well: while there is none, the first that answers will do.
+    pub async fn for_renewal(&self) -> Result<(&Rc<Link>, Rc<Live>), Fault> {
+        if let Some(live) = self.renewal.current() {
+            return Ok((&self.renewal, live));
+        }
+        let own = async { Ok::<_, Fault>((&self.renewal, self.renewal.live().await?)) };
+        let other = async { Ok::<_, Fault>((&self.foreground, self.foreground.ping().await?)) };
+        let (found, _) = select_ok([own.boxed_local(), other.boxed_local()]).await?;
+        Ok(found)
+    }
+
+    /// Waiters are silent, and so is an idle process: a ping after this much `silence` finds a connection that died without a word.
+    pub fn test_foreground(&self, silence: Duration) {
+        if self.foreground.current().is_none() || self.foreground.answered_within(silence) {
+            return;
+        }
+        let link = self.foreground.clone();
+        // A failure ends the connection, which wakes the waiters.
+        tokio::task::spawn_local(async move { link.ping().await });
+    }
+
+    /// Makes the server drop a connection of the express lane.
+    pub async fn kill(&self, line: &Name) -> Result<()> {
+        let Some(number) = line.client else { return Ok(()) };
+        let live = self.foreground.live().await?;
+        let ask = async |what| self.foreground.ask(&live, &connect::client(what, number)).await;
+        let killed = match ask("LIST").await {
+            Ok(listed) if connect::is_called(&listed, &line.text) => ask("KILL").await,
+            other => other,
+        };
+        match killed {
+            Err(Fault { error, retry }) if retry != Retry::Never => Err(error),
+            // The connection is gone, or this user may not end it: then what arrives late expires.
+            _ => Ok(()),
+        }
+    }
+
+    pub fn close(&self) {
+        self.foreground.close();
+        self.renewal.close();
+    }
+}

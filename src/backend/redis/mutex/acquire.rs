@@ -1,0 +1,116 @@
+//! Taking a lock: ask, and if it is taken, subscribe, ask again for a place in the queue, and wait to be told.
+
+use super::answer::{self, Micros, Standing};
+use super::locks::Locks;
+use super::scripts::main_key;
+use super::waiting::Wait;
+use crate::backend::redis::client::Reply;
+use crate::backend::redis::client::fault::{Fault, Retry};
+use crate::backend::redis::client::link::Live;
+use crate::backend::{AcquireError, Attempt, Grant, LockRequest};
+use crate::clock;
+use crate::error::{Error, Kind};
+use std::rc::Rc;
+
+/// Takes the lock for `request`, or waits for it.
+pub async fn acquire(locks: &Locks, request: &Rc<LockRequest>) -> Result<Grant, AcquireError> {
+    let key = main_key(&request.id);
+    let outcome = match request.attempt {
+        Attempt::Wait => wait_for(locks, request, &key).await,
+        Attempt::Try | Attempt::Steal => take_at_once(locks, request, &key).await,
+    };
+    let grant = match outcome {
+        Err(error) if request.attempt != Attempt::Try => granted_meanwhile(locks, request).await.ok_or(error)?,
+        outcome => outcome?,
+    };
+    // What keeps the hold is there before it is needed.
+    locks.client.node_for(&key).renewal.prepare();
+    Ok(grant)
+}
+
+async fn take_at_once(locks: &Locks, request: &LockRequest, key: &str) -> Result<Grant, AcquireError> {
+    let answer = tokio::time::timeout(locks.client.peer.timeout(), ask(locks, request, key)).await;
+    let (reply, _, standing) = answer.map_err(|_| locks.client.node_for(key).peer.silent())??;
+    match standing {
+        Standing::Held { token } => Ok(Grant {
+            token,
+            leased_at: reply.sent,
+        }),
+        Standing::Busy => Err(AcquireError::Busy),
+        Standing::Queued(_) | Standing::Gone => Err(reply.node.peer.unexpected().into()),
+    }
+}
+
+async fn wait_for(locks: &Locks, request: &LockRequest, key: &str) -> Result<Grant, AcquireError> {
+    // Entered before the first call: the grant may come before the answer that says to wait.
+    let waiter = locks.waiting.enter(&request.owner);
+    let refusal = |fault: Fault| match fault.retry {
+        Retry::IfQueued if request.has_waited() => AcquireError::Unavailable(fault.error),
+        _ => fault.into(),
+    };
+    loop {
+        waiter.change(Wait::asks);
+        let (Reply { sent, node, live, .. }, asked, standing) = ask(locks, request, key).await.map_err(refusal)?;
+        // The runtime would count the theft against the next grant of this call.
+        if waiter.was_robbed() {
+            locks.granted.borrow_mut().remove(&request.owner);
+            let error = Error::new(Kind::Connect, "a grant was stolen before it arrived");
+            return Err(AcquireError::Unavailable(error));
+        }
+        match standing {
+            Standing::Held { token } => return Ok(Grant { token, leased_at: sent }),
+            Standing::Queued(_) => {
+                request.queued();
+                request.authorized();
+                waiter.change(|wait| locks.inform(wait, standing, sent));
+                let grant = tokio::select! {
+                    biased;
+                    grant = waiter.granted(asked) => grant,
+                    () = live.ended.wait() => None,
+                };
+                // After a long sleep of this process or machine the hold may be over already: ask.
+                if let Some(grant) = grant.filter(|grant| clock::now() < locks.terms.valid_until(grant.leased_at)) {
+                    return Ok(grant);
+                }
+            }
+            // Redis 8 refuses a subscription too when it is out of memory.
+            Standing::Busy => node.foreground.listen(&live).await.map_err(refusal)?,
+            Standing::Gone => return Err(node.peer.unexpected().into()),
+        }
+    }
+}
+
+/// For a waiter or a thief that cannot ask. Renewals may go on keeping its place, and then a grant that nobody takes.
+async fn granted_meanwhile(locks: &Locks, request: &Rc<LockRequest>) -> Option<Grant> {
+    // Thousands of calls would stand before the renewals.
+    if request.attempt == Attempt::Wait {
+        locks.granted.borrow_mut().remove(&request.owner)?;
+    }
+    let node = locks.node_for(&request.id);
+    let mut links = [&node.renewal, &node.foreground].into_iter();
+    let (link, live) = links.find_map(|link| Some((link, link.current()?)))?;
+    let call = locks.calls.renew(std::slice::from_ref(request));
+    let (leased_at, value) = link.call(&live, &call).await.ok()?;
+    match answer::renewed(&value)?.first()? {
+        &Standing::Held { token } => Some(Grant { token, leased_at }),
+        _ => None,
+    }
+}
+
+/// Asks once. Gives also the server's time, which names this call in a later grant.
+async fn ask(locks: &Locks, request: &LockRequest, key: &str) -> Result<(Reply, Micros, Standing), Fault> {
+    let call = |live: &Live| {
+        request.sent();
+        match request.attempt {
+            Attempt::Steal => locks.calls.steal(request),
+            Attempt::Try => locks.calls.acquire(request, None),
+            // A place in the queue is taken only on a connection that receives the grant.
+            Attempt::Wait => locks
+                .calls
+                .acquire(request, live.listening.get().then_some(&*live.channel)),
+        }
+    };
+    let reply = locks.client.call(key, call).await?;
+    let (asked, standing) = answer::stands(&reply.value).ok_or_else(|| reply.node.peer.unexpected())?;
+    Ok((reply, asked, standing))
+}

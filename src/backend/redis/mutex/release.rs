@@ -1,0 +1,23 @@
+//! Ending a hold, or leaving the queue.
+
+use super::answer;
+use super::locks::Locks;
+use super::scripts::main_key;
+use crate::backend::{LockRequest, Released};
+use crate::error::Result;
+
+pub async fn release(locks: &Locks, request: &LockRequest) -> Result<Released> {
+    if !request.was_sent() {
+        return Ok(Released::NotHeld);
+    }
+    let key = main_key(&request.id);
+    let reply = locks.client.call(&key, |_| locks.calls.release(request)).await?;
+    if reply.value == answer::STOLEN {
+        request.ended();
+    }
+    match answer::released(&reply.value) {
+        Some(true) => Ok(Released::Freed),
+        Some(false) => Ok(Released::NotHeld),
+        None => Err(reply.node.peer.unexpected()),
+    }
+}
