@@ -6,7 +6,18 @@
 //! Only Redis has a lane: its holds belong to no connection, so the runtime can adopt them. A PostgreSQL hold belongs to its connection; on etcd
 //! and Consul the server's own time dominates.
 
-use super::{LockRequest, Owner};
+use super::{Identity, LockRequest, Owner};
+use crate::url::Server;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+/// Where a server's lane leads, and what it speaks.
+#[derive(Clone, Copy)]
+pub struct Route {
+    pub address: SocketAddr,
+    /// Makes the language of one connection.
+    pub wire: fn(&Server, &Arc<Identity>) -> Box<dyn Wire>,
+}
 
 /// A connection of the lane, by which the server's own view of it can be found.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -34,7 +34,6 @@ use crate::url::{Scheme, Server};
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -296,8 +295,8 @@ pub trait Backend {
         Ok(())
     }
 
-    /// Where the express lane's connections lead to; `None` if the server was not reached yet, or has no lane.
-    fn address(&self) -> Option<SocketAddr> {
+    /// Whether there is an express lane, and where it leads. When the answer changes, the runtime adopts the requests of the lane.
+    fn express_route(&self) -> Option<express::Route> {
         None
     }
 
@@ -326,17 +325,5 @@ pub fn order_key(server: &Server, id: &str) -> Option<u64> {
     match server.scheme {
         Scheme::Pgsql => Some(pgsql::order_key(id)),
         Scheme::Redis | Scheme::Consul | Scheme::Etcd => None,
-    }
-}
-
-/// What the express lane of `server` speaks; `None` if it has none.
-pub fn express(server: &Server, identity: &Arc<Identity>) -> Option<Box<dyn express::Wire>> {
-    // The lane's connections are opened in one step, with no time to ask for credentials.
-    if server.credentials.provider.is_some() {
-        return None;
-    }
-    match server.scheme {
-        Scheme::Redis => redis::express(server, identity),
-        Scheme::Pgsql | Scheme::Consul | Scheme::Etcd => None,
     }
 }

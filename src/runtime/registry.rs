@@ -165,10 +165,10 @@ impl Registry {
     fn seat(&self, mutex: MutexId) {
         let mutexes = self.mutexes.borrow();
         if let (Some(open), Some(express)) = (mutexes.get(&mutex), self.process.express.upgrade())
-            && let Some(address) = open.server.backend.address()
+            && let Some(route) = open.server.backend.express_route()
         {
             let (server, terms) = (&open.server.url, open.server.terms);
-            let place = Place { server, terms, address };
+            let place = Place { server, terms, route };
             express.seat(mutex, place, &open.id, open.label.as_ref(), open.thread);
         }
     }

@@ -63,6 +63,8 @@ class Lane {
     go (step) {
         if (typeof step === "string")
             this.write(step)
+        else if (step === NO_LINE && this.line !== 0)
+            this.end() // The addon has given this connection up.
         else if (step === NO_LINE)
             this.connect()
         else if (step === TOGETHER && !this.flushing) {

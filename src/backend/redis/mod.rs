@@ -6,7 +6,7 @@ mod mutex;
 
 use self::client::Client;
 use self::mutex::Locks;
-use crate::backend::express::Name;
+use crate::backend::express::{Name, Route};
 use crate::backend::{AcquireError, Backend, Context, Event, Grant, LockRequest, Owner, Released, Snapshot, Snapshots};
 use crate::core::lease::LeaseConfig;
 use crate::core::time::Moment;
@@ -16,7 +16,6 @@ use crate::url::Server;
 use async_trait::async_trait;
 pub use mutex::express;
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -94,10 +93,16 @@ impl Backend for Locks {
         }
     }
 
-    fn address(&self) -> Option<SocketAddr> {
-        // JavaScript cannot be asked to encrypt.
-        let is_plain = self.client.peer.server.options.tls == Tls::Off;
-        self.client.single_node()?.foreground.address().filter(|_| is_plain)
+    fn express_route(&self) -> Option<Route> {
+        let Server {
+            options, credentials, ..
+        } = &*self.client.peer.server;
+        // JavaScript's socket does not encrypt, and greets with no time to ask for credentials. Only the runtime watches `max_hold`.
+        if options.tls != Tls::Off || credentials.provider.is_some() || options.max_hold.is_some() {
+            return None;
+        }
+        let address = self.client.single_node()?.foreground.address()?;
+        Some(Route { address, wire: express })
     }
 
     async fn close(&self) {

@@ -13,6 +13,7 @@
 //! | cancel, `close()`, `query()` of what is on its way, the question whether it has to wait | that call |
 //! | an answer other than held, queued, free or freed; a lock that is taken where the server may not bring news; a waiter that is put off | whoever reads that |
 //! | anything older than a moment: unanswered, a place or a hold that needs renewal | the keeper, when it looks |
+//! | the store names another address, or none | the keeper, when it looks; JavaScript closes the socket at its next call |
 //! | the connection breaks | whoever hears of that |
 //! | a JavaScript thread ends; the process ends | `environment_ended` |
 //!
@@ -32,34 +33,24 @@
 //! **The lease** counts from before the bytes were given to JavaScript; that of a waiter too, from the question
 //! that was answered by a place in the queue: the grant came later.
 
-mod answers;
-mod calls;
+mod dispatch;
 mod line;
 mod state;
 mod table;
 #[cfg(test)]
 mod tests;
 
+pub use dispatch::Express;
 pub use line::Departure;
 pub use state::Place;
 pub use table::{Presence, Stage};
 
-use self::state::State;
-use super::commands::{Call, Command, MutexId};
+use super::commands::{Call, MutexId};
+use crate::backend::LockRequest;
 use crate::backend::express::Name;
-use crate::backend::{Identity, LockRequest};
 use crate::core::lease::Lease;
 use crate::core::time::Moment;
-use parking_lot::Mutex;
-use std::sync::Arc;
-use tokio::sync::{mpsc, watch};
-
-/// The lane of this process, for all servers and all JavaScript threads.
-pub struct Express {
-    state: Mutex<State>,
-    commands: mpsc::UnboundedSender<Command>,
-    identity: Arc<Identity>,
-}
+use tokio::sync::watch;
 
 /// What the runtime takes over.
 #[derive(Debug)]
@@ -106,14 +97,3 @@ pub enum Told {
 /// The connection is of no use any more and is to be closed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Over;
-
-impl Express {
-    /// What is adopted goes to `commands`, together with everything else for the runtime.
-    pub fn new(commands: mpsc::UnboundedSender<Command>, identity: Arc<Identity>) -> Self {
-        Self {
-            state: Mutex::default(),
-            commands,
-            identity,
-        }
-    }
-}

@@ -1,17 +1,16 @@
 //! What the lane knows, behind its lock.
 
-use super::line::Line;
+use super::line::{Asked, Line};
 use super::table::{Entry, Key, Presence, Stage, Table};
-use super::{Adoption, Express, Late};
-use crate::backend::{LockRequest, Owner};
-use crate::clock;
+use super::{Adoption, Late, Told};
+use crate::backend::express::Route;
+use crate::backend::{Grant, LockRequest, Owner};
 use crate::core::lease::LeaseConfig;
 use crate::core::spread::BuildSpread;
 use crate::core::time::Moment;
 use crate::runtime::commands::{Call, Command, MutexId};
 use crate::url::Server;
 use std::collections::HashMap;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc::UnboundedSender;
@@ -27,9 +26,9 @@ pub struct Seat {
 pub struct Lane {
     pub server: Server,
     pub terms: LeaseConfig,
-    /// Where the runtime reached it.
-    pub address: Option<SocketAddr>,
-    seats: usize,
+    /// What the store said last.
+    pub route: Option<Route>,
+    pub seats: usize,
 }
 
 impl Lane {
@@ -53,8 +52,7 @@ pub struct Load {
 pub struct Place<'a> {
     pub server: &'a Server,
     pub terms: LeaseConfig,
-    /// Where the runtime reached the server.
-    pub address: SocketAddr,
+    pub route: Route,
 }
 
 #[derive(Default)]
@@ -62,7 +60,7 @@ pub struct State {
     pub table: Table<Load>,
     /// Who waits at the server, by the name that it calls them.
     pub waiting: HashMap<Owner, Call>,
-    numbers: HashMap<Server, u32>,
+    pub numbers: HashMap<Server, u32>,
     pub lanes: HashMap<u32, Lane, BuildSpread>,
     pub seats: HashMap<MutexId, Seat, BuildSpread>,
     pub lines: HashMap<u32, Line, BuildSpread>,
@@ -118,6 +116,13 @@ impl State {
         self.table.presence(key)
     }
 
+    pub fn end_lines(&mut self, wanted: impl Fn(&Line) -> bool, commands: &UnboundedSender<Command>) {
+        let lines = self.lines.iter().filter(|(_, line)| wanted(line));
+        for number in Vec::from_iter(lines.map(|(number, _)| *number)) {
+            self.end_line(number, commands);
+        }
+    }
+
     /// The connection is over. What was asked on it may still arrive at the server, and what it has brought may be gone with the
     /// server's data: all of it is adopted.
     pub fn end_line(&mut self, number: u32, commands: &UnboundedSender<Command>) {
@@ -125,87 +130,59 @@ impl State {
         // What was adopted still asking hears by this that no answer comes any more.
         self.lines.remove(&number);
     }
-}
 
-/// What the runtime says to the lane.
-impl Express {
-    /// A mutex is open, so its requests may come into the lane.
-    pub fn seat(&self, mutex: MutexId, place: Place<'_>, id: &Arc<str>, label: Option<&Arc<str>>, thread: u32) {
-        let Place { server, terms, address } = place;
-        // A limit of holds is the keeper's to watch from the beginning.
-        if server.options.max_hold.is_some() {
-            return;
+    /// The server granted; JavaScript is told, unless that came too late to be believed.
+    pub fn hold(
+        &mut self,
+        call: Call,
+        from: Stage,
+        taken: Grant,
+        now: Moment,
+        tell: &mut dyn FnMut(Call, Told),
+    ) -> bool {
+        if !self
+            .table
+            .get(call)
+            .is_some_and(|entry| entry.load.ask.lease.begin(taken.leased_at, now))
+        {
+            return false;
         }
-        let mut state = self.state.lock();
-        let lane = match state.numbers.get(server) {
-            Some(lane) => *lane,
-            None => {
-                let lane = state.number();
-                state.numbers.insert(server.clone(), lane);
-                lane
-            }
+        let Some(entry) = self.table.advance(call, from, Stage::Held) else {
+            return false;
         };
-        let known = state.lanes.entry(lane).or_insert_with(|| Lane {
-            server: server.clone(),
-            terms,
-            address: None,
-            seats: 0,
-        });
-        known.seats += 1;
-        known.address = Some(address);
-        let seat = Seat {
-            key: Key { lane, id: id.clone() },
-            label: label.cloned(),
-            thread,
-        };
-        state.seats.insert(mutex, seat);
+        let load = &mut entry.load;
+        self.waiting.remove(&load.ask.owner);
+        load.ask.granted();
+        load.sent = taken.leased_at;
+        let token = taken.token.filter(|_| load.ask.fenced);
+        tell(call, Told::Granted(token, load.ask.lease.clone()));
+        true
     }
 
-    /// The mutex is closed; the last one of a server ends its lane.
-    pub fn unseat(&self, mutex: MutexId) {
-        let mut state = self.state.lock();
-        let Some(seat) = state.seats.remove(&mutex) else { return };
-        state.adopt_where(|_, entry| entry.load.mutex == mutex, &self.commands);
-        let number = seat.key.lane;
-        if let Some(lane) = state.lanes.get_mut(&number) {
-            lane.seats -= 1;
-            if lane.seats == 0
-                && let Some(lane) = state.lanes.remove(&number)
-            {
-                state.numbers.remove(&lane.server);
-                // Its keeper may never have looked.
-                state.table.sweep(clock::now());
-            }
-        }
+    /// The lock is taken, so the same is asked again, now with a place in the queue; false if nobody could tell of the grant here.
+    pub fn asks_to_wait(&mut self, call: Call, now: Moment) -> bool {
+        let Some(entry) = self.table.get_mut(call) else {
+            return false;
+        };
+        let Some(line) = self.lines.get_mut(&entry.load.line).filter(|line| line.wire.listens()) else {
+            return false;
+        };
+        entry.load.sent = now;
+        line.wire.ask(&entry.load.ask, true, &mut line.out);
+        line.expects(Asked::LockRequest(call), now);
+        true
     }
 
-    /// What this owner holds in the lane was stolen: the runtime takes it over and ends it.
-    pub fn stolen(&self, owner: &Owner) {
-        let mut state = self.state.lock();
-        state.adopt_where(|_, entry| entry.load.ask.owner == *owner, &self.commands);
-        // Also if nothing was found: its adoption may be on the way to the runtime, whose thread never ends.
-        let _ = self.commands.send(Command::Stolen(owner.clone()));
-    }
-
-    /// The keeper looks after the lane: it adopts what has become old, and forgets what nobody uses.
-    pub fn look(&self, server: &Server, address: Option<SocketAddr>) {
-        let mut state = self.state.lock();
-        let Some(number) = state.numbers.get(server).copied() else {
-            return;
+    /// Somebody waits, so the release is made again by what hands the lock on.
+    pub fn hands_over(&mut self, call: Call, now: Moment) -> bool {
+        let Some(entry) = self.table.get(call) else {
+            return false;
         };
-        let Some(lane) = state.lanes.get_mut(&number) else {
-            return;
+        let Some(line) = self.lines.get_mut(&entry.load.line) else {
+            return false;
         };
-        if address.is_some() {
-            lane.address = address;
-        }
-        let patience = lane.patience();
-        let now = clock::now();
-        let is_old = |load: &Load| now.since(load.sent) >= patience;
-        state.adopt_where(
-            |_, entry| entry.key.lane == number && is_old(&entry.load),
-            &self.commands,
-        );
-        state.table.sweep(now);
+        line.wire.hand_over(&entry.load.ask, &mut line.out);
+        line.expects(Asked::HandOver(call), now);
+        true
     }
 }

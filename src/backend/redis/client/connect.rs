@@ -174,7 +174,7 @@ async fn introduce(connection: &mut MultiplexedConnection, introduction: &Introd
     let subscribed = async {
         if pushes.is_some() {
             // The channel of lua/steal.lua is that of the process, whose name is all before the number.
-            let process = name.rsplit_once('-').map_or(name, |(process, _)| process);
+            let process = name.rsplit_once('-').map_or(name.as_str(), |(process, _)| process);
             let _ = listener.subscribe(format!("IPC-Mutex-rpm:{process}")).await;
         }
     };

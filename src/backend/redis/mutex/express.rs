@@ -7,17 +7,15 @@ use crate::backend::redis::client::connect;
 use crate::backend::redis::client::fault::{self, Retry};
 use crate::backend::redis::client::frame;
 use crate::backend::{Attempt, Identity, LockRequest, Owner};
-use crate::options::Tls;
 use crate::url::Server;
 use redis::{PushKind, Value};
 use std::collections::VecDeque;
 use std::mem::take;
 use std::sync::Arc;
 
-/// One connection's language; `None` where the bytes are not for JavaScript to move.
-pub fn express(server: &Server, identity: &Arc<Identity>) -> Option<Box<dyn Wire>> {
-    let plain = server.options.tls == Tls::Off;
-    plain.then(|| Box::new(Express::new(server, identity)) as Box<dyn Wire>)
+/// One connection's language.
+pub fn express(server: &Server, identity: &Arc<Identity>) -> Box<dyn Wire> {
+    Box::new(Express::new(server, identity))
 }
 
 struct Express {

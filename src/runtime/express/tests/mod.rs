@@ -258,3 +258,12 @@ fn no_bytes_are_made_for_a_connection_that_the_thread_does_not_name() {
         .request(mutex.into(), next, Mode::Exclusive, Attempt::Wait, false, other);
     assert_eq!(way, Way::NoLine);
 }
+
+#[test]
+fn when_the_route_changes_the_runtime_adopts_the_requests_and_the_connection_ends() {
+    let mut world = waiting();
+    world.express.look(&world::server(), None);
+    assert!(matches!(world.commands.try_recv(), Ok(Command::Adopt(_))));
+    let outcome = world.express.read(world.connections[0].line, b"", 16, &mut |_, _| {});
+    assert_eq!(outcome, Err(Over));
+}

@@ -4,6 +4,8 @@
 
 use super::server::{end_of, words};
 use super::world::{Connection, Heard, World, id_of, server};
+use crate::backend::express::Route;
+use crate::backend::redis;
 use crate::core::lease::LeaseConfig;
 use crate::runtime::commands::{Call, MutexId};
 use crate::runtime::express::{Departure, Place, Way};
@@ -39,7 +41,10 @@ impl World {
                 ttl: Duration::from_secs(3600),
                 renew_every: Duration::from_secs(1200),
             },
-            address: ([127, 0, 0, 1], 1).into(),
+            route: Route {
+                address: ([127, 0, 0, 1], 1).into(),
+                wire: redis::express,
+            },
         };
         self.express.seat(mutex, place, &id_of(id).into(), None, env);
         let lane = self.express.lane(mutex).unwrap();

@@ -15,7 +15,7 @@ fn wire(text: &str) -> Box<dyn Wire> {
         pid: 7,
         instance: "abc".into(),
     });
-    express(&remote.server, &identity).unwrap()
+    express(&remote.server, &identity)
 }
 
 fn ask(fenced: bool) -> LockRequest {
@@ -213,14 +213,6 @@ fn what_was_read_is_not_kept() {
         assert_eq!(answer(&mut wire, Question::Release), Ok(Some(Answer::Freed)));
     }
     assert!(wire.came.len() < 10);
-}
-
-#[test]
-fn there_is_none_where_the_connection_is_encrypted() {
-    let Target::Remote(remote) = url::parse("rpm+redis://h/foo?tls=true").unwrap().target else {
-        panic!()
-    };
-    assert!(express(&remote.server, &Arc::new(Identity::of_this_process("here".into()))).is_none());
 }
 
 /// The answers that the wire finds in what came in pieces of `size`, and the news unless it gave up.
