@@ -64,7 +64,7 @@ test("status lists the locks of one Redis database, with control and direction c
     await (await opened(t, new LockManager(redisUrl(4)))).lock(names)
     await (await opened(t, new LockManager(redisUrl(5)))).lock("elsewhere")
     const table = await run(t, "ipc-mutex", [ "status", redisUrl(4) ])
-    assert.deepEqual(table.stdout.match(/^lock .*/gm), [ String.raw`lock "a\u001b[2J\u009b\u000a\u202e" is held`, 'lock "b" is held' ])
+    assert.deepEqual(table.stdout.match(/^lock .*/gm), [ 'lock "a?[2J? ?" is held', 'lock "b" is held' ])
     const { stdout } = await run(t, "ipc-mutex", [ "status", "--json", redisUrl(4) ])
     assert.doesNotMatch(stdout, /[\u009b\u202e]/)
     assert.deepEqual(stdout.trim().split("\n").map((line) => JSON.parse(line).id), names)

@@ -55,7 +55,7 @@ Exit code: that of the command, 128 + n if signal n ended it, or
 Examples:
   ipc-mutex exec lpm:backup -- ./backup.sh --full
   ipc-mutex exec --name db_backup redis://db.example -- ./backup.sh --full
-  IPC_MUTEX_URL=... ipc-mutex exec -n -E 0 --name report -- node nightly-report.js
+  IPC_MUTEX_URL=... ipc-mutex exec -n -E 0 --name report -- node report.js
   ipc-mutex exec -s -w 60 rpm+etcd://db.example/config -- make check
 `
 

@@ -27,7 +27,7 @@ const COLUMNS = [
 
 /** The same for people; columns of which nothing is known are left out. */
 function table (id, { held, pending }) {
-    const title = `lock "${escaped(id)}" is ${held.length === 0 ? "free" : "held"}${pending.length === 0 ? "" : `, ${pending.length} waiting`}\n`
+    const title = `lock "${oneLine(id)}" is ${held.length === 0 ? "free" : "held"}${pending.length === 0 ? "" : `, ${pending.length} waiting`}\n`
     const people = [
         ...held.map((info) => ({ role: "holder", ...info })),
         ...pending.map((info, index) => ({ role: `waiter ${index + 1}`, ...info }))

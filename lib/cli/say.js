@@ -10,7 +10,7 @@ const CONTROLS = /[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu
 /** Text from elsewhere in one line, without such characters. */
 const oneLine = (text) => text.replace(/\s+/g, (space) => /[\r\n]/.test(space) ? " " : space).replace(CONTROLS, "?").trim()
 
-/** Text with such characters written as in JSON, so that names which differ in them look different. */
+/** JSON with such characters as escapes: `JSON.stringify` leaves most of them as they are. */
 const escaped = (text) => text.replace(CONTROLS, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`)
 
 /** Whether the terminal is another job's: a line that changes would go over what is typed there, or stop this process (`stty tostop`). */
