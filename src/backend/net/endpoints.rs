@@ -92,6 +92,11 @@ impl Endpoints {
             .sum()
     }
 
+    /// The same for one host.
+    pub fn count_of(host: &Address) -> usize {
+        resolver(host).count()
+    }
+
     /// Resolves `host`, which is no Unix socket. The preferred address comes first, and those that have failed come last.
     pub async fn candidates(&self, host: &Address) -> io::Result<Vec<SocketAddr>> {
         let mut found = resolver(host).resolve().await?;
@@ -123,7 +128,12 @@ impl Endpoints {
 
     /// A TCP connection to the first candidate of `host` that accepts. The caller reports whether a server answers there.
     pub async fn dial(&self, host: &Address) -> io::Result<TcpStream> {
-        resolver(host).reach(&self.candidates(host).await?).await
+        self.reach(host, &self.candidates(host).await?).await
+    }
+
+    /// The same among `candidates` that the caller has resolved already.
+    pub async fn reach(&self, host: &Address, candidates: &[SocketAddr]) -> io::Result<TcpStream> {
+        resolver(host).reach(candidates).await
     }
 
     /// The first successful `handshake` at an address of `host`, which is no Unix socket. Records successes and failures.
