@@ -1,5 +1,5 @@
 //! Two processes and a server in memory: every order in which their requests can arrive, see [`crate::backend::interleavings`]. The lock delay, pings
-//! ([`super::liveness`]) and 1.1.2 do not take part.
+//! ([`super::session::suspects`]) and 1.1.2 do not take part.
 
 mod server;
 

@@ -1,8 +1,8 @@
 //! A Consul server in memory.
 
 use crate::backend::Context;
-use crate::backend::consul::http::Reply;
-use crate::backend::consul::process::Consul;
+use crate::backend::consul::Consul;
+use crate::backend::consul::client::reply::Reply;
 use crate::backend::interleavings::{Calls, Phase, Server};
 use crate::options::{Credentials, RemoteOptions};
 use crate::url::{Address, Scheme};
@@ -54,16 +54,16 @@ impl Server for Memory {
         let consul = Consul::new(&target, context).unwrap();
         consul.link.simulate(calls);
         // One begins with a transaction, the other with a read.
-        consul.expects_unused.set(number == 0);
+        consul.mutexes.expects_unused.set(number == 0);
         consul
     }
 
     async fn begin(consul: &Consul) {
-        let _ = consul.sessions().await;
+        let _ = consul.session.sessions().await;
     }
 
     fn sessions(consul: &Consul) -> Vec<String> {
-        let sessions = consul.present_sessions().expect("it began with them");
+        let sessions = consul.session.present_sessions().expect("it began with them");
         [&sessions.own, &sessions.leads, &sessions.readers]
             .map(String::clone)
             .into()

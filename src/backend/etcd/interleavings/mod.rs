@@ -7,24 +7,6 @@ mod txn;
 mod wire;
 
 use server::Memory;
-use std::cell::Cell;
-
-pub type Wire = tower::util::BoxCloneSyncService<
-    tonic::codegen::http::Request<tonic::body::Body>,
-    tonic::codegen::http::Response<tonic::body::Body>,
-    tonic::codegen::StdError,
->;
-
-thread_local! {
-    static LEASES: Cell<Option<i64>> = const { Cell::new(None) };
-}
-
-/// An even number for a lease, the same in every run; `None` in other tests.
-pub fn next_number() -> Option<i64> {
-    let last = LEASES.get()?;
-    LEASES.set(Some(last + 2));
-    Some(last + 2)
-}
 
 crate::backend::interleavings::in_every_order!(Memory);
 

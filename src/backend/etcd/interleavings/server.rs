@@ -4,10 +4,10 @@ use super::messages::*;
 use super::txn::contains;
 use super::wire::{Connection, Reply};
 use crate::backend::Context;
-use crate::backend::etcd::channel::SIMULATED;
-use crate::backend::etcd::keys::{Keys, SHARED};
-use crate::backend::etcd::lease::Purpose;
-use crate::backend::etcd::store::Etcd;
+use crate::backend::etcd::Etcd;
+use crate::backend::etcd::client::channel::SIMULATED;
+use crate::backend::etcd::mutex::keys::{Keys, SHARED};
+use crate::backend::etcd::session::lease::{LAST_NUMBER, Purpose};
 use crate::backend::interleavings::{Calls, Phase, Server};
 use crate::options::{Credentials, RemoteOptions};
 use crate::url::{Address, Scheme};
@@ -56,7 +56,7 @@ impl Server for Memory {
 
     fn connect(number: usize, options: RemoteOptions, context: Context, calls: Calls<Reply>) -> Rc<Etcd> {
         if number == 0 {
-            super::LEASES.set(Some(0));
+            LAST_NUMBER.set(Some(0));
         }
         let port = u16::try_from(number).unwrap() + 1;
         let connection = tower::util::BoxCloneSyncService::new(Connection::new(number, calls));
@@ -76,11 +76,11 @@ impl Server for Memory {
     }
 
     async fn begin(etcd: &Etcd) {
-        let _ = etcd.session(&Keys::new("x")).await;
+        let _ = etcd.session.get(&Keys::new("x").main).await;
     }
 
     fn sessions(etcd: &Etcd) -> Vec<String> {
-        let session = etcd.current().expect("it began with one");
+        let session = etcd.session.current().expect("it began with one");
         vec![session.lease.to_string(), COMMON.to_owned()]
     }
 

@@ -16,7 +16,7 @@ async fn enable_auth(raw: &mut Client, password: &str) {
         raw.role_add(role).await.unwrap();
         raw.user_grant_role(user, role).await.unwrap();
     }
-    let locks = Permission::new(PermissionType::Readwrite, keys::PROBE).with_prefix();
+    let locks = Permission::new(PermissionType::Readwrite, kv::PROBE).with_prefix();
     raw.role_grant_permission("locks", locks).await.unwrap();
     raw.auth_enable().await.unwrap();
 }

@@ -84,7 +84,7 @@ fn a_login_that_takes_long_is_waited_for_and_not_made_anew_but_a_silent_server_i
         let mut server = at(slow.local_addr().unwrap().port());
         server.credentials.user = Some("app".into());
         let link = link::Link::new(&server, Duration::from_millis(200), usize::MAX, None, None);
-        let fail = async || assert!(store::get(&link, keys::PROBE).await.is_err());
+        let fail = async || assert!(reads::get(&link, kv::PROBE).await.is_err());
         fail().await;
         let _silent = slow.accept().await.unwrap();
         let answering = async {

@@ -1,7 +1,7 @@
 //! Beside 1.1.2 processes.
 
 use super::*;
-use crate::backend::etcd::legacy::Contention;
+use crate::backend::etcd::mutex::legacy::Contention;
 
 const MAIN: &str = "IPC-Mutex-RPM-x-lock";
 const GAP: &str = "IPC-Mutex-RPM-x-gap";
@@ -9,8 +9,8 @@ const GAP: &str = "IPC-Mutex-RPM-x-gap";
 /// What a 1.1.2 process does to get lock `x`, under `lease`.
 async fn old_try(raw: &mut Client, lease: i64) -> bool {
     let txn = Txn::new()
-        .when([keys::absent(MAIN)])
-        .and_then([keys::put(MAIN, b"", lease)]);
+        .when([kv::absent(MAIN)])
+        .and_then([kv::put(MAIN, b"", lease)]);
     raw.txn(txn).await.unwrap().succeeded()
 }
 
@@ -154,7 +154,7 @@ fn room_is_due_after_15_seconds_of_holding_and_after_one_where_1_1_2_was_seen_an
         turns.count()
     };
     let see_in_main = |value: &[u8]| {
-        let main = keys::Pair {
+        let main = kv::Pair {
             key: MAIN.into(),
             value: value.into(),
             lease: 1,

@@ -16,6 +16,8 @@ mod slow;
 mod walk;
 mod withdrawing;
 
+use super::client::{fault, kv, link, reads};
+use super::mutex::keys;
 use super::*;
 use crate::backend::{Attempt, Event, Identity};
 use crate::core::mode::Mode;

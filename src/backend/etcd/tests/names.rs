@@ -1,7 +1,7 @@
 //! The names of keys.
 
 use crate::backend::Owner;
-use crate::backend::etcd::keys::{Keys, Part, part_of};
+use crate::backend::etcd::mutex::keys::{Keys, Part, part_of};
 use crate::backend::slots::Slot;
 use crate::core::mode::Mode;
 

@@ -213,8 +213,9 @@ fn a_try_that_was_refused_after_a_lost_answer_cannot_come_in_later() {
             let held = a.ask("x", Mode::Exclusive, Attempt::Wait);
             a.take(&held).await;
             let refused = a.ask("x", mode, Attempt::Try);
-            let lease = b.session(&keys::Keys::new("x")).await.unwrap().lease;
+            let lease = b.session.get(&keys::Keys::new("x").main).await.unwrap().lease;
             let last = b
+                .mutexes
                 .messages
                 .borrow_mut()
                 .entry(refused.owner.clone())

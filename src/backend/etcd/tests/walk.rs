@@ -234,10 +234,7 @@ fn walk(seed: u64) {
         let mut raw = Client::connect([format!("127.0.0.1:{}", etcd.port)], None)
             .await
             .unwrap();
-        let all = raw
-            .get(keys::PROBE, Some(GetOptions::new().with_prefix()))
-            .await
-            .unwrap();
+        let all = raw.get(kv::PROBE, Some(GetOptions::new().with_prefix())).await.unwrap();
         let left = all.kvs().iter().map(|pair| pair.key_str().unwrap());
         let left: Vec<_> = left
             .filter(|key| !key.contains("-gone/") && !key.ends_with("-gap"))

@@ -1,0 +1,15 @@
+//! Addresses in Consul's key-value store.
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+
+/// In a path, everything but letters, digits and these is escaped.
+const PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'/');
+/// Where to read a key or, if that ends with a slash, every key below it. A leader that was only just elected answers at once, from what it knows so
+/// far, unless it is asked for a consistent answer: what it does not know yet would be taken for gone, and what is over for true.
+pub fn path(key: &str) -> String {
+    let below = if key.ends_with('/') { "&recurse" } else { "" };
+    format!("/v1/kv/{}?consistent{below}", utf8_percent_encode(key, PATH))
+}
+
+/// Where the keys of all locks and processes are.
+pub const ALL: &str = "IPC-Mutex-RPM/";

@@ -1,0 +1,13 @@
+//! Consul's HTTP API: connections, errors, batching and limits. [`link`] is the entry.
+
+mod batch;
+mod connections;
+pub mod fault;
+pub mod kv;
+mod limiter;
+pub mod link;
+mod queries;
+pub mod reply;
+pub mod route;
+mod token;
+pub mod txn;
