@@ -137,14 +137,17 @@ impl Outcome {
     }
 }
 
-/// Adds the values that were written, which Consul does not repeat.
-pub fn complete(pairs: &mut [Pair], ops: &[Op]) {
+/// Adds the values that were written, which Consul does not repeat, and drops the keys that were checked and then deleted.
+pub fn complete(pairs: &mut Vec<Pair>, ops: &[Op]) {
     for op in ops.iter().rev() {
         if let Op::Lock(key, _, value) | Op::Unlock(key, _, value) = op {
             let silent = pairs.iter_mut().filter(|pair| pair.key == *key && pair.value.is_none());
             silent.for_each(|pair| pair.value = Some(STANDARD.encode(value)));
         }
     }
+    // A check returns its key without the value, which would count as an unreadable holder or waiter.
+    let is_deleted = |pair: &Pair| ops.iter().any(|op| matches!(op, Op::Delete(key) if *key == pair.key));
+    pairs.retain(|pair| pair.value.is_some() || !is_deleted(pair));
 }
 
 /// The index at which a transaction was written: every key it wrote has it, and nothing on the server is newer.
