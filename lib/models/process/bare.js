@@ -65,8 +65,6 @@ class BareRequest {
         const { session } = this
         if (this.#error !== undefined)
             throw errors.retraced(this.#error)
-        if (!session.isOpen)
-            throw session.closed()
         session.model.fastHold.verify()
         if (this.hold !== undefined)
             session.check(this.hold)
