@@ -14,13 +14,13 @@ const debug = debuglog("ipc-mutex")
 let Place
 
 /* As in lib/mutex.js: loaded with the first call. */
-let inOrder, notify, request, several, trace, webLocks, withLock, Patience, Session, Sessions
+let ordering, notify, request, several, trace, webLocks, withLock, Patience, Session, Sessions
 
 function load () {
     // The last: reading one of them may have failed.
     if (Sessions !== undefined)
         return
-    inOrder  = require("./manager/order.js").inOrder
+    ordering = require("./manager/order.js")
     notify   = require("./core/notify.js")
     request  = require("./core/request.js")
     several  = require("./manager/several.js")
@@ -60,6 +60,9 @@ class LockManager extends ObservedEmitter {
     #isClosed = false
     #closing
     #sessions
+    /** With `lock_key=both`, a call for several names takes each key by itself: the sessions for each part, see order.js. */
+    #parts = {}
+    #collisions
     /** Takes names without a session, where that is possible and nobody wants to hear of it. */
     #direct
 
@@ -154,6 +157,23 @@ class LockManager extends ObservedEmitter {
         return session
     }
 
+    /** Listeners hear of a name once. */
+    #partSession (name, idle, part) {
+        const { id, url } = this.#place.lockOf(name), isLast = part === "wide"
+        const session = new Session(this, isLast ? `${url}#wide` : url, { model: "rpm", id }, this.#detector, this.#isObserved && isLast, { name, idle })
+        session.model = createModel(session, this.#options)
+        session.model.openWith(this.#anchor.model, ordering.partId(id, part))
+        return session
+    }
+
+    #sessionsFor (part) {
+        return part === undefined ? this.#sessions : this.#parts[part] ??= new Sessions((name, idle) => this.#partSession(name, idle, part), SPARE_PGSQL, SLACK)
+    }
+
+    get #allSessions () {
+        return [ this.#sessions, ...Object.values(this.#parts) ]
+    }
+
     lock (name, options) {
         return this.#ask(name, "LOCK", settings.lockOptions, options)
     }
@@ -172,14 +192,14 @@ class LockManager extends ObservedEmitter {
             limits.checkCount(name)
             load()
             const group = this.#detector?.group()
-            const send = (its) => (each, rest) => this.#send(each, its, rest)
+            const send = (its) => (names, rest) => this.#sendStep(names, its, rest)
             const asking = group === undefined ? send : (its) => (...args) => group.ask(() => send(its)(...args))
             // A thief takes each lock anyway.
             let ahead
             if (this.#place.model === "rpm" && !given.steal)
                 ahead = kind === "LOCK" ? asking("TRY_LOCK") : new several.Tries()
-            const order = inOrder(name, this.#place)
-            const call = () => several.takeAll(order, given, asking(kind), ahead, group)
+            const order = ordering.inOrder(name, this.#place)
+            const call = this.#withinCapacity(order, kind, given, (limits) => several.takeAll(order, limits, asking(kind), ahead, group))
             if (group === undefined)
                 return call()
             // On `spm:` this turns the detector on, which has to see the call's promise.
@@ -192,6 +212,24 @@ class LockManager extends ObservedEmitter {
         }
     }
 
+    /** @returns {() => Promise<object | null>} the call, which waits for connections where each hold needs one */
+    #withinCapacity (order, kind, given, take) {
+        const { maxHolds = Infinity } = this.#place.target
+        if (maxHolds === Infinity)
+            return () => take(given)
+        const { admitted, checkSize } = require("./manager/admission.js")
+        checkSize(order, maxHolds)
+        return () => kind === "LOCK" ? admitted(this.#place.lockOf(ANCHOR).url, maxHolds, order, given, take) : take(given)
+    }
+
+    /** Asks for one lock of a call for several names. */
+    #sendStep (names, kind, given) {
+        const taking = this.#send(names[0], kind, names.part === undefined ? given : { ...given, part: names.part })
+        if (names.length > 1)
+            (this.#collisions ??= new (require("./manager/collisions.js").Collisions)()).add(names, taking)
+        return taking
+    }
+
     #send (name, kind, given) {
         limits.checkName(name)
         // While the early calls go on, a tracing subscriber may make another.
@@ -199,7 +237,7 @@ class LockManager extends ObservedEmitter {
     }
 
     #sendNow (name, kind, given) {
-        const session = this.#sessions.of(name)
+        const session = this.#sessionsFor(given.part).of(name)
         const waiting = session.requests.size - session.tries
         // A thief does not wait, nor does a try.
         if (kind === "LOCK" && !given.steal && waiting >= this.#options.maxPending)
@@ -266,6 +304,7 @@ class LockManager extends ObservedEmitter {
         if (typeof name !== "string")
             throw settings.wrongType("name", "a string", name)
         return this.#direct?.holds(name) || this.#sessions?.find(name)?.isHeld === true
+            || this.#parts.wide?.find(name)?.isHeld === true || this.#collisions?.isHeld(name) === true
     }
 
     async query () {
@@ -273,7 +312,7 @@ class LockManager extends ObservedEmitter {
         try {
             // Unless it has been closed meanwhile.
             this.#ready()
-            return webLocks.snapshot(await this.#anchor.model.queryAll([ ...this.#sessions ].map(({ id }) => id)))
+            return webLocks.snapshot(await this.#anchor.model.queryAll(this.#allSessions.flatMap((some) => [ ...some ]).map(({ id }) => id)))
         }
         catch (error) {
             throw errors.retraced(error)
@@ -297,7 +336,7 @@ class LockManager extends ObservedEmitter {
             await this.#opening.catch(() => {})
         }
         try {
-            await this.#sessions?.close()
+            await (this.#place.target.hasTwoKeys ? Promise.all(this.#allSessions.map((some) => some?.close())) : this.#sessions?.close())
         }
         finally {
             if (this.#anchor !== undefined) {
@@ -320,7 +359,7 @@ class LockManager extends ObservedEmitter {
     [beforeListener] () {
         this.#isObserved = true
         this.#endDirect()
-        for (const session of this.#sessions ?? [])
+        for (const session of [ ...this.#sessions ?? [], ...this.#parts.wide ?? [] ])
             session.observe()
     }
 }

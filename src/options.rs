@@ -31,6 +31,25 @@ pub enum ChannelBinding {
     Require,
 }
 
+/// PostgreSQL: for how long a connection keeps its server session.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Pooler {
+    /// Until it is closed, as with a direct connection.
+    Session,
+    Transaction,
+}
+
+/// PostgreSQL: which keys a lock's name has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum LockKey {
+    /// 32 bits, as in all earlier releases.
+    Narrow,
+    /// The narrow key, then the wide one.
+    Both,
+    /// 64 bits.
+    Wide,
+}
+
 /// What the query of an `rpm` URL says, with every default filled in.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct RemoteOptions {
@@ -64,9 +83,30 @@ pub struct RemoteOptions {
     pub application_name: Option<String>,
     /// PostgreSQL: how many requests of the process wait at the server at a time, each on a connection. Default 8.
     pub max_waiting: u32,
+    /// PostgreSQL: at least 2. See [`Self::connection_limit`] for the default.
+    pub max_connections: Option<u32>,
+    pub pooler: Pooler,
+    pub lock_key: LockKey,
 }
 
 impl RemoteOptions {
+    /// PostgreSQL: how many connections the process may have.
+    pub fn connection_limit(&self) -> Option<usize> {
+        let default = match self.pooler {
+            Pooler::Session => None,
+            Pooler::Transaction => Some(4),
+        };
+        self.max_connections.or(default).map(|limit| limit as usize)
+    }
+
+    /// PostgreSQL: how many locks the process can hold, if each needs a connection. One connection stays free for tokens and queries.
+    pub fn hold_limit(&self) -> Option<usize> {
+        match self.pooler {
+            Pooler::Session => None,
+            Pooler::Transaction => self.connection_limit().map(|limit| limit - 1),
+        }
+    }
+
     /// How long to wait for anything that should be answered at once: a little less than `connect_timeout`, so that whoever waits
     /// that long hears what was missing.
     pub fn patience(&self) -> Duration {
@@ -92,6 +132,9 @@ impl Default for RemoteOptions {
             redis_database: 0,
             application_name: None,
             max_waiting: 8,
+            max_connections: None,
+            pooler: Pooler::Session,
+            lock_key: LockKey::Narrow,
         }
     }
 }

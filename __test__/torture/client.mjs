@@ -34,7 +34,8 @@ const LOOK = 20, STANDSTILL = 250_000_000n
  * stopped revokes leases by mistake when it goes on (etcd #15247), and PostgreSQL, where a lock is free as soon as its connection is cut. Their pages
  * announce it. Such holds count as over so long before the news (nanoseconds); where times are not judged, from their beginning.
  */
-const REVOKED = { etcd: /its key is gone|etcd lease of this process has ended/, pgsql: /the connection .*was lost/ }[settings.target] ?? /^$/
+const CUT = /the connection .*was lost/
+const REVOKED = { etcd: /its key is gone|etcd lease of this process has ended/, pgsql: CUT, pgbouncer: CUT }[settings.target] ?? /^$/
 const NEWS = settings.timed ? 300_000_000n : 2n ** 62n
 
 let stopping = false

@@ -116,6 +116,16 @@ const pgsql = {
     }
 }
 
+const pgbouncer = {
+    ...pgsql,
+    "the pooler restarts": ({ pooler }) => pooler.restart({ kill: true }),
+    async "the pooler stands still" (world, random) {
+        await world.pooler.pause()
+        await sleep(span(world, random))
+        await world.pooler.resume()
+    }
+}
+
 const etcd = {
     async "the leader stands still" (world, random) {
         const leader = await world.leader()
@@ -146,7 +156,7 @@ const consul = {
     }
 }
 
-const own = { redis, pgsql, etcd, consul }
+const own = { redis, pgsql, pgbouncer, etcd, consul }
 
 const PAGE = "<html><body>502 Bad Gateway</body></html>"
 const BAD_GATEWAY = Buffer.from(`HTTP/1.1 502 Bad Gateway\r\nContent-Type: text/html\r\nContent-Length: ${PAGE.length}\r\n\r\n${PAGE}`)

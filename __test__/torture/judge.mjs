@@ -75,7 +75,8 @@ export function judge ({ histories, lines, accesses, calls, schedule, ttl, targe
     }
     if (timed) {
         const order = overtaken(events, schedule, ttl)
-        violations.push(...idle(events, schedule, ttl), ...order.violations, ...unserved(calls, schedule))
+        // Behind a transaction pooler, waiters poll and have no order.
+        violations.push(...idle(events, schedule, ttl), ...target === "pgbouncer" ? [] : order.violations, ...unserved(calls, schedule))
         counts.overtaken = order.most
     }
     counts = { ...counts, ...register.counts, late: count("late"), refused: count("refused"), fenced: count("fenced"), kept: count("kept"), served }

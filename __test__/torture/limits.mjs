@@ -10,7 +10,9 @@ const TIMES = 6
 /** By how much the memory may grow in the second half (bytes): the allocator keeps pages as it likes. */
 const NOISE = 16_000_000
 
-const servers = { redis: startRedis, pgsql: startPostgres, etcd: startEtcd, consul: startConsul }
+// What the process needs does not depend on whether a pooler is really there.
+const pgbouncer = () => startPostgres({ parameters: { pooler: "transaction" } })
+const servers = { redis: startRedis, pgsql: startPostgres, pgbouncer, etcd: startEtcd, consul: startConsul }
 const local = { names: 100_000, waiters: 10_000, threads: 200, grants: 100_000 }
 const remote = { names: 1000, waiters: 1000, threads: 40, grants: 1000 }
 

@@ -7,7 +7,7 @@ import { torture } from "./torture.mjs"
 const SEED = 20_240_601, SECONDS = 18
 
 /** Targets that run one after the other, so that two at a time are at work. */
-const LANES = [ [ "consul", "redis", "spm" ], [ "etcd", "pgsql", "mpm", "lpm" ] ]
+const LANES = [ [ "consul", "redis", "pgbouncer", "spm" ], [ "etcd", "pgsql", "mpm", "lpm" ] ]
 
 describe("clients under faults", { concurrency: true }, () => {
     for (const [ number, lane ] of LANES.entries())

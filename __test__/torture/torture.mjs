@@ -13,7 +13,7 @@ const CALM = 1500
 
 /** Faults that end a hold on the server before its time: until the news has come, its holder believes in it. */
 const SUDDEN = new Set([ "sessions are terminated", "a lease is revoked", "the leader stands still", "a session is destroyed",
-    "the server is killed and starts again with its data" ])
+    "the server is killed and starts again with its data", "the pooler restarts" ])
 
 /**
  * @param {object} settings

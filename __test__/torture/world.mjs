@@ -9,12 +9,13 @@ import { History, now } from "../support/history.mjs"
 import { descendants } from "../support/processes.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { Bystander } from "./bystander.mjs"
-import { noLeftovers, startConsul, startEtcd, startPostgres, startRedis } from "../support/servers.mjs"
+import { noLeftovers, startConsul, startEtcd, startPgBouncer, startPostgres, startRedis } from "../support/servers.mjs"
 
 /** How each server is started, and the time to live that its locks have (seconds). */
 const TARGETS = {
     redis: { start: (options) => startRedis({ persistent: true, config: [ "appendfsync always" ], ...options }), ttl: 2 },
     pgsql: { start: (options) => startPostgres({ replicated: true, ...options }), ttl: 3 },
+    pgbouncer: { start: (options) => startPostgres({ database: "postgres", ...options }), ttl: 3 },
     etcd: { start: (options) => startEtcd({ nodes: 3, ...options }), ttl: 4 },
     // A node that is stopped stays a member.
     consul: { start: (options) => startConsul({ config: { autopilot: { cleanup_dead_servers: false } }, ...options }), ttl: 10 },
@@ -68,6 +69,11 @@ export class World {
         const { start } = TARGETS[this.target]
         if (start !== undefined)
             this.server = await start({ ...this.options, env: this.jumps ? this.#ownClock() : undefined })
+        if (this.target === "pgbouncer") {
+            // By default the pooler waits 15 s for a server that has restarted.
+            const config = [ "default_pool_size = 12", "server_login_retry = 1" ]
+            this.pooler = await startPgBouncer(this.server, { config, parameters: { pooler: "transaction", max_connections: 4 + this.held } })
+        }
         if (this.fails) {
             this.replica = await start()
             await this.replica.follow(this.server)
@@ -142,13 +148,15 @@ export class World {
             return ids.map((id) => `lpm:${id}?dir=${encodeURIComponent(this.folder)}`)
         if (this.server === undefined)
             return ids.map((id) => `${this.target}:${id}`)
-        const all = [ this.server.address().port ].flat()
+        // Beside a pooler, every fourth client connects directly.
+        const front = number % 4 === 3 ? this.server : this.pooler ?? this.server
+        const all = [ front.address().port ].flat()
         // A client of Consul talks to one agent.
         const ports = this.target === "consul" ? [ all[number % all.length] ] : all
         const proxies = await Promise.all(ports.map((port) => startProxy(port)))
         this.#proxies[number] = proxies
         const where = proxies.map((proxy) => proxy.port)
-        return ids.map((id) => this.server.url(id, { ttl: this.ttl, connect_timeout: 3 }, where.length > 1 ? { port: where } : where[0]))
+        return ids.map((id) => front.url(id, { ttl: this.ttl, connect_timeout: 3 }, where.length > 1 ? { port: where } : where[0]))
     }
 
     someClient (random) {
@@ -192,7 +200,8 @@ export class World {
         await this.replica?.close()
         // On Consul, who was killed leaves an unlocked leader key until the lock is used again (docs/consul.md).
         if (this.server !== undefined && stuck.length === 0)
-            await noLeftovers(this.server, { timeout: (this.ttl * 3 + 30) * 1000, ignore: /token|\/leader$/ }).catch((error) => stuck.push(error.message))
+            await noLeftovers(this.server, { timeout: (this.ttl * 3 + 30) * 1000, connections: this.pooler === undefined, ignore: /token|\/leader$/ })
+                .catch((error) => stuck.push(error.message))
         return stuck
     }
 
@@ -226,6 +235,7 @@ export class World {
         await this.#register?.end()
         for (const proxy of this.#proxies.flat())
             await proxy?.close()
+        await this.pooler?.close()
         await this.server?.close()
         if (!keep && existsSync(this.folder))
             rmSync(this.folder, { recursive: true })

@@ -20,7 +20,13 @@ declare namespace native {
     interface Failure { code: string, message: string, cause?: string }
     interface Opened { chunk: number, offset: number, handle: number }
     /** `id` is a placeholder if the URL is a manager's. The optional members are those of a server; `ttl` is in milliseconds. */
-    interface Target { model: "spm" | "mpm" | "lpm" | "rpm", id: string, ttl?: number, isPgsql?: boolean, usesTls?: boolean }
+    interface Target {
+        model: "spm" | "mpm" | "lpm" | "rpm", id: string, ttl?: number, isPgsql?: boolean, usesTls?: boolean
+        /** Whether the URL says `lock_key=both`. */
+        hasTwoKeys?: boolean
+        /** How many locks the process can hold at a time. */
+        maxHolds?: number
+    }
     interface LockUrl { target: Target, url: string }
     /** An id between `before` and `after` makes the URL of a lock. */
     interface NamespaceUrl { target: Target, before: string, after: string }

@@ -20,6 +20,16 @@ checkProtocol(native, 1)
 
 const { GRANTED, BUSY, DONE, SNAPSHOT, FAILED, LOST, RECONNECTED, LOCAL, RELAY, CLUSTER, DISCONNECTED, CREDENTIALS, STOLEN, CLUSTER_STOLEN, WARNING } = EVENT
 
+const warned = new Set()
+
+/** Emits a warning about a server, unless this thread has had the same one. */
+function warn (code, message) {
+    if (warned.has(message))
+        return
+    warned.add(message)
+    process.emitWarning(message, { type: "MutexWarning", code: `IPC_MUTEX_${code}` })
+}
+
 /** What is forgotten with the connection. */
 const detached = []
 /** Who hears the answers, by number. */
@@ -51,7 +61,7 @@ function answer (kind, number, a, b, c) {
     if (kind === DISCONNECTED)
         return mutexes.get(number)?.disconnected()
     if (kind === WARNING)
-        return process.emitWarning(b, { type: "MutexWarning", code: `IPC_MUTEX_${a}` })
+        return warn(a, b)
     if (kind === CREDENTIALS)
         return void credentialsAsked(number, a)
     const listener = listeners.get(number)
@@ -197,7 +207,7 @@ function call (send) {
 }
 
 module.exports = {
-    answer, attach, call, enter, forget, keepAlive, leave, letGo, listen, mutexes, pin,
+    warn, answer, attach, call, enter, forget, keepAlive, leave, letGo, listen, mutexes, pin,
     onLocalGrant (listener) { localGranted = listener },
     onStolen (listener) { stolen = listener },
     onRelay (listener) { relayed = listener },

@@ -3,12 +3,19 @@
 const native = require("../addon/native.js")
 const { wrongType, wrongValue } = require("../settings.js")
 
+/** The two keys of a name with `lock_key=both`. */
+const PARTS = [ "narrow", "wide" ]
+/** The id for one of them, see `src/backend/pgsql/mutex/key.rs`. */
+const partId = (id, part) => `\u0001pair:${part}/${id}`
+/** Undoes that. */
+const wholeId = (id) => id.startsWith("\u0001") ? id.slice(id.indexOf("/") + 1) : id
+
 /**
  * In which order the locks of several names are taken. It is the same for all processes, whatever they name besides, so no two of them wait
  * for each other; and no lock comes twice.
  * @param {unknown[]} names
  * @param {import("./place.js").Place} place
- * @returns {Array<string[]>} for each lock its names: one, but for chance on PostgreSQL
+ * @returns {Array<string[]>} for each lock its names: one, but for chance on PostgreSQL. Where a name has two keys, each is a lock, and `part` says which
  */
 function inOrder (names, place) {
     const unique = [ ...new Set(names) ]
@@ -19,7 +26,16 @@ function inOrder (names, place) {
     })
     if (ids.length === 0)
         throw wrongValue("an array of names must not be empty")
-    const keys = place.isPgsql ? native.remoteOrderKeys(place.lockOf(names[0]).url, ids.join(" ")) : ids
+    if (!place.isPgsql)
+        return sorted(unique, ids)
+    const byKey = (some) => sorted(unique, native.remoteOrderKeys(place.lockOf(unique[0]).url, some.join(" ")))
+    if (!place.target.hasTwoKeys)
+        return byKey(ids)
+    // Processes with only one kind of key take those in the same order.
+    return PARTS.flatMap((part) => byKey(ids.map((id) => partId(id, part))).map((same) => Object.assign(same, { part })))
+}
+
+function sorted (unique, keys) {
     const locks = new Map()
     for (const [ at, name ] of unique.entries()) {
         const key = keys[at]
@@ -32,4 +48,4 @@ function inOrder (names, place) {
     return [ ...locks ].sort(([ one ], [ other ]) => one < other ? -1 : 1).map(([ , same ]) => same)
 }
 
-module.exports = { inOrder }
+module.exports = { inOrder, partId, wholeId }

@@ -23,6 +23,7 @@ const AHEAD = 16
 
 /** The names that tries have missed, oldest first. For all managers: a program may make a new one for each try. */
 const missed = new Set()
+const tagOf = (names) => (names.part ?? "") + names[0]
 
 /** The holds of several names, as one. See index.d.ts. */
 class LockSet {
@@ -38,8 +39,13 @@ class LockSet {
     /** @param {Array<{ names: string[], lock: object }>} taken */
     constructor (taken) {
         this.#locks = taken.map(({ lock }) => lock)
-        this.names  = Object.freeze(taken.flatMap(({ names }) => names))
-        this.tokens = new Map(taken.flatMap(({ names, lock }) => names.map((name) => [ name, lock.token ])))
+        // Of a name's two keys, the larger token was drawn while both were held.
+        const tokens = new Map()
+        for (const { names, lock } of taken)
+            for (const name of names)
+                tokens.set(name, tokens.get(name) > lock.token ? tokens.get(name) : lock.token)
+        this.names  = Object.freeze([ ...tokens.keys() ])
+        this.tokens = tokens
         this.mode   = this.#locks[0].mode
         const onLoss = (reason) => { this.#loss ??= reason }
         for (const lock of this.#locks)
@@ -120,14 +126,14 @@ function giveBack (locks, patience = LONGEST_GOODBYE) {
  * Takes several locks: all, or none. Whoever waits for one of them holds only such as come before it in the order, so no two calls wait for each other.
  * @param {Array<string[]>} order see order.js
  * @param {{ timeout?: number, signal?: AbortSignal }} given for all together
- * @param {(name: string, given: object) => Promise<object | null>} take one
+ * @param {(names: string[], given: object) => Promise<object | null>} take one
  * @param {typeof take | Tries} [ahead] given where each question is an exchange with a server: tries one, unless `take` does that. Those that are not held yet
  *     are tried at once, and those behind one that is taken are given back
  * @param {object} [group] the call as deadlock.js knows it
  * @returns {Promise<LockSet | null>} null if one of them was not to be had
  */
 async function takeAll (order, given, take, ahead, group) {
-    const { timeout } = given
+    const { timeout, total = timeout } = given
     const end = now() + (timeout ?? Infinity)
     // Aborts for the caller's reason, or because one of those that are held is lost while others are waited for.
     const controller = new realm.AbortController()
@@ -145,7 +151,7 @@ async function takeAll (order, given, take, ahead, group) {
         if (taken.length < order.length)
             aborts.listen(lock.signal, () => { controller.abort(holdOf(lock).reason) })
     }
-    const ask = (call, [ name ]) => call(name, { ...given, timeout: timeout && Math.max(0, end - now()), total: timeout, signal: controller.signal })
+    const ask = (call, names) => call(names, { ...given, timeout: timeout && Math.max(0, end - now()), total, signal: controller.signal })
     // Async: one that throws must not leave those before it without anybody who hears of their failure.
     const attempt = async (names) => ask(ahead instanceof Tries ? take : ahead, names)
     try {
@@ -224,10 +230,10 @@ class Tries {
                 await giveBack(held())
                 throw error
             })
-            order.forEach(([ name ]) => this.#missed.delete(name))
+            order.forEach((names) => this.#missed.delete(tagOf(names)))
             if (missing < 0)
                 return locks
-            if (this.#missed.add(order[missing][0]).size > REMEMBERED)
+            if (this.#missed.add(tagOf(order[missing])).size > REMEMBERED)
                 this.#missed.delete(this.#missed.values().next().value)
             if (held().length === 0)
                 break
@@ -239,7 +245,7 @@ class Tries {
     /** Puts what it gets into `locks`. @returns {Promise<number>} the index of the lock that was not to be had, or -1 */
     async #fill (locks, order, attempt) {
         const get = async (at) => locks[at] ??= await attempt(order[at])
-        const suspect = order.findIndex(([ name ]) => this.#missed.has(name))
+        const suspect = order.findIndex((names) => this.#missed.has(tagOf(names)))
         if (suspect >= 0 && await get(suspect) === null)
             return suspect
         for (;;) {

@@ -9,6 +9,7 @@ const aborts = require("../core/aborts.js")
 const settings = require("../settings.js")
 const { untilLost } = require("../core/with-lock.js")
 const { nameOf } = require("./names.js")
+const { wholeId } = require("./order.js")
 
 const MODES = [ "exclusive", "shared" ]
 
@@ -109,7 +110,7 @@ function unlessAborted (held, signal) {
 function snapshot (locks) {
     const all = { held: [], pending: [] }
     for (const [ id, seen ] of locks) {
-        const name = nameOf(id)
+        const name = nameOf(wholeId(id))
         for (const list of [ "held", "pending" ])
             for (const info of seen[list])
                 all[list].push({ name, mode: info.mode, clientId: clientOf(info), ...info })

@@ -323,7 +323,7 @@ pub async fn connect(server: &Server, context: Context) -> Result<Rc<dyn Backend
 /// The number by which a call for several names orders the lock `id`; `None` if the server knows locks by their ids. Ids with one number are one lock.
 pub fn order_key(server: &Server, id: &str) -> Option<u64> {
     match server.scheme {
-        Scheme::Pgsql => Some(pgsql::order_key(id)),
+        Scheme::Pgsql => Some(pgsql::order_key(id, server.options.lock_key)),
         Scheme::Redis | Scheme::Consul | Scheme::Etcd => None,
     }
 }

@@ -1,7 +1,7 @@
 //! URLs, as `lib/url.js` needs them.
 
 use super::raw::{Function, Js, Value, entry};
-use crate::options::Tls;
+use crate::options::{LockKey, Tls};
 use crate::url::{self, Caret, Resolved, Role, Scheme, Target, Url, Variables};
 
 pub const FUNCTIONS: &[Function] = &[("parseUrl", parse_url), ("urlVariables", url_variables)];
@@ -67,6 +67,11 @@ fn target(js: Js, target: &Target) -> Value {
             ("id", js.text(url::shown(id))),
             ("ttl", js.number(server.options.ttl.as_secs_f64() * 1000.0)),
             ("isPgsql", js.flag(server.scheme == Scheme::Pgsql)),
+            ("hasTwoKeys", js.flag(server.options.lock_key == LockKey::Both)),
+            (
+                "maxHolds",
+                js.number(server.options.hold_limit().map_or(f64::INFINITY, |limit| limit as f64)),
+            ),
             ("usesTls", js.flag(server.options.tls != Tls::Off)),
         ]),
     }

@@ -4,7 +4,7 @@
 const QUOTE: usize = 120;
 
 /// Query parameters whose values are no secrets.
-const HARMLESS: [&str; 13] = [
+const HARMLESS: [&str; 16] = [
     "tls",
     "ca",
     "crt",
@@ -18,6 +18,9 @@ const HARMLESS: [&str; 13] = [
     "application_name",
     "pair",
     "max_waiting",
+    "max_connections",
+    "pooler",
+    "lock_key",
 ];
 
 /// `text` with everything that may be a password replaced by `***`: what stands between the scheme (or the beginning)

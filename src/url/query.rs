@@ -3,7 +3,7 @@
 use super::protection::{self, SSL_MODES, Verdict};
 use super::{Scheme, invalid, mask::shorten};
 use crate::error::Result;
-use crate::options::{ChannelBinding, RemoteOptions, Span, Tls};
+use crate::options::{ChannelBinding, LockKey, Pooler, RemoteOptions, Span, Tls};
 use percent_encoding::percent_decode_str;
 use std::collections::HashSet;
 use std::path::PathBuf;
@@ -49,7 +49,10 @@ pub(super) fn read(scheme: Scheme, query: &str) -> Result<Query> {
             "user" => options.redis_user = Some(user(value)?),
             "db" => options.redis_database = database(&value)?,
             "application_name" => options.application_name = Some(value),
-            "max_waiting" => options.max_waiting = waits(&value)?,
+            "max_waiting" => options.max_waiting = count(name, &value, 1)?,
+            "max_connections" => options.max_connections = Some(count(name, &value, 2)?),
+            "pooler" => options.pooler = pooler(&value)?,
+            "lock_key" => options.lock_key = lock_key(&value)?,
             "pair" => pair = Some(integers(&value)?),
             "channel_binding" => options.channel_binding = channel_binding(&value)?,
             _ => foreign.push((name.to_owned(), raw)),
@@ -196,6 +199,7 @@ pub(super) fn is_known(scheme: Scheme, name: &str) -> bool {
         "lockdelay" | "readwait" => scheme == Scheme::Consul,
         "user" | "db" => scheme == Scheme::Redis,
         "application_name" | "pair" | "max_waiting" | "channel_binding" => scheme == Scheme::Pgsql,
+        "max_connections" | "pooler" | "lock_key" => scheme == Scheme::Pgsql,
         _ => false,
     }
 }
@@ -283,13 +287,36 @@ fn integers(value: &str) -> Result<(i32, i32)> {
     pair.ok_or_else(|| invalid("invalid parameter pair in URL: expected two signed 32-bit integers, such as 1,-2"))
 }
 
-fn waits(value: &str) -> Result<u32> {
+fn pooler(value: &str) -> Result<Pooler> {
+    match value {
+        "session" => Ok(Pooler::Session),
+        "transaction" => Ok(Pooler::Transaction),
+        _ => Err(invalid(
+            "invalid parameter pooler in URL: expected session or transaction",
+        )),
+    }
+}
+
+fn lock_key(value: &str) -> Result<LockKey> {
+    match value {
+        "32" => Ok(LockKey::Narrow),
+        "both" => Ok(LockKey::Both),
+        "64" => Ok(LockKey::Wide),
+        _ => Err(invalid("invalid parameter lock_key in URL: expected 32, both or 64")),
+    }
+}
+
+fn count(name: &str, value: &str, least: u32) -> Result<u32> {
     let digits = !value.is_empty() && value.bytes().all(|byte| byte.is_ascii_digit());
     let number = value
         .parse()
         .ok()
-        .filter(|number| digits && (1..=10_000).contains(number));
-    number.ok_or_else(|| invalid("invalid parameter max_waiting in URL: expected a number from 1 to 10000"))
+        .filter(|number| digits && (least..=10_000).contains(number));
+    number.ok_or_else(|| {
+        invalid(format!(
+            "invalid parameter {name} in URL: expected a number from {least} to 10000"
+        ))
+    })
 }
 
 fn path(name: &str, value: String) -> Result<PathBuf> {

@@ -71,10 +71,10 @@ class RpmModel {
     }
 
     /** @param {RpmModel} other is open at the same server, and asks for the locks of both: so a name that is used once costs the server nothing */
-    openWith (other) {
+    openWith (other, id = this.session.id) {
         this.mutex = other.mutex
         this.lane  = other.lane
-        this.id    = this.session.id
+        this.id    = id
         this.order = other.order ??= new Sequence(answered)
     }
 

@@ -6,7 +6,7 @@ mod session;
 
 use self::client::login::Login;
 pub use self::mutex::key::order_key;
-use self::mutex::{direct, label};
+use self::mutex::{direct, label, pooled};
 use super::{Backend, Context};
 use crate::error::Result;
 use crate::url::Server;
@@ -16,8 +16,12 @@ use std::rc::Rc;
 ///
 /// # Errors
 /// `Connect`, `Auth`, `Tls`, or `Server`: something else answers there, the database does not exist, the server is a
-/// read-only replica, or a connection pooler shares sessions between clients.
+/// read-only replica, or a connection pooler shares sessions between clients although the URL does not say so.
 pub async fn connect(server: &Server, context: Context) -> Result<Rc<dyn Backend>> {
     let name = label::plain(&context.identity);
-    direct::connect(server, Login::new(server, context, name)).await
+    let login = Login::new(server, context, name);
+    match server.options.hold_limit() {
+        Some(capacity) => pooled::connect(login, capacity).await,
+        None => direct::connect(server, login).await,
+    }
 }

@@ -74,6 +74,13 @@ pub fn translate(text: &str, dialect: Dialect, variables: Variables) -> Result<T
     if let Some(seconds) = settings.take("connect_timeout") {
         parameters.append_pair("connect_timeout", &connect_timeout(&seconds)?);
     }
+    // Prisma's word for it. Programs that use the adapter may have it in front of a session pooler, and hold many locks.
+    if dialect != Dialect::AdvisoryLock
+        && settings.take("pgbouncer").as_deref() == Some("true")
+        && !settings.has("pooler")
+    {
+        parameters.append_pair("pooler", "transaction");
+    }
     let mut warnings = Vec::new();
     for (name, value) in settings.rest() {
         let shown = query::shown(&name);

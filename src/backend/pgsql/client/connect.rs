@@ -11,10 +11,12 @@ use crate::clock;
 use crate::core::time::Moment;
 use crate::error::{Error, Kind, Result};
 use crate::url::Address;
-use futures_util::TryFutureExt;
 use futures_util::future::BoxFuture;
+use futures_util::{FutureExt, TryFutureExt};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 use tokio_postgres::config::SslMode;
 use tokio_postgres::error::SqlState;
@@ -28,7 +30,7 @@ const COMPARISONS: usize = 5;
 /// become, who could not see this session. Both only so long: the session may turn out to be one that a pooler lends to others.
 const INTRODUCTION: &str = "SET LOCAL statement_timeout = 0; SET LOCAL ROLE NONE; SELECT pg_catalog.pg_backend_pid(), pg_catalog.pg_is_in_recovery(), \
      (EXTRACT(epoch FROM a.backend_start) * 1000000)::bigint, pg_catalog.current_setting('server_version_num'), \
-     (EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time()) * 1000000)::bigint \
+     (EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time()) * 1000000)::bigint, pg_catalog.current_setting('log_lock_waits') \
      FROM pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid()) a";
 
 /// What tells a session from all others of its server, also from a later one with the same process id.
@@ -70,6 +72,7 @@ pub struct Introduction {
     pub server: Instance,
     /// When it was asked for.
     pub sent: Moment,
+    pub logs_lock_waits: bool,
     is_replica: bool,
 }
 
@@ -141,17 +144,7 @@ async fn dial_pooler(login: &Login, address: &Address, deadline: Instant) -> Res
 async fn meet(login: &Login, address: &Address, deadline: Instant, link: &mut Link) -> Result<Introduction> {
     let mut introduction = introduce(login, link).await?;
     if introduction.is_replica {
-        let message = format!(
-            "PostgreSQL at {} is a read-only replica: connect to the primary",
-            link.peer
-        );
-        // In a failover the former primary, or the next one, is a replica for a moment.
-        let kind = if login.was_in.get() {
-            Kind::Connect
-        } else {
-            Kind::Server
-        };
-        return Err(Error::new(kind, message));
+        return Err(fault::replica(login, &link.peer));
     }
     if pid_told_to(&link.client).await == Some(introduction.id.pid) {
         return Ok(introduction);
@@ -232,6 +225,7 @@ fn read(message: &SimpleQueryMessage, sent: Moment) -> Option<Introduction> {
             server: text(4)?.parse().ok()?,
             marker: None,
         },
+        logs_lock_waits: text(5) == Some("on"),
         is_replica: text(1)? == "t",
         server: Instance {
             version: text(3)?.parse().ok()?,
@@ -273,8 +267,18 @@ async fn refuse_shared_sessions(
 }
 
 /// Connects and authenticates, at whichever address of the host answers.
-async fn dial(login: &Login, address: &Address, deadline: Instant, pooled: Option<&Rc<Attempt>>) -> Result<Link> {
-    let config = login.current().await?;
+pub(super) async fn dial(
+    login: &Login,
+    address: &Address,
+    deadline: Instant,
+    pooled: Option<&Rc<Attempt>>,
+) -> Result<Link> {
+    if login.budget.is_spent() {
+        login.attempts.close();
+    }
+    let permit = timeout_at(deadline, login.budget.take()).await;
+    let permit = Arc::new(permit.map_err(|_| fault::timed_out(login))?);
+    let config = (login.current().await?, permit);
     let unreachable =
         |error| Error::new(Kind::Connect, format!("PostgreSQL at {address} cannot be reached")).because(error);
     // A socket in the file system needs no encryption, as everywhere with PostgreSQL.
@@ -307,7 +311,7 @@ async fn log_in(
     address: &Address,
     wire: Wire,
     tls: Option<Connector>,
-    mut config: Config,
+    (mut config, permit): (Config, Arc<Option<OwnedSemaphorePermit>>),
     deadline: Instant,
     pooled: Option<&Rc<Attempt>>,
 ) -> Result<Link> {
@@ -318,10 +322,10 @@ async fn log_in(
         let Some(tls) = tls else {
             config.ssl_mode(SslMode::Disable);
             let (client, pump) = config.connect_raw(wire, NoTls).await?;
-            return Ok((client, Box::pin(pump) as Pump));
+            return Ok((client, Box::pin(pump.inspect(|_| drop(permit))) as Pump));
         };
         let (client, pump) = config.connect_raw(wire, tls).await?;
-        Ok((client, Box::pin(pump) as Pump))
+        Ok((client, Box::pin(pump.inspect(|_| drop(permit))) as Pump))
     };
     let outcome = match pooled {
         // It may need a session to look up the password.
@@ -338,7 +342,13 @@ async fn log_in(
         }),
         Ok(Err(failure)) if stranger => Err(fault::not_postgresql(&peer).because(failure)),
         Err(_) if stranger => Err(fault::not_postgresql(&peer)),
-        Ok(Err(failure)) => Err(fault::describe(login, &peer, &failure)),
+        Ok(Err(failure)) => {
+            let error = fault::describe(login, &peer, &failure);
+            if fault::is_out_of_connections(&failure) {
+                login.budget.refused(&error);
+            }
+            Err(error)
+        }
         Err(_) => Err(fault::silent(&peer, limit)),
     }
 }

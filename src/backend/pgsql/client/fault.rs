@@ -130,10 +130,41 @@ pub fn not_postgresql(peer: &str) -> Error {
 
 pub fn shares_sessions(peer: &str) -> Error {
     let message = format!(
-        "a connection pooler at {peer} shares server sessions between clients: locks need one session each \
-         (pool_mode = session, with a reset in between), or a direct connection"
+        "a connection pooler at {peer} shares server sessions between clients: add pooler=transaction to the URL"
     );
-    Error::new(Kind::Server, message)
+    Error::new(Kind::Server, message).because(
+        "without that option, locks need a direct connection, or pool_mode = session with a reset between clients",
+    )
+}
+
+/// A pooler does not say that its pool is full.
+pub fn pool_silent(peer: impl Display) -> Error {
+    let message = format!(
+        "no answer from the connection pooler at {peer}: if all of its sessions are in use, raise its pool size"
+    );
+    Error::new(Kind::Connect, message)
+        .because("each held lock occupies a session of the pool, and a fencing token needs one more")
+}
+
+/// A replica's locks exclude nobody elsewhere.
+pub fn replica(login: &Login, peer: impl Display) -> Error {
+    // In a failover the former primary, or the next one, is a replica for a moment.
+    let kind = if login.was_in.get() {
+        Kind::Connect
+    } else {
+        Kind::Server
+    };
+    Error::new(
+        kind,
+        format!("PostgreSQL at {peer} is a read-only replica: connect to the primary"),
+    )
+}
+
+/// Whether a login has hit a limit of the server, the database, the role or PgBouncer.
+pub fn is_out_of_connections(failure: &Failure) -> bool {
+    failure.as_db_error().is_some_and(|error| {
+        *error.code() == SqlState::TOO_MANY_CONNECTIONS || error.message().starts_with("no more connections allowed")
+    })
 }
 
 fn is_shared(failure: &Failure) -> bool {
@@ -159,6 +190,7 @@ fn kind_of(code: &str, message: &str) -> Kind {
         // PgBouncer has this one code for all that it says.
         "08P01" if message.contains("authentication failed") => Kind::Auth,
         "08P01" if message.starts_with("no such database") || message.ends_with("does not exist") => Kind::Server,
+        "08P01" if message.contains("statement pooling") => Kind::Server,
         "42501" => Kind::Auth,
         _ if code.starts_with("28") => Kind::Auth,
         // Shutdown and start-up, connections that were idle for too long, too many connections, connection exceptions: all of them pass. So does

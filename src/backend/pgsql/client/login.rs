@@ -1,11 +1,13 @@
 //! As whom, where and how to connect, resolved once per server.
 
 use super::abandoned::Attempts;
+use super::budget::Budget;
 use crate::backend::Context;
 use crate::backend::net::endpoints::Endpoints;
 use crate::backend::net::tls;
 use crate::core::lease::LeaseConfig;
 use crate::error::{Error, Kind, Result};
+use crate::options::Pooler;
 use crate::options::{ChannelBinding, Credentials, RemoteOptions, Tls};
 use crate::url::Server;
 use std::cell::Cell;
@@ -29,6 +31,7 @@ pub struct Login {
     /// Whether a connection pooler stands between us and the server: found out with the main session.
     pub is_pooled: Cell<bool>,
     pub attempts: Attempts,
+    pub budget: Budget,
     /// Whether the server has ever let us in: what was once fit for locks will be so again.
     pub was_in: Cell<bool>,
     /// Whether a statement has ever found itself in a session that was not its own.
@@ -41,9 +44,13 @@ impl Login {
     pub fn new(server: &Server, context: Context, name: String) -> Self {
         let mut config = Config::new();
         let given = server.options.application_name.clone();
+        match server.options.pooler {
+            Pooler::Session => _ = config.application_name(given.unwrap_or(name)),
+            // The name would stay in the pool's sessions. Each transaction names itself.
+            Pooler::Transaction => {}
+        }
         config
             .dbname(server.database.as_deref().unwrap_or("template1"))
-            .application_name(given.unwrap_or(name))
             .channel_binding(match server.options.channel_binding {
                 ChannelBinding::Disable => config::ChannelBinding::Disable,
                 ChannelBinding::Prefer => config::ChannelBinding::Prefer,
@@ -66,6 +73,7 @@ impl Login {
             config,
             is_pooled: Cell::new(false),
             attempts: Attempts::default(),
+            budget: Budget::new(server.options.connection_limit()),
             was_in: Cell::new(false),
             is_shared: Cell::new(false),
             credentials: server.credentials.clone(),

@@ -1,7 +1,9 @@
 //! Connections: addresses, login and errors.
 
 mod abandoned;
+mod budget;
 pub mod connect;
+pub mod connection;
 pub mod fault;
 mod key_data;
 pub mod login;

@@ -1,10 +1,10 @@
 //! From a lock's name to the number that PostgreSQL's advisory locks know it by.
 
-use crate::url::PAIR;
-use std::cell::RefCell;
-use std::collections::HashMap;
+use crate::options::LockKey;
+use crate::url::{PAIR, shown};
+use percent_encoding::percent_decode_str;
+use sha2::{Digest, Sha256};
 use std::fmt;
-use std::sync::Arc;
 use uuid::Uuid;
 
 /// One of PostgreSQL's two separate key spaces.
@@ -12,7 +12,7 @@ use uuid::Uuid;
 pub enum Key {
     /// `pg_advisory_lock(bigint)`: what a mutex URL uses.
     Big(i64),
-    /// `pg_advisory_lock(int4, int4)`: what the package advisory-lock uses.
+    /// `pg_advisory_lock(int4, int4)`: what `lock_key=64` and the package advisory-lock use.
     Pair(i32, i32),
 }
 
@@ -27,25 +27,11 @@ pub enum Shape {
 }
 
 /// See [`crate::backend::order_key`].
-pub fn order_key(id: &str) -> u64 {
-    folded(id).cast_unsigned()
+pub fn order_key(id: &str, width: LockKey) -> u64 {
+    Keys::of(id, width).first.bits()
 }
 
 impl Key {
-    /// The key of the lock called `id`: for a name what ipc-mutex 1.x computes, so that old and new programs exclude each
-    /// other, for a pair the pair.
-    pub fn of(id: &str) -> Self {
-        let pair = id
-            .strip_prefix(PAIR)
-            .map(|rest| rest.split_once('/').map_or(rest, |(pair, _)| pair));
-        if let Some((a, b)) = pair.and_then(|pair| pair.split_once(','))
-            && let (Ok(a), Ok(b)) = (a.parse(), b.parse())
-        {
-            return Key::Pair(a, b);
-        }
-        Key::Big(folded(id))
-    }
-
     pub fn shape(self) -> Shape {
         match self {
             Key::Big(_) => Shape::Big,
@@ -87,23 +73,56 @@ fn folded(id: &str) -> i64 {
     i64::from(u32::from_be_bytes(fold))
 }
 
-/// The keys of the locks that were asked for lately: each is a hash, a twentieth of the work for a request.
-#[derive(Default)]
-pub struct Keys(RefCell<HashMap<Arc<str>, Key>>);
+/// The first eight bytes of the SHA-256 of the lock's name, as two little-endian numbers: the key of the package advisory-lock.
+fn wide(id: &str) -> Key {
+    // A lone percent sign is the id of the empty name.
+    let name: Vec<u8> = percent_decode_str(if id == "%" { "" } else { id }).collect();
+    let hash = Sha256::digest(name);
+    let number = |at: usize| i32::from_le_bytes(std::array::from_fn(|index| hash[at + index]));
+    Key::Pair(number(0), number(4))
+}
+
+/// The keys of one lock, in the order in which they are taken. Only `lock_key=both` has a second.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct Keys {
+    pub first: Key,
+    pub second: Option<Key>,
+}
 
 impl Keys {
-    pub fn of(&self, id: &Arc<str>) -> Key {
-        let mut known = self.0.borrow_mut();
-        if known.len() >= 1000 {
-            known.clear();
-        }
-        *known.entry(id.clone()).or_insert_with(|| Key::of(id))
+    /// With 32 bits, a name has the key that ipc-mutex 1.x computes, so that old and new programs exclude each other.
+    ///
+    /// Behind [`PAIR`], an id may spell out its key, or choose one of its name's two keys for `lib/manager/order.js`.
+    pub fn of(id: &str, width: LockKey) -> Self {
+        let choice = id.strip_prefix(PAIR).and_then(|rest| rest.split('/').next());
+        let pair = choice.and_then(|pair| pair.split_once(','));
+        let pair = pair.and_then(|(a, b)| Some(Key::Pair(a.parse().ok()?, b.parse().ok()?)));
+        let (id, width) = match choice {
+            Some("narrow") => (shown(id), LockKey::Narrow),
+            Some("wide") => (shown(id), LockKey::Wide),
+            _ => (id, width),
+        };
+        let (first, second) = match (pair, width) {
+            (Some(key), _) => (key, None),
+            (None, LockKey::Narrow) => (Key::Big(folded(id)), None),
+            (None, LockKey::Both) => (Key::Big(folded(id)), Some(wide(id))),
+            (None, LockKey::Wide) => (wide(id), None),
+        };
+        Self { first, second }
+    }
+
+    pub fn iter(self) -> impl Iterator<Item = Key> {
+        [self.first].into_iter().chain(self.second)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn key_of(id: &str) -> Key {
+        Keys::of(id, LockKey::Narrow).first
+    }
 
     #[test]
     fn a_name_has_the_number_that_1_x_gives_it() {
@@ -113,17 +132,17 @@ mod tests {
             ("leader-election", 3_597_615_033),
             ("my_lock", 2_692_244_975),
         ] {
-            assert_eq!(Key::of(id), Key::Big(number), "{id}");
+            assert_eq!(key_of(id), Key::Big(number), "{id}");
         }
     }
 
     #[test]
     fn a_pair_is_taken_as_it_stands_and_shows_unsigned_in_pg_locks() {
-        let key = Key::of("\u{1}pair:-107789403,-1898803861");
+        let key = key_of("\u{1}pair:-107789403,-1898803861");
         assert_eq!(key, Key::Pair(-107_789_403, -1_898_803_861));
         assert_eq!(key.locator(), (4_187_177_893, 2_396_163_435, 2));
-        assert_eq!(Key::of("\u{1}pair:1,2/a,b/c"), Key::Pair(1, 2));
-        assert!(matches!(Key::of("\u{1}pair:1"), Key::Big(_)));
-        assert!(matches!(Key::of("pair:1,2"), Key::Big(_)));
+        assert_eq!(key_of("\u{1}pair:1,2/a,b/c"), Key::Pair(1, 2));
+        assert_eq!(key_of("\u{1}pair:narrow/foo"), key_of("foo"));
+        assert!(matches!(key_of("pair:1,2"), Key::Big(_)));
     }
 }

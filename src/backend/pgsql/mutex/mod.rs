@@ -3,6 +3,9 @@
 pub mod direct;
 pub mod key;
 pub mod label;
+mod names;
+mod poll;
+pub mod pooled;
 mod query;
 mod sql;
 mod tokens;

@@ -1,12 +1,15 @@
 //! Who holds a lock and who waits for it: the rows of `pg_locks`, completed by what this process knows of its own requests.
 
-use super::key::{Key, Locator};
+use super::key::{Key, Keys, Locator};
 use super::label;
-use crate::backend::{Identity, Info, LockRequest, Snapshot};
+use crate::backend::{Identity, Info, LockRequest, Snapshot, Snapshots};
 use crate::core::mode::Mode;
+use crate::options::LockKey;
+use crate::url::PAIR;
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::str::FromStr;
+use std::sync::Arc;
 
 /// A row of [`super::sql::who`].
 pub struct LockRow {
@@ -55,6 +58,29 @@ pub struct OwnRequest {
     pub since: u64,
 }
 
+/// The locks that a query is about. The server knows only their keys.
+pub struct Wanted(Vec<(Arc<str>, Keys)>);
+
+impl Wanted {
+    pub fn one(id: Arc<str>, width: LockKey) -> Self {
+        Self(vec![(id.clone(), Keys::of(&id, width))])
+    }
+
+    /// Leaves out the ids that spell out a key, which are no names.
+    pub fn named(ids: impl IntoIterator<Item = Arc<str>>, width: LockKey) -> Self {
+        let names = ids.into_iter().filter(|id| !id.starts_with(PAIR));
+        Self(names.map(|id| (id.clone(), Keys::of(&id, width))).collect())
+    }
+
+    /// The key, if there is only one.
+    pub fn only_key(&self) -> Option<Key> {
+        match self.0[..] {
+            [(_, Keys { first, second: None })] => Some(first),
+            _ => None,
+        }
+    }
+}
+
 /// The server's locks at one moment.
 pub struct LockTable<'a> {
     identity: &'a Identity,
@@ -80,7 +106,15 @@ impl<'a> LockTable<'a> {
         table
     }
 
-    pub fn snapshot(&self, key: Key) -> Snapshot {
+    pub fn snapshots(&self, wanted: Wanted) -> Snapshots {
+        let snapshot = |Keys { first, second }| match second {
+            Some(second) => merged(self.snapshot(first), self.snapshot(second)),
+            None => self.snapshot(first),
+        };
+        wanted.0.into_iter().map(|(id, keys)| (id, snapshot(keys))).collect()
+    }
+
+    fn snapshot(&self, key: Key) -> Snapshot {
         let mut snapshot = Snapshot::default();
         let mut unlisted: Vec<_> = self.own.get(&key).into_iter().flatten().collect();
         for row in self.rows.get(&key.locator()).into_iter().flatten() {
@@ -113,4 +147,21 @@ impl<'a> LockTable<'a> {
             ..Info::of(&own.request, self.identity)
         }
     }
+}
+
+/// A request for both keys holds the first while it waits for or holds the second, and is shown once.
+fn merged(mut first: Snapshot, mut second: Snapshot) -> Snapshot {
+    for info in second.held.iter_mut().chain(&mut second.pending) {
+        let is_same = |other: &Info| (&other.host, other.pid, other.mode) == (&info.host, info.pid, info.mode);
+        if let Some(at) = first.held.iter().position(is_same) {
+            let same = first.held.remove(at);
+            // A session's name has a label for one key only.
+            if info.thread.is_none() {
+                (info.thread, info.label) = (same.thread, same.label);
+            }
+        }
+    }
+    second.held.append(&mut first.held);
+    second.pending.append(&mut first.pending);
+    second
 }

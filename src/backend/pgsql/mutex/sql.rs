@@ -1,9 +1,8 @@
 //! What is said to the server, in SQL.
 //!
-//! Locks are PostgreSQL's session-level advisory locks: they belong to the connection and end with it, and no rollback
-//! touches them. Names are qualified, so that nobody's `search_path` can slip other functions in.
+//! Names are qualified, so that nobody's `search_path` can slip other functions in.
 
-use super::key::{Key, Shape};
+use super::key::{Key, Keys, Shape};
 use crate::backend::pgsql::session::dedicated::Prepared;
 use crate::backend::pgsql::session::sql::{MARKERS, WAIT};
 use crate::core::mode::Mode;
@@ -89,15 +88,39 @@ impl Prepared for Call {
                  AND l.mode = 'ExclusiveLock' AND (l.classid::bigint, l.objid::bigint, l.objsubid) = {locator} \
                  AND {pid}::int = ANY (pg_catalog.pg_blocking_pids(l.pid)))"
             ),
-            Verb::Number => "SELECT pg_catalog.txid_current()".to_owned(),
-            Verb::Token => {
-                "SELECT CASE WHEN pg_catalog.pg_logical_emit_message(true, 'ipc-mutex', '') IS NULL THEN NULL \
-                ELSE pg_catalog.txid_current() END, CASE WHEN pg_catalog.current_setting('synchronous_commit') = 'off' \
-                THEN pg_catalog.set_config('synchronous_commit', 'on', true) END"
-                    .to_owned()
-            }
+            Verb::Number => NUMBER.to_owned(),
+            Verb::Token => TOKEN.to_owned(),
         }
     }
+}
+
+const NUMBER: &str = "SELECT pg_catalog.txid_current()";
+const TOKEN: &str = "SELECT CASE WHEN pg_catalog.pg_logical_emit_message(true, 'ipc-mutex', '') IS NULL THEN NULL \
+     ELSE pg_catalog.txid_current() END, CASE WHEN pg_catalog.current_setting('synchronous_commit') = 'off' \
+     THEN pg_catalog.set_config('synchronous_commit', 'on', true) END";
+/// Tells one start of one server from all others.
+const SERVER: &str = "(EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time()) * 1000000)::bigint";
+
+/// The statements for `count` tokens, one for each transaction. The third column of the last names the server.
+pub fn tokens(count: usize) -> Vec<String> {
+    let numbers = (1..count).map(|_| NUMBER.to_owned());
+    numbers.chain([format!("{TOKEN}, {SERVER}")]).collect()
+}
+
+/// Takes a lock until the transaction ends. Tells whether all keys were free, the server's process, and the server.
+pub fn try_in_transaction(mode: Mode, keys: Keys) -> String {
+    let one = |key| format!("pg_catalog.pg_try_advisory_xact_lock{}({key})", suffix(mode));
+    let all = Vec::from_iter(keys.iter().map(one)).join(" AND ");
+    format!("SELECT ({all})::text, pg_catalog.pg_backend_pid(), {SERVER}")
+}
+
+/// Whether a writer waits for a lock in the server's queue.
+pub fn has_waiting_writer(keys: Keys) -> String {
+    let any = Vec::from_iter(keys.iter().map(is_about)).join(" OR ");
+    format!(
+        "SELECT (EXISTS (SELECT FROM pg_catalog.pg_locks l WHERE l.locktype = 'advisory' AND NOT l.granted \
+         AND l.mode = 'ExclusiveLock' AND {DATABASE} AND ({any})))::text"
+    )
 }
 
 fn suffix(mode: Mode) -> &'static str {

@@ -16,6 +16,8 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
+/// The main session and these two. Under a lower `max_connections`, these two are one.
+pub const STANDING: usize = 3;
 /// How long the server gets to end one of our former sessions before somebody hears of it.
 const END: Duration = Duration::from_secs(1);
 /// How often a token is asked for again when the session was cut meanwhile, perhaps unnoticed.
@@ -40,11 +42,16 @@ pub struct Control {
 
 impl Control {
     pub fn new(group: &Rc<Group>, main: &Rc<Standing>) -> Self {
+        let standing = Standing::new(group, Purpose::Service, |_| {});
+        let tokens = match group.login.options.connection_limit() {
+            Some(..STANDING) => standing.clone(),
+            Some(_) | None => Standing::new(group, Purpose::Service, |_| {}),
+        };
         Self {
             group: group.clone(),
             main: main.clone(),
-            standing: Standing::new(group, Purpose::Service, |_| {}),
-            tokens: Standing::new(group, Purpose::Service, |_| {}),
+            standing,
+            tokens,
             patients: RefCell::default(),
             ending: SingleFlight::default(),
         }

@@ -3,6 +3,7 @@
 //! Locks belong to a session. Its end, for whatever reason, is the end of everything it held, and is told at once.
 
 use super::group::{Group, Purpose};
+use super::settings::{self, Setting};
 use super::sql;
 use crate::backend::Event;
 use crate::backend::net::bounded::BytesRead;
@@ -91,7 +92,7 @@ impl Session {
     async fn open_at(group: &Rc<Group>, purpose: Purpose, address: &Address, limit: Duration) -> Result<Rc<Self>> {
         let (link, introduction) = connect::connect(&group.login, address, limit).await?;
         let session = Self::start(group.clone(), purpose, link, &introduction);
-        let settled = tokio::time::timeout(limit, session.settle()).await;
+        let settled = tokio::time::timeout(limit, session.settle(introduction.logs_lock_waits)).await;
         let settled = settled.unwrap_or_else(|_| Err(fault::silent(&session.peer, limit)));
         settled.inspect_err(|error| session.cut(error.clone()))?;
         Ok(session)
@@ -144,11 +145,9 @@ impl Session {
     }
 
     /// Makes its settings, and sure that it is where the others are.
-    async fn settle(&self) -> Result<()> {
+    async fn settle(&self, logs_lock_waits: bool) -> Result<()> {
         let group = &self.group;
-        let mut settings = sql::settings(group.login.terms.ttl, self.purpose);
-        settings.extend(self.id.marker.map(|marker| sql::mark(self.id.pid, marker)));
-        uncancelled(async |_| self.execute(&settings).await).await?;
+        self.configure(logs_lock_waits).await?;
         if group.is_closed.get() {
             return Err(Error::new(Kind::Closed, "the server's last mutex was closed"));
         }
@@ -165,6 +164,30 @@ impl Session {
             }
         }
         group.login.was_in.set(true);
+        Ok(())
+    }
+
+    /// Makes all settings in one message. If the server refuses, finds out which of the optional ones to leave out from now on.
+    async fn configure(&self, logs_lock_waits: bool) -> Result<(), Fault> {
+        let (ttl, refused) = (self.group.login.terms.ttl, &self.group.refused_settings);
+        let set = async |some: &[Setting]| {
+            let mut statement = settings::statement(some);
+            statement.extend(self.id.marker.map(|marker| sql::mark(self.id.pid, marker)));
+            uncancelled(async |_| self.execute(&statement).await).await
+        };
+        let required = settings::required(ttl, self.purpose);
+        let mut optional = settings::optional(ttl, self.purpose, logs_lock_waits);
+        optional.retain(|(name, _)| !refused.borrow().contains(name));
+        match set(&[&required[..], &optional[..]].concat()).await {
+            Err(Fault::Refused(_)) => set(&required).await?,
+            outcome => return outcome,
+        }
+        for (name, value) in optional {
+            match set(&[(name, value)]).await {
+                Err(Fault::Refused(_)) => refused.borrow_mut().push(name),
+                outcome => outcome?,
+            }
+        }
         Ok(())
     }
 

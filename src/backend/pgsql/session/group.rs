@@ -21,6 +21,8 @@ type OnEnd = Box<dyn Fn(SessionId, &Error)>;
 
 pub struct Group {
     pub login: Login,
+    /// Optional settings that the server does not accept.
+    pub refused_settings: RefCell<Vec<&'static str>>,
     /// Sessions that ended on this side without the server's word for it: they may still hold, or wait for, their locks.
     pub left_behind: RefCell<Vec<SessionId>>,
     /// Is told of the end of each session, once that is complete, and why.
@@ -41,6 +43,7 @@ impl Group {
     pub fn new(login: Login) -> Rc<Self> {
         Rc::new(Self {
             login,
+            refused_settings: RefCell::default(),
             left_behind: RefCell::default(),
             on_end: OnceCell::new(),
             on_open: OnceCell::new(),

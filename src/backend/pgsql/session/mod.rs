@@ -3,5 +3,8 @@
 pub mod control;
 pub mod dedicated;
 pub mod group;
+pub mod pool;
+mod settings;
 pub mod sql;
 pub mod standing;
+pub mod transaction;

@@ -1,6 +1,5 @@
 //! The statements that set up, recognize and end sessions.
 
-use super::group::Purpose;
 use crate::backend::pgsql::client::fault::SHARED_SESSION;
 
 /// How a wait begins, by which others recognise it in `pg_stat_activity`.
@@ -41,7 +40,7 @@ fn unless(condition: &str) -> String {
     format!(" WHERE CAST(CASE WHEN {condition} THEN 't' ELSE '{SHARED_SESSION}' END AS boolean)")
 }
 
-/// Follows the [`settings`] behind a pooler, and marks the session as ours, unless it is another client's. The marker is a lock, so other sessions
+/// Follows the [settings](super::settings) behind a pooler, and marks the session as ours, unless it is another client's. The marker is a lock, so other sessions
 /// see it, and the pooler releases it with our other locks before the next client gets the session. It is a setting as well, for the [`guard`].
 pub fn mark(pid: i32, marker: i32) -> String {
     let is_free = unless(&format!(
@@ -73,51 +72,5 @@ pub fn terminate(are_shared: bool) -> String {
         "SELECT s.place, CASE WHEN {may_end} AND {is_ours} THEN pg_catalog.pg_terminate_backend(s.pid) END FROM {SESSIONS} \
          WHERE {is_ours} AND ({may_end} OR s.pid IN (SELECT l.pid FROM pg_catalog.pg_locks l \
          WHERE l.locktype = 'advisory' AND (l.classid::bigint, l.objsubid) <> ({MARKERS}, 2)))"
-    )
-}
-
-/// Settings of the session, those that the server's version has.
-///
-/// A role's own time limits would end a wait or the session of a hold. The TCP settings decide when the server gives up a
-/// client that has gone silent: later than that client gives up its holds, which is `ttl` after its last successful
-/// heartbeat, and soon after. Something in between may acknowledge what a dead client never sees: a session that keeps locks
-/// is ended as well when it hears no statement for as long. `lock_timeout` is the net below the restart of waits; where each error
-/// ends its session (`exit_on_error`), an interruption would end the wait. On the main session it is short: heartbeats wait behind a statement that finds a catalog locked.
-/// Users that Vault makes are often set to become their application's role, which may neither see nor end their sessions.
-pub fn settings(ttl: std::time::Duration, purpose: Purpose) -> String {
-    let silent = ttl.as_millis().div_ceil(1000) + 1;
-    let idle = if purpose == Purpose::Service { 0 } else { silent * 1000 };
-    let blocked = if purpose == Purpose::Main {
-        ttl.as_millis().div_ceil(50)
-    } else {
-        30_000
-    };
-    // A restart of the waits must outlast its client: cut off, it would leave the queues out of order.
-    let check = if purpose == Purpose::Service { 0 } else { 500 };
-    let interval = (silent / 5).clamp(1, 10);
-    let values = [
-        ("lock_timeout", blocked.to_string()),
-        ("idle_session_timeout", idle.to_string()),
-        ("idle_in_transaction_session_timeout", "0".to_owned()),
-        ("transaction_timeout", "0".to_owned()),
-        // With a planner switch of the role off, every statement looks costly enough to be compiled, for a second.
-        ("jit", "off".to_owned()),
-        ("exit_on_error", "off".to_owned()),
-        ("default_transaction_isolation", "read committed".to_owned()),
-        ("default_transaction_deferrable", "off".to_owned()),
-        ("tcp_keepalives_idle", silent.to_string()),
-        ("tcp_keepalives_interval", interval.to_string()),
-        ("tcp_keepalives_count", "3".to_owned()),
-        ("tcp_user_timeout", (silent * 1000).to_string()),
-        ("client_connection_check_interval", check.to_string()),
-    ];
-    let values: Vec<String> = values
-        .iter()
-        .map(|(name, value)| format!("('{name}','{value}')"))
-        .collect();
-    format!(
-        "SET statement_timeout = 0; SET ROLE NONE; SELECT pg_catalog.set_config(s.name, v.value, false) FROM (VALUES {}) v(name, value) \
-         JOIN pg_catalog.pg_settings s ON s.name = v.name",
-        values.join(",")
     )
 }

@@ -3,12 +3,13 @@
 use super::batch::Batches;
 use super::calls;
 use super::request::{Claim, Claims, Phase, Request, State, is_joinable, withdrawn};
-use super::waiting::{Waiting, until_next_look};
+use super::waiting::Waiting;
 use crate::backend::pgsql::client::connect::SessionId;
 use crate::backend::pgsql::client::fault::{Fault, uncancelled};
 use crate::backend::pgsql::client::login::Login;
-use crate::backend::pgsql::mutex::key::Keys;
+use crate::backend::pgsql::mutex::key::Key;
 use crate::backend::pgsql::mutex::label;
+use crate::backend::pgsql::mutex::poll::until_next_look;
 use crate::backend::pgsql::mutex::sql::Verb;
 use crate::backend::pgsql::mutex::tokens::Tokens;
 use crate::backend::pgsql::session::control::Control;
@@ -19,6 +20,7 @@ use crate::backend::task::background::Detached;
 use crate::backend::{AcquireError, Grant, LockRequest, Owner, Released};
 use crate::clock;
 use crate::core::mode::Mode;
+use crate::core::time::Moment;
 use crate::error::{Error, Kind, Result};
 use crate::url::Server;
 use futures_util::future::OptionFuture;
@@ -63,13 +65,13 @@ pub struct Locks {
     pub main: Rc<Standing>,
     pub control: Rc<Control>,
     pub waiting: Rc<Waiting>,
-    pub requests: RefCell<HashMap<Owner, Rc<Request>>>,
+    /// For each owner, the request for the first of two keys, and the one for the last or only key.
+    pub requests: RefCell<HashMap<Owner, [Option<Rc<Request>>; 2]>>,
     pub claims: Rc<Claims>,
     tokens: Rc<Tokens<Rc<Control>>>,
     batches: Rc<Batches>,
     /// Tries at a time. Without a limit, thousands would take their locks before one is given back, and fill the server's table.
     tries: Semaphore,
-    keys: Keys,
     idle: Idle,
     /// Questions whether a writer waits, at a time. Each scans the server's whole lock table, before the heartbeats.
     looking: Semaphore,
@@ -103,15 +105,26 @@ impl Locks {
                 claims,
                 batches: Batches::new(),
                 tries: Semaphore::new(64),
-                keys: Keys::default(),
                 idle,
                 looking: Semaphore::new(16),
             }
         })
     }
 
-    pub fn find(&self, owner: &Owner) -> Option<Rc<Request>> {
-        self.requests.borrow().get(owner).cloned()
+    /// The requests of one owner, in the order of their keys.
+    pub fn parts(&self, owner: &Owner) -> impl DoubleEndedIterator<Item = Rc<Request>> + use<> {
+        self.requests
+            .borrow()
+            .get(owner)
+            .cloned()
+            .into_iter()
+            .flatten()
+            .flatten()
+    }
+
+    /// When the server was last known to have all sessions of a hold.
+    pub fn confirmed(&self, owner: &Owner) -> Option<Moment> {
+        self.parts(owner).map(|part| Some(part.held_at()?.heard.get())).min()?
     }
 
     pub fn forget(self: &Rc<Self>, owner: &Owner) {
@@ -121,24 +134,23 @@ impl Locks {
 
     /// Resolves when the server has granted or refused the lock. A grant that is there already is dated anew. The work goes on if nobody waits
     /// for it any more: somebody has to hear the answers.
-    pub async fn decide(self: &Rc<Self>, ask: Rc<LockRequest>) -> (Rc<Request>, Phase) {
-        let request = match self.find(&ask.owner) {
-            Some(known) if !matches!(known.phase(), Phase::Refused(_) | Phase::Lost) => {
+    pub async fn decide(self: &Rc<Self>, ask: Rc<LockRequest>, key: Key, is_last: bool) -> Phase {
+        let request = match self.parts(&ask.owner).find(|part| part.key == key) {
+            Some(known) if !matches!(known.phase(), Phase::Refused(_) | Phase::Lost | Phase::Over(_)) => {
                 if let Phase::Held(taken) = known.phase()
                     && let Some(session) = known.held_at()
                     && session.ping().await.is_ok()
                 {
                     let leased_at = session.heard.get();
-                    return (known, Phase::Held(Grant { leased_at, ..taken }));
+                    return Phase::Held(Grant { leased_at, ..taken });
                 }
                 known
             }
             _ => {
                 ask.restarted();
-                let request = Request::new(self.keys.of(&ask.id), ask);
-                self.requests
-                    .borrow_mut()
-                    .insert(request.ask.owner.clone(), request.clone());
+                let request = Request::new(key, is_last, ask);
+                let owner = request.ask.owner.clone();
+                self.requests.borrow_mut().entry(owner).or_default()[usize::from(is_last)] = Some(request.clone());
                 tokio::select! {
                     biased;
                     () = Detached::new(self.clone().serve(request.clone())) => {}
@@ -148,8 +160,7 @@ impl Locks {
                 request
             }
         };
-        let phase = request.leaves(|phase| matches!(phase, Phase::Asking)).await;
-        (request, phase)
+        request.leaves(|phase| matches!(phase, Phase::Asking)).await
     }
 
     async fn serve(self: Rc<Self>, request: Rc<Request>) {
@@ -248,7 +259,7 @@ impl Locks {
             return self.waiting.wait(claim, Rc::new(slot), false).await;
         }
         let slots = &self.waiting.slots;
-        let (mut slot, mut turn, mut stealing, mut has_tidied) = (None, None, None, false);
+        let (mut permit, mut turn, mut stealing, mut has_tidied) = (None, None, None, false);
         let slot = loop {
             let holds = || !self.claims.all(|other| other.state() == State::Held).is_empty();
             match self.try_on_main(claim).await {
@@ -280,10 +291,7 @@ impl Locks {
             }
             // Who had to wait for the right to wait has looked at the lock once more: a connection may have become needless.
             let has_room = self.waiting.has_room();
-            slot = slot
-                .or_else(|| slots.clone().try_acquire_owned().ok())
-                .filter(|_| has_room);
-            if let Some(slot) = slot {
+            if let Some(slot) = self.waiting.slot(permit.take()) {
                 break slot;
             }
             let new_turn = || Box::pin(slots.clone().acquire_owned());
@@ -292,7 +300,7 @@ impl Locks {
                 biased;
                 error = claim.ending() => return Err(error.into()),
                 // The semaphore is never closed.
-                Some(given) = OptionFuture::from(turn.as_mut()) => (slot, turn) = (given.ok(), None),
+                Some(given) = OptionFuture::from(turn.as_mut()) => (permit, turn) = (given.ok(), None),
                 () = until_next_look() => {}
             }
         };
@@ -344,7 +352,7 @@ impl Locks {
         if let Some(session) = request.held_at() {
             label::rename(&session, request.key, &request.ask).await;
         }
-        if !request.ask.fenced {
+        if !(request.ask.fenced && request.is_last) {
             return Self::settle(&request, None);
         }
         let this = self.clone();
@@ -458,7 +466,12 @@ impl Locks {
                 if was_held || request.is_asking() {
                     request.enters(Phase::Lost);
                 }
-                if was_held {
+                // While the second key is missing, acquire() finds the loss of the first.
+                let is_hold = request.is_last
+                    || self
+                        .parts(&request.ask.owner)
+                        .any(|part| part.is_last && part.is_granted());
+                if was_held && is_hold {
                     self.group
                         .login
                         .context

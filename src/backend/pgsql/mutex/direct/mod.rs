@@ -21,6 +21,7 @@
 //! Nobody can take a lock from a session but by ending it, and with it other locks. So a thief stands at the head of the queue, and whoever has the
 //! lock looks with each heartbeat whether there is one, and lets go.
 
+mod allowance;
 mod batch;
 mod calls;
 mod locks;
@@ -29,8 +30,9 @@ mod waiting;
 
 use self::locks::Locks;
 use self::request::{Claim, Phase, Request, State};
-use super::key::{Key, Shape};
-use super::query::LockTable;
+use super::key::{Key, Keys};
+use super::names::Names;
+use super::query::{LockTable, Wanted};
 use crate::backend::pgsql::client::fault;
 use crate::backend::pgsql::client::login::Login;
 use crate::backend::pgsql::session::dedicated::Session;
@@ -57,108 +59,74 @@ const GOODBYE: Duration = Duration::from_millis(900);
 pub async fn connect(server: &Server, login: Login) -> Result<Rc<dyn Backend>> {
     let locks = Locks::new(server, login);
     locks.main.session().await?;
-    Ok(Rc::new(Direct(locks)))
+    Ok(Rc::new(Direct {
+        locks,
+        names: Names::default(),
+    }))
 }
 
-struct Direct(Rc<Locks>);
+struct Direct {
+    locks: Rc<Locks>,
+    names: Names,
+}
 
 impl Direct {
     /// A try that is repeated after a cut may have taken the lock the first time. Until that session has ended, "taken" proves no other holder.
-    async fn decide_try(&self, ask: Rc<LockRequest>) -> (Rc<Request>, Phase) {
-        let ended = match self.0.find(&ask.owner) {
-            Some(_) => Box::pin(self.0.control.end_left_behind()).await,
+    async fn try_keys(&self, ask: &Rc<LockRequest>, keys: Keys) -> Result<Grant, AcquireError> {
+        let ended = match self.locks.parts(&ask.owner).next() {
+            Some(_) => Box::pin(self.locks.control.end_left_behind()).await,
             None => Ok(()),
         };
-        match (self.0.decide(ask).await, ended) {
-            ((request, Phase::Refused(AcquireError::Busy)), Err(error)) => (request, Phase::Refused(error.into())),
-            (decided, _) => decided,
-        }
-    }
-
-    /// Releases an ask that has nothing on the sessions that are open.
-    async fn clear(&self, ask: &LockRequest) -> Result<Released> {
-        if ask.was_sent() {
-            self.0.control.end_left_behind().await?;
-        }
-        self.0.forget(&ask.owner);
-        Ok(Released::NotHeld)
-    }
-
-    async fn snapshots(&self, wanted: Vec<(Arc<str>, Key)>) -> Result<Snapshots> {
-        let locks = &self.0;
-        locks.tidy_soon();
-        let only = wanted.first().filter(|_| wanted.len() == 1).map(|(_, key)| *key);
-        let rows = calls::who(&locks.control, only).await;
-        // The server may have been replaced, and only a request would find that out.
-        let rows = rows.inspect_err(|_| locks.leave_if_unused())?;
-        let own = locks
-            .requests
-            .borrow()
-            .values()
-            .filter_map(|request| request.shown())
-            .collect();
-        let table = LockTable::new(rows, own, &locks.group.login.context.identity);
-        Ok(wanted.into_iter().map(|(id, key)| (id, table.snapshot(key))).collect())
-    }
-}
-
-#[async_trait(?Send)]
-impl Backend for Direct {
-    fn terms(&self) -> LeaseConfig {
-        self.0.group.login.terms
-    }
-
-    fn answered_recently(&self) -> bool {
-        self.0
-            .main
-            .current()
-            .is_some_and(|session| clock::now().since(session.heard.get()) < FRESH)
-    }
-
-    async fn ping(&self) -> Result<()> {
-        let limit = self.0.group.login.options.connect_timeout;
-        let look = async {
-            let session = self.0.main.session().await?;
-            match session.ping().await {
-                Ok(()) => Ok(()),
-                // It was cut unnoticed: a new one tells whether the server is there.
-                Err(_) => self.0.main.session().await.map(|_| ()),
+        let outcome = self.take_keys(ask, keys).await;
+        if let Err(AcquireError::Busy) = outcome {
+            ended?;
+            // No release follows.
+            for first in self.locks.parts(&ask.owner).filter(|part| part.is_granted()) {
+                self.release_key(&first).await?;
             }
-        };
-        self.0.tidy_soon();
-        let answer = timeout(limit, look).await;
-        answer.unwrap_or_else(|_| Err(fault::timed_out(&self.0.group.login)))
+            self.locks.forget(&ask.owner);
+        }
+        outcome
     }
 
-    async fn acquire(&self, ask: Rc<LockRequest>) -> Result<Grant, AcquireError> {
-        let limit = self.0.group.login.options.connect_timeout;
-        let (request, phase) = match ask.attempt {
-            Attempt::Wait | Attempt::Steal => self.0.decide(ask).await,
-            Attempt::Try => timeout(limit, self.decide_try(ask))
-                .await
-                .map_err(|_| fault::timed_out(&self.0.group.login))?,
-        };
-        match phase {
-            Phase::Held(taken) => Ok(taken),
+    async fn take_keys(&self, ask: &Rc<LockRequest>, keys: Keys) -> Result<Grant, AcquireError> {
+        match keys.second {
+            Some(second) => Box::pin(self.take_both(ask, keys.first, second)).await,
+            None => self.take_key(ask, keys.first, true).await,
+        }
+    }
+
+    /// The token is drawn while both keys are held.
+    async fn take_both(&self, ask: &Rc<LockRequest>, first: Key, second: Key) -> Result<Grant, AcquireError> {
+        // After an earlier call: the second key is never held during a wait for the first, and its token may be stale.
+        if let Some(last) = self
+            .locks
+            .parts(&ask.owner)
+            .find(|part| part.is_last && part.is_granted())
+        {
+            self.release_key(&last).await?;
+        }
+        self.take_key(ask, first, false).await?;
+        let grant = self.take_key(ask, second, true).await?;
+        if let Some(session) = self.locks.parts(&ask.owner).next().and_then(|first| first.held_at()) {
+            session.confirm().await.map_err(Error::from)?;
+        }
+        let leased_at = self.locks.confirmed(&ask.owner).ok_or_else(|| lost(ask))?;
+        Ok(Grant { leased_at, ..grant })
+    }
+
+    async fn take_key(&self, ask: &Rc<LockRequest>, key: Key, is_last: bool) -> Result<Grant, AcquireError> {
+        match self.locks.decide(ask.clone(), key, is_last).await {
+            Phase::Held(grant) => Ok(grant),
             Phase::Refused(refusal) => {
-                request.ask.refused();
-                if refusal == AcquireError::Busy {
-                    // Nothing is left to release, and nobody will.
-                    self.0.forget(&request.ask.owner);
-                }
+                ask.refused();
                 Err(refusal)
             }
-            Phase::Asking | Phase::Freeing | Phase::Over(_) | Phase::Lost => {
-                let message = format!("the connection that held lock \"{}\" was lost", request.ask.name());
-                Err(Error::new(Kind::Connect, message).into())
-            }
+            Phase::Asking | Phase::Freeing | Phase::Over(_) | Phase::Lost => Err(lost(ask).into()),
         }
     }
 
-    async fn release(&self, ask: Rc<LockRequest>) -> Result<Released> {
-        let Some(request) = self.0.find(&ask.owner) else {
-            return self.clear(&ask).await;
-        };
+    async fn release_key(&self, request: &Rc<Request>) -> Result<Released> {
         let mut freeing = false;
         loop {
             match request.phase() {
@@ -169,39 +137,123 @@ impl Backend for Direct {
                 Phase::Held(_) => {
                     freeing = true;
                     request.enters(Phase::Freeing);
-                    let (locks, request) = (self.0.clone(), request.clone());
+                    let (locks, request) = (self.locks.clone(), request.clone());
                     Detached::new(async move { request.enters(locks.give_back(&request).await) }).await;
                 }
                 Phase::Freeing => {
                     freeing = true;
                     request.leaves(|phase| matches!(phase, Phase::Freeing)).await;
                 }
-                Phase::Over(released) => {
-                    self.0.forget(&ask.owner);
-                    return Ok(released);
-                }
+                Phase::Over(released) => return Ok(released),
                 // Whether the server had still heard of the release, nobody knows.
                 Phase::Lost if freeing => {
-                    let message = format!("the connection was lost while lock \"{}\" was released", ask.name());
+                    let message = format!(
+                        "the connection was lost while lock \"{}\" was released",
+                        request.ask.name()
+                    );
                     return Err(Error::new(Kind::Connect, message));
                 }
-                Phase::Lost | Phase::Refused(_) => return self.clear(&ask).await,
+                Phase::Lost | Phase::Refused(_) => return self.clear(&request.ask).await,
             }
         }
     }
 
+    /// Releases a request that has nothing on the sessions that are open.
+    async fn clear(&self, ask: &LockRequest) -> Result<Released> {
+        if ask.was_sent() {
+            self.locks.control.end_left_behind().await?;
+        }
+        Ok(Released::NotHeld)
+    }
+
+    async fn snapshots(&self, wanted: Wanted) -> Result<Snapshots> {
+        let locks = &self.locks;
+        locks.tidy_soon();
+        let rows = calls::who(&locks.control, wanted.only_key()).await;
+        // The server may have been replaced, and only a request would find that out.
+        let rows = rows.inspect_err(|_| locks.leave_if_unused())?;
+        let own = locks
+            .requests
+            .borrow()
+            .values()
+            .flatten()
+            .flatten()
+            .filter_map(|request| request.shown())
+            .collect();
+        let table = LockTable::new(rows, own, &locks.group.login.context.identity);
+        Ok(table.snapshots(wanted))
+    }
+}
+
+#[async_trait(?Send)]
+impl Backend for Direct {
+    fn terms(&self) -> LeaseConfig {
+        self.locks.group.login.terms
+    }
+
+    fn answered_recently(&self) -> bool {
+        self.locks
+            .main
+            .current()
+            .is_some_and(|session| clock::now().since(session.heard.get()) < FRESH)
+    }
+
+    async fn ping(&self) -> Result<()> {
+        let limit = self.locks.group.login.options.connect_timeout;
+        let look = async {
+            let session = self.locks.main.session().await?;
+            match session.ping().await {
+                Ok(()) => Ok(()),
+                // It was cut unnoticed: a new one tells whether the server is there.
+                Err(_) => self.locks.main.session().await.map(|_| ()),
+            }
+        };
+        self.locks.tidy_soon();
+        let answer = timeout(limit, look).await;
+        answer.unwrap_or_else(|_| Err(fault::timed_out(&self.locks.group.login)))
+    }
+
+    async fn acquire(&self, ask: Rc<LockRequest>) -> Result<Grant, AcquireError> {
+        let limit = self.locks.group.login.options.connect_timeout;
+        let (keys, collision) = self.names.look_up(&ask.id, &self.locks.group.login);
+        ask.explain(collision);
+        match ask.attempt {
+            Attempt::Wait | Attempt::Steal => self.take_keys(&ask, keys).await,
+            Attempt::Try => timeout(limit, self.try_keys(&ask, keys))
+                .await
+                .map_err(|_| fault::timed_out(&self.locks.group.login))?,
+        }
+    }
+
+    async fn release(&self, ask: Rc<LockRequest>) -> Result<Released> {
+        let mut parts = self.locks.parts(&ask.owner).rev();
+        let Some(last) = parts.next() else {
+            return self.clear(&ask).await;
+        };
+        let mut released = self.release_key(&last).await;
+        // Whatever has become of the second key.
+        if let Some(first) = parts.next()
+            && self.release_key(&first).await? == Released::NotHeld
+        {
+            released = released.map(|_| Released::NotHeld);
+        }
+        released.inspect(|_| self.locks.forget(&ask.owner))
+    }
+
     /// Sessions that were left behind are on a list of their own, which every renewal and every ask that finds a lock taken sees to.
     fn abandon(&self, ask: &LockRequest) -> bool {
-        let phase = self.0.find(&ask.owner).map(|request| request.phase());
-        let is_over = matches!(phase, None | Some(Phase::Lost | Phase::Refused(_)));
+        let is_over = self
+            .locks
+            .parts(&ask.owner)
+            .all(|part| matches!(part.phase(), Phase::Lost | Phase::Refused(_) | Phase::Over(_)));
         if is_over {
-            self.0.forget(&ask.owner);
+            self.locks.forget(&ask.owner);
         }
         is_over
     }
 
     async fn renew(&self, asks: Vec<Rc<LockRequest>>) -> Result<Vec<Owner>> {
-        let locks = &self.0;
+        let locks = &self.locks;
         let deadline = Instant::now() + locks.group.login.terms.renew_every;
         // One that is giving a lock back as well: silent, it would keep it. One that waits cannot answer.
         let answering = |claim: &Claim| matches!(claim.state(), State::Held | State::Ending);
@@ -212,8 +264,9 @@ impl Backend for Direct {
         let by_id = |session: Rc<Session>| (session.id, session);
         let sessions: HashMap<_, _> = sessions.chain(locks.main.current()).map(by_id).collect();
         let beat = |session: Rc<Session>| {
-            let (claims, waiting) = (locks.claims.clone(), locks.waiting.clone());
+            let locks = locks.clone();
             async move {
+                let (claims, waiting) = (&locks.claims, &locks.waiting);
                 let limit = session.group.login.options.connect_timeout;
                 let mut beat = pin!(session.beat());
                 if timeout(limit, &mut beat).await.is_err() {
@@ -228,10 +281,11 @@ impl Backend for Direct {
                 }
                 // Each hold lives as long as its own session, whatever is heard of the others.
                 for claim in claims.all(|claim| session.is_open() && claim.is_at(&session)) {
-                    claim
-                        .members()
-                        .iter()
-                        .for_each(|member| member.ask.confirmed(session.heard.get()));
+                    for member in claim.members() {
+                        if let Some(sent) = locks.confirmed(&member.ask.owner) {
+                            member.ask.confirmed(sent);
+                        }
+                    }
                 }
                 if looks_for_thieves == Some(session.id) {
                     let _ = waiting.look_for_thieves(&session).await;
@@ -249,29 +303,24 @@ impl Backend for Direct {
             let _ = timeout_at(deadline, beat).await;
         }
         // Each loss was told at once; but nobody may believe in what is not held here.
-        let is_held = |ask: &Rc<LockRequest>| {
-            let phase = locks.find(&ask.owner).map(|request| request.phase());
-            matches!(phase, Some(Phase::Held(_) | Phase::Freeing | Phase::Over(_)))
-        };
+        let is_held = |ask: &Rc<LockRequest>| locks.parts(&ask.owner).map(|part| part.is_granted()).min() == Some(true);
         let gone = |ask: &&Rc<LockRequest>| ask.stage() == Stage::Held && !is_held(ask);
         Ok(asks.iter().filter(gone).map(|ask| ask.owner.clone()).collect())
     }
 
     async fn query(&self, id: Arc<str>) -> Result<Snapshot> {
-        let key = Key::of(&id);
-        Ok(self.snapshots(vec![(id, key)]).await?.pop().unwrap_or_default().1)
+        let wanted = Wanted::one(id, self.locks.group.login.options.lock_key);
+        Ok(self.snapshots(wanted).await?.pop().unwrap_or_default().1)
     }
 
     async fn list(&self, known: BTreeSet<Arc<str>>) -> Result<Snapshots> {
-        let keys = known.into_iter().map(|id| (id.clone(), Key::of(&id)));
-        // Not those of the API of the package advisory-lock: a pair of numbers is no name.
-        self.snapshots(keys.filter(|(_, key)| key.shape() == Shape::Big).collect())
+        self.snapshots(Wanted::named(known, self.locks.group.login.options.lock_key))
             .await
     }
 
     async fn close(&self) {
         let deadline = Instant::now() + GOODBYE;
-        let locks = &self.0;
+        let locks = &self.locks;
         let mut open: Vec<_> = locks.waiting.close().chain(locks.control.tokens.close()).collect();
         for session in locks.claims.all(|_| true).iter().filter_map(|claim| claim.session()) {
             if session.purpose == Purpose::Wait {
@@ -292,4 +341,11 @@ impl Backend for Direct {
         }
         locks.requests.borrow_mut().clear();
     }
+}
+
+fn lost(ask: &LockRequest) -> Error {
+    Error::new(
+        Kind::Connect,
+        format!("the connection that held lock \"{}\" was lost", ask.name()),
+    )
 }

@@ -1,6 +1,7 @@
-//! A request: one ask of the runtime from its first `acquire` to its last `release`. And a claim: what one session has of a lock, or asks
+//! A request: one key of an ask of the runtime, from its first `acquire` to its last `release`. And a claim: what one session has of a lock, or asks
 //! of it, for one writer or for several readers.
 
+use super::allowance::Seat;
 use crate::backend::pgsql::mutex::key::Key;
 use crate::backend::pgsql::mutex::query::OwnRequest;
 use crate::backend::pgsql::session::dedicated::Session;
@@ -43,6 +44,8 @@ pub enum Phase {
 pub struct Request {
     pub ask: Rc<LockRequest>,
     pub key: Key,
+    /// `false` for the first of two keys, whose grant is no hold yet.
+    pub is_last: bool,
     phase: RefCell<Phase>,
     news: Notify,
     claim: RefCell<Option<Rc<Claim>>>,
@@ -52,9 +55,10 @@ pub struct Request {
 }
 
 impl Request {
-    pub fn new(key: Key, ask: Rc<LockRequest>) -> Rc<Self> {
+    pub fn new(key: Key, is_last: bool, ask: Rc<LockRequest>) -> Rc<Self> {
         Rc::new(Self {
             key,
+            is_last,
             since: Cell::new(ask.since),
             ask,
             phase: RefCell::new(Phase::Asking),
@@ -89,6 +93,11 @@ impl Request {
             Attempt::Steal => self.ask.delayed(),
             Attempt::Wait | Attempt::Try => self.ask.queued(),
         }
+    }
+
+    /// Whether the server has granted the key, and no session has ended since.
+    pub fn is_granted(&self) -> bool {
+        matches!(*self.phase.borrow(), Phase::Held(_) | Phase::Freeing | Phase::Over(_))
     }
 
     /// What it has a part in.
@@ -174,6 +183,8 @@ pub struct Claim {
     pub counted: Cell<Option<Rc<()>>>,
     /// How many later claims may assume that the lock is still contended.
     pub contended: Cell<Option<u8>>,
+    /// Kept until the server has nothing of the claim's own session.
+    pub seat: Cell<Option<Rc<Seat>>>,
     /// A thief's right to such a session.
     pub theft: Cell<Option<Rc<OwnedSemaphorePermit>>>,
     /// When it was last asked whether a writer waits behind it, and the answer. Locked while that is asked.
@@ -193,6 +204,7 @@ impl Claim {
             steals: first.ask.attempt == Attempt::Steal,
             counted: Cell::new(None),
             contended: Cell::new(None),
+            seat: Cell::new(None),
             theft: Cell::new(None),
             last_look: Mutex::default(),
             state: Cell::new(State::Trying),
@@ -376,5 +388,6 @@ impl Claims {
             }
         }
         claim.moves_to(None);
+        claim.seat.take();
     }
 }

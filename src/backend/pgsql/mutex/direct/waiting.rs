@@ -3,6 +3,7 @@
 //! A session that waits can do nothing else, so each wait has a session of its own, which then holds the lock until it is given
 //! back. It waits only while it holds nothing, so that PostgreSQL's deadlock detector never sees a circle through us.
 
+use super::allowance::{Allowance, Seat};
 use super::calls;
 use super::request::{Claim, Claims, State, withdrawn};
 use crate::backend::pgsql::client::fault::{self, uncancelled};
@@ -33,8 +34,6 @@ const IDLING: usize = 8;
 const TAKEN_FOR_GRANTED: u8 = 31;
 /// How often somebody looks whether a wait is in another's way: less than the server's `deadlock_timeout`.
 const WATCH: Duration = Duration::from_millis(250);
-/// How often somebody looks at a lock who cannot wait for it.
-const LOOK: Duration = Duration::from_millis(200);
 /// The lease counts from the start of a wait that is no longer than this. After a longer one, a heartbeat dates it anew.
 const SHORT_WAIT: Duration = Duration::from_secs(1);
 /// The oldest snapshot that a wait may keep, in seconds.
@@ -46,14 +45,13 @@ const HELD: usize = 3;
 const REFUSED: Duration = Duration::from_secs(1);
 
 /// The right to wait at the server.
-pub type Slot = OwnedSemaphorePermit;
+pub struct Slot {
+    permit: Rc<OwnedSemaphorePermit>,
+    seat: Rc<Seat>,
+}
+
 /// Who gets a session when it is ready.
 type Taker = oneshot::Sender<Result<Rc<Session>>>;
-
-/// Resolves after [`LOOK`] and up to as much more, so that processes do not look in step.
-pub async fn until_next_look() {
-    sleep(LOOK + clock::part_of(LOOK)).await;
-}
 
 /// A session that holds nothing and executes nothing.
 struct Spare {
@@ -77,6 +75,7 @@ pub struct Waiting {
     pub slots: Arc<Semaphore>,
     /// The same for thieves, who must not wait for those: one from the wait to the release.
     thefts: Arc<Semaphore>,
+    pub allowance: Allowance,
     idle: RefCell<Vec<Spare>>,
     /// One for each session that is being opened.
     takers: RefCell<Vec<Weak<RefCell<Taker>>>>,
@@ -90,7 +89,8 @@ pub struct Waiting {
 impl Waiting {
     pub fn new(group: &Rc<Group>, control: &Rc<Control>, claims: &Rc<Claims>) -> Rc<Self> {
         let slots = usize::try_from(group.login.options.max_waiting).unwrap_or(usize::MAX);
-        Rc::new(Self {
+        let waiting = Rc::new(Self {
+            allowance: Allowance::new(group.login.options.connection_limit()),
             group: group.clone(),
             control: control.clone(),
             claims: claims.clone(),
@@ -101,13 +101,54 @@ impl Waiting {
             was_late: Cell::new(false),
             is_watching: Cell::new(false),
             granted: Rc::default(),
-        })
+        });
+        let this = Rc::downgrade(&waiting);
+        group
+            .login
+            .budget
+            .on_refusal(move |error| this.upgrade().iter().for_each(|this| this.shrink(error)));
+        waiting
+    }
+
+    /// The server is out of connections, which the application needs too. The newest waits give theirs back, and poll.
+    fn shrink(&self, refusal: &Error) {
+        self.close().for_each(drop);
+        let mut seated = self.seated();
+        let surplus = self.allowance.refused(seated.len(), refusal);
+        seated.retain(|claim| claim.state() == State::Waiting && !claim.steals);
+        seated.sort_by_cached_key(|claim| claim.members().first().map(|first| first.ask.since));
+        for session in seated.iter().rev().take(surplus).filter_map(|claim| claim.session()) {
+            session.cut(refusal.clone());
+        }
+    }
+
+    /// The claims that have a session of their own.
+    fn seated(&self) -> Vec<Rc<Claim>> {
+        let is_own = |session: Rc<Session>| session.purpose == Purpose::Wait && session.is_open();
+        self.claims.all(|claim| claim.session().is_some_and(is_own))
+    }
+
+    fn is_crowded(&self) -> bool {
+        self.allowance
+            .is_exceeded_by(|| self.seated().len() + self.idle.borrow().len())
+    }
+
+    /// The right to wait, if there is room. `permit` is one of [`slots`](Self::slots) that the caller has waited for.
+    pub fn slot(&self, permit: Option<OwnedSemaphorePermit>) -> Option<Slot> {
+        let permit = permit.or_else(|| self.slots.clone().try_acquire_owned().ok());
+        self.with_seat(permit.filter(|_| self.has_room())?)
+    }
+
+    fn with_seat(&self, permit: OwnedSemaphorePermit) -> Option<Slot> {
+        let (permit, seat) = (Rc::new(permit), Rc::new(self.allowance.seat()?));
+        Some(Slot { permit, seat })
     }
 
     /// Whether another wait may begin: each one that is granted keeps its connection.
     pub fn has_room(&self) -> bool {
         let held = Rc::strong_count(&self.granted) - 1;
-        held / HELD < usize::try_from(self.group.login.options.max_waiting).unwrap_or(usize::MAX)
+        self.allowance.has_room()
+            && held / HELD < usize::try_from(self.group.login.options.max_waiting).unwrap_or(usize::MAX)
     }
 
     /// The right to wait for a lock that was contended a moment ago, if the session is at hand on which that was seen. To wait
@@ -116,27 +157,32 @@ impl Waiting {
         let idle = self.idle.borrow();
         let fits = |spare: &&Spare| spare.waited_for(claim.key) && spare.session.is_of_use();
         let (_, left) = idle.iter().find(fits)?.contended?;
-        let slot = self.slots.clone().try_acquire_owned().ok()?;
+        let slot = self.with_seat(self.slots.clone().try_acquire_owned().ok()?)?;
         claim.contended.set(left.checked_sub(1));
         Some(slot)
     }
 
     /// [`wait`](Self::wait) for a thief whose time counts from `begun`. `false`: there is no session for it yet, and the lock is worth another try.
     pub async fn steal(self: &Rc<Self>, claim: &Rc<Claim>, begun: Instant) -> Result<bool, AcquireError> {
+        let over_cap = || not_stolen(claim, "that needs another connection (see option `max_connections`)");
+        if !self.allowance.allows_waits() {
+            return Err(AcquireError::Fatal(over_cap()));
+        }
         let pause = async || timeout(REFUSED, claim.ending()).await.map_or(Ok(()), Err);
         let theft = tokio::select! {
             biased;
-            theft = self.thefts.clone().acquire_owned() => theft.ok().map(Rc::new),
+            theft = self.thefts.clone().acquire_owned() => theft.ok(),
             paused = pause() => paused.map(|()| None)?,
         };
-        let refusal = match theft {
+        let refusal = match theft.map(|permit| self.with_seat(permit).map(Rc::new)) {
             None => not_stolen(
                 claim,
                 "this process has too many stolen locks (see option `max_waiting`)",
             ),
-            Some(theft) => match self.wait(claim, theft.clone(), true).await {
+            Some(None) => pause().await.map(|()| over_cap())?,
+            Some(Some(theft)) => match self.wait(claim, theft.clone(), true).await {
                 Ok(()) => {
-                    claim.theft.set(Some(theft));
+                    claim.theft.set(Some(theft.permit.clone()));
                     return Ok(true);
                 }
                 Err(AcquireError::Unavailable(error)) if claim.session().is_none() => {
@@ -167,6 +213,12 @@ impl Waiting {
             error = claim.ending() => return Err(error.into()),
             session = self.ready(claim.key, slot.clone()) => session?,
         };
+        // The server has refused another login beside this one.
+        if let Some(refusal) = self.allowance.shortage().filter(|_| !claim.steals && self.is_crowded()) {
+            session.close();
+            return Err(refusal.into());
+        }
+        claim.seat.set(Some(slot.seat.clone()));
         let login = begun.elapsed();
         if was_tried {
             claim.contended.set(Some(TAKEN_FOR_GRANTED));
@@ -210,7 +262,7 @@ impl Waiting {
         // A wait that is given up costs its session. In a backlog each would be late for that reason, unless one finds a session open.
         if self.was_late.take()
             && self.idle.borrow().is_empty()
-            && let Ok(slot) = self.slots.clone().try_acquire_owned()
+            && let Some(slot) = self.slot(None)
         {
             tokio::task::spawn_local(self.clone().prepare(key, Rc::new(slot), oneshot::channel().0));
         }
@@ -365,7 +417,7 @@ impl Waiting {
 
     /// Takes a session back that holds nothing and executes nothing. It is closed unless somebody needs it soon.
     pub fn give_back(&self, session: Rc<Session>, contended: Option<(Key, u8)>) {
-        if self.group.is_closed.get() || self.idle.borrow().len() >= IDLING {
+        if self.group.is_closed.get() || self.idle.borrow().len() >= IDLING || self.is_crowded() {
             return session.close();
         }
         self.idle.borrow_mut().push(Spare {

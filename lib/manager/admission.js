@@ -1,0 +1,143 @@
+// @ts-check
+"use strict"
+
+/*
+ * Calls for several names where each hold needs one of a few connections. If several calls took a part of their locks, none could get the rest.
+ * So a call begins only when the connections suffice for all calls under way. A call that waits for long starts over, so that others get their turn.
+ */
+
+const aborts = require("../core/aborts.js")
+const { MutexError } = require("../errors.js")
+const realm = require("../host/realm.js")
+const { clearTimeout, now, setTimeout } = require("../host/timing.js")
+const { Patience } = require("./patience.js")
+
+/** How long a call keeps others waiting (milliseconds). Each of its turns is twice as long as the one before, up to the longest. */
+const FIRST_TURN = 1000, LONGEST_TURN = 16_000
+
+/** @typedef {{ timeout?: number, total?: number, signal?: AbortSignal }} Limits */
+
+/**
+ * By URL, because managers with one URL share their connections. Only those with calls.
+ * @type {Map<string, Admission>}
+ */
+const admissions = new Map()
+
+class Admission {
+    calls = 0
+    #free
+    /** @type {Set<{ size: number, patience: Patience }>} */
+    #queue = new Set()
+
+    /** @param {number} capacity */
+    constructor (capacity) {
+        this.#free = capacity
+    }
+
+    /**
+     * Runs `take` in its turn. Resolves with undefined if the turn ended first.
+     * @template T
+     * @param {string[][]} order
+     * @param {Limits} limits
+     * @param {number} length of the turn
+     * @param {(signal: AbortSignal) => Promise<T>} take
+     * @returns {Promise<T | undefined>}
+     */
+    async turn (order, limits, length, take) {
+        const place = { size: order.length, patience: new Patience() }
+        const outcome = place.patience.wait(limits, order[0][0], () => this.#run(place.size, limits.signal, length, take))
+        this.#queue.add(place)
+        this.#admit()
+        try {
+            return await outcome
+        }
+        finally {
+            this.#queue.delete(place)
+            this.#admit()
+        }
+    }
+
+    #admit () {
+        for (const place of this.#queue) {
+            if (place.size > this.#free)
+                return
+            this.#queue.delete(place)
+            place.patience.goOn()
+        }
+    }
+
+    /**
+     * @template T
+     * @param {number} size
+     * @param {AbortSignal | undefined} signal
+     * @param {number} length
+     * @param {(signal: AbortSignal) => Promise<T>} take
+     */
+    async #run (size, signal, length, take) {
+        this.#free -= size
+        const controller = new realm.AbortController()
+        const turnOver = new Error("the call starts over, so that another one can use the connections")
+        const unlisten = signal && aborts.listen(signal, (reason) => { controller.abort(reason) })
+        const look = () => {
+            if (this.#queue.size > 0)
+                controller.abort(turnOver)
+            else
+                timer = setTimeout(look, FIRST_TURN)
+        }
+        let timer = setTimeout(look, length)
+        try {
+            return await take(controller.signal)
+        }
+        catch (error) {
+            if (error !== turnOver)
+                throw error
+            return undefined
+        }
+        finally {
+            this.#free += size
+            clearTimeout(timer)
+            unlisten?.()
+        }
+    }
+}
+
+/**
+ * @param {string[][]} order see order.js
+ * @param {number} capacity how many locks the process can hold
+ * @throws {MutexError} ERR_SERVER if the call could never get all of its locks
+ */
+function checkSize ({ length }, capacity) {
+    if (length > capacity)
+        throw new MutexError("ERR_SERVER", `with pooler=transaction, these names need max_connections=${length + 1} or more, not ${capacity + 1}`)
+}
+
+/**
+ * Runs `take` when there are connections for it, until it has all locks or fails.
+ * @template T
+ * @param {string} url
+ * @param {number} capacity
+ * @param {string[][]} order
+ * @param {Limits} given
+ * @param {(limits: Limits) => Promise<T>} take
+ * @returns {Promise<T>}
+ */
+async function admitted (url, capacity, order, given, take) {
+    const admission = admissions.get(url) ?? new Admission(capacity)
+    admissions.set(url, admission)
+    admission.calls++
+    const { timeout } = given, begun = now()
+    const left = () => ({ ...given, total: timeout, timeout: timeout && Math.max(0, begun + timeout - now()) })
+    try {
+        for (let length = FIRST_TURN; ; length = Math.min(2 * length, LONGEST_TURN)) {
+            const taken = await admission.turn(order, left(), length, (signal) => take({ ...left(), signal }))
+            if (taken !== undefined)
+                return taken
+        }
+    }
+    finally {
+        if (--admission.calls === 0)
+            admissions.delete(url)
+    }
+}
+
+module.exports = { admitted, checkSize }

@@ -1,0 +1,309 @@
+//! How a request gets its lock behind a pooler.
+
+use super::hold::{Hold, Lock, Member, Origin, State, Try};
+use crate::backend::pgsql::mutex::key::Keys;
+use crate::backend::pgsql::mutex::names::Names;
+use crate::backend::pgsql::mutex::poll::until_next_look;
+use crate::backend::pgsql::mutex::tokens::{Source, Tokens};
+use crate::backend::pgsql::mutex::{label, sql};
+use crate::backend::pgsql::session::pool::{Pool, Seat};
+use crate::backend::pgsql::session::transaction::Transaction;
+use crate::backend::{AcquireError, Attempt, Grant, LockRequest, Owner};
+use crate::clock;
+use crate::core::time::Moment;
+use crate::error::{Error, Kind, Result};
+use futures_util::future::OptionFuture;
+use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::HashMap;
+use std::pin::pin;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::sync::{Mutex, Notify};
+use tokio::time::{Instant, timeout};
+
+/// An answer that takes longer probably waits for a session of the pool.
+const SLOW: Duration = Duration::from_millis(250);
+/// For so long after a token could not be drawn, requests take their locks one at a time.
+/// Otherwise locks without a token would fill a small pool again and again.
+const CAUTION: Duration = Duration::from_secs(60);
+
+pub struct Locks {
+    pub pool: Rc<Pool>,
+    /// How many locks the process can hold at a time.
+    capacity: usize,
+    names: Names,
+    tokens: Rc<Tokens<Rc<Pool>>>,
+    /// Each lock with the number of its members.
+    locks: RefCell<HashMap<Keys, (Rc<Lock>, usize)>>,
+    members: RefCell<HashMap<Owner, Rc<Member>>>,
+    /// The transactions that have not ended.
+    holds: RefCell<Vec<Rc<Hold>>>,
+    on_full: Notify,
+    token_failed: Cell<Option<Instant>>,
+    one_at_a_time: Mutex<()>,
+}
+
+impl Locks {
+    pub fn new(pool: Rc<Pool>, capacity: usize) -> Rc<Self> {
+        Rc::new(Self {
+            tokens: Tokens::new(pool.clone()),
+            pool,
+            capacity,
+            names: Names::default(),
+            locks: RefCell::default(),
+            members: RefCell::default(),
+            holds: RefCell::default(),
+            on_full: Notify::new(),
+            token_failed: Cell::new(None),
+            one_at_a_time: Mutex::default(),
+        })
+    }
+
+    pub fn find(&self, owner: &Owner) -> Option<Rc<Member>> {
+        self.members.borrow().get(owner).cloned()
+    }
+
+    pub fn members(&self) -> Vec<Rc<Member>> {
+        self.members.borrow().values().cloned().collect()
+    }
+
+    pub fn members_of(&self, hold: &Hold) -> Vec<Rc<Member>> {
+        hold.owners
+            .borrow()
+            .iter()
+            .filter_map(|owner| self.find(owner))
+            .collect()
+    }
+
+    /// The transactions that have their lock.
+    pub fn held(&self) -> Vec<Rc<Hold>> {
+        self.holds
+            .borrow()
+            .iter()
+            .filter(|hold| hold.is_held())
+            .cloned()
+            .collect()
+    }
+
+    pub fn register(&self, request: Rc<LockRequest>) -> Rc<Member> {
+        if let Some(known) = self.find(&request.owner) {
+            return known;
+        }
+        let (keys, collision) = self.names.look_up(&request.id, &self.pool.login);
+        let mut locks = self.locks.borrow_mut();
+        let (lock, count) = locks.entry(keys).or_insert_with(|| (Lock::new(keys), 0));
+        *count += 1;
+        let member = Member::new(request, lock.clone(), collision);
+        self.members
+            .borrow_mut()
+            .insert(member.request.owner.clone(), member.clone());
+        member
+    }
+
+    pub fn forget(&self, owner: &Owner) {
+        let Some(member) = self.members.borrow_mut().remove(owner) else {
+            return;
+        };
+        member.leave();
+        let mut locks = self.locks.borrow_mut();
+        if let Some((lock, count @ 2..)) = locks.remove(&member.lock.keys) {
+            locks.insert(lock.keys, (lock, count - 1));
+        }
+    }
+
+    /// Tries the lock until it is free; a try does so once. After an error, the member may still be in a transaction.
+    pub async fn acquire(self: &Rc<Self>, member: &Member) -> Result<Grant, AcquireError> {
+        let (mut since, mut poller) = (clock::now(), None);
+        loop {
+            if let Some(grant) = self.attempt(member, since).await? {
+                return Ok(grant);
+            }
+            if member.request.attempt == Attempt::Try {
+                return Err(AcquireError::Busy);
+            }
+            member.request.queued();
+            member.request.accepted();
+            member.request.authorized();
+            if poller.is_none() {
+                // The previous poller's last answer serves the next attempt.
+                poller = Some(member.lock.poller.lock().await);
+            } else {
+                until_next_look().await;
+                since = clock::now();
+            }
+        }
+    }
+
+    /// `None` if the lock was taken at some moment after `since`.
+    async fn attempt(self: &Rc<Self>, member: &Member, since: Moment) -> Result<Option<Grant>> {
+        let (lock, mode) = (&member.lock, member.request.mode);
+        let mut last_try = self.unless_full(member, lock.last_try.lock()).await?;
+        let known = last_try.filter(|last| last.sent >= since && last.mode == mode);
+        if known.is_some_and(|last| !last.was_free) {
+            return Ok(None);
+        }
+        let (sent, mut _alone) = (clock::now(), None);
+        let hold = if let Some(readers) = lock.joinable(mode) {
+            // Joined first, so that the transaction outlasts the question.
+            member.join(&readers);
+            (known.is_some() || !self.has_waiting_writer(&readers, lock).await?).then_some(readers)
+        } else {
+            // A transaction that is being rolled back is not another process's hold.
+            let holds = lock.holds.borrow().clone();
+            for ending in holds.iter().filter(|hold| !hold.transaction.is_open()) {
+                let _ = self.through_pool(member, ending.transaction.ended()).await;
+            }
+            let seat = self.unless_full(member, self.pool.seat()).await??;
+            let is_cautious = member.request.fenced && self.token_failed.get().is_some_and(|at| at.elapsed() < CAUTION);
+            _alone = OptionFuture::from(is_cautious.then(|| self.one_at_a_time.lock())).await;
+            self.begin(member, seat).await?
+        };
+        let (sent, was_free) = (known.map_or(sent, |last| last.sent), hold.is_some());
+        *last_try = Some(Try { sent, mode, was_free });
+        drop(last_try);
+        let Some(hold) = hold else {
+            member.leave();
+            return Ok(None);
+        };
+        self.complete(member, hold).await.map(Some)
+    }
+
+    async fn has_waiting_writer(&self, readers: &Hold, lock: &Lock) -> Result<bool> {
+        let rows = readers.transaction.query(sql::has_waiting_writer(lock.keys)).await?;
+        self.pool.read(&rows, 0)
+    }
+
+    /// Tries the lock in a new transaction.
+    async fn begin(self: &Rc<Self>, member: &Member, seat: Seat) -> Result<Option<Rc<Hold>>> {
+        let (request, keys, login) = (&member.request, member.lock.keys, &self.pool.login);
+        let name = (login.options.application_name.clone())
+            .or_else(|| label::noted(&login.context.identity, keys.first, request))
+            .unwrap_or_else(|| label::plain(&login.context.identity));
+        let select = sql::try_in_transaction(request.mode, keys);
+        let (transaction, answer) = Transaction::begin(&self.pool, seat, &name, &select);
+        let hold = Rc::new(Hold {
+            transaction,
+            mode: request.mode,
+            origin: OnceCell::new(),
+            owners: RefCell::default(),
+        });
+        member.join(&hold);
+        self.watch(member.lock.clone(), hold.clone());
+        let rows = self.through_pool(member, answer).await?;
+        if !self.pool.read::<bool>(&rows, 0)? {
+            return Ok(None);
+        }
+        let (pid, server) = (self.pool.read(&rows, 1)?, self.pool.read(&rows, 2)?);
+        hold.origin.get_or_init(|| Origin { pid, server });
+        if self.is_full() {
+            self.on_full.notify_waiters();
+        }
+        Ok(Some(hold))
+    }
+
+    /// Lists a transaction until it ends, and reports the loss of its holders.
+    fn watch(self: &Rc<Self>, lock: Rc<Lock>, hold: Rc<Hold>) {
+        self.holds.borrow_mut().push(hold.clone());
+        lock.holds.borrow_mut().push(hold.clone());
+        let this = self.clone();
+        tokio::task::spawn_local(async move {
+            let outcome = hold.transaction.ended().await;
+            for list in [&this.holds, &lock.holds] {
+                list.borrow_mut().retain(|other| !Rc::ptr_eq(other, &hold));
+            }
+            for member in this.members_of(&hold) {
+                if let (State::Held { .. }, Err(why)) = (member.state(), &outcome) {
+                    this.pool
+                        .login
+                        .context
+                        .lose(&member.request, &why.message, why.cause.clone());
+                }
+            }
+        });
+    }
+
+    /// Makes the server's grant a hold. The heartbeat shows that the lock was still held when the token was drawn, and dates a slow grant anew.
+    async fn complete(&self, member: &Member, hold: Rc<Hold>) -> Result<Grant> {
+        let mut token = None;
+        if member.request.fenced {
+            let drawn = self.tokens.next(member.lock.keys.first, hold.clone());
+            let drawn = self.through_pool(member, drawn).await;
+            token = Some(drawn.inspect_err(|_| self.token_failed.set(Some(Instant::now())))?);
+        }
+        if token.is_some() || clock::now().since(hold.transaction.confirmed()) > SLOW {
+            hold.transaction.confirm().await?;
+        }
+        if !hold.is_held() {
+            let message = format!("the connection that held lock \"{}\" was lost", member.request.name());
+            return Err(Error::new(Kind::Connect, message));
+        }
+        let leased_at = hold.transaction.confirmed();
+        member.granted(hold, token);
+        Ok(Grant { token, leased_at })
+    }
+
+    /// Awaits an answer that needs a session of the pool. While the answer is overdue, a timeout names the pool.
+    async fn through_pool<T>(&self, member: &Member, answer: impl Future<Output = T>) -> T {
+        let mut answer = pin!(answer);
+        if let Ok(answer) = timeout(SLOW, &mut answer).await {
+            return answer;
+        }
+        member.explain(Some(self.pool.silence()));
+        let answer = answer.await;
+        member.explain(None);
+        answer
+    }
+
+    fn is_full(&self) -> bool {
+        let holds = self.holds.borrow();
+        holds.len() >= self.capacity && holds.iter().filter(|hold| hold.is_held()).count() >= self.capacity
+    }
+
+    /// Awaits a `turn` that may depend on a free connection. If held locks have all connections, a try fails and a wait goes on.
+    async fn unless_full<T>(&self, member: &Member, turn: impl Future<Output = T>) -> Result<T> {
+        let mut turn = pin!(turn);
+        let full = async {
+            while !self.is_full() || member.lock.joinable(member.request.mode).is_some() {
+                self.on_full.notified().await;
+            }
+        };
+        tokio::select! {
+            biased;
+            turn = &mut turn => return Ok(turn),
+            () = full => {}
+        }
+        let (name, held) = (member.request.name(), self.capacity);
+        let message = format!(
+            "no connection for lock \"{name}\": with pooler=transaction this process can hold {held} at a time; raise max_connections"
+        );
+        let error = Error::new(Kind::Server, message);
+        if member.request.attempt == Attempt::Try {
+            return Err(error);
+        }
+        member.request.queued();
+        member.explain(Some(error));
+        let turn = turn.await;
+        member.explain(None);
+        Ok(turn)
+    }
+}
+
+impl Source for Rc<Pool> {
+    type Holder = Rc<Hold>;
+
+    async fn draw(&self, count: usize, holders: &[&Rc<Hold>]) -> Result<Vec<u64>> {
+        let rows = self.run(&sql::tokens(count)).await?;
+        let server: i64 = self.read(&rows, 2)?;
+        if holders
+            .iter()
+            .filter_map(|hold| hold.origin.get())
+            .any(|origin| origin.server != server)
+        {
+            let message = "the connection pooler leads to more than one PostgreSQL server";
+            return Err(Error::new(Kind::Connect, message));
+        }
+        (0..count)
+            .map(|at| self.read(rows.get(at..=at).unwrap_or_default(), 0))
+            .collect()
+    }
+}

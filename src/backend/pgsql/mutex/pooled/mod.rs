@@ -1,0 +1,163 @@
+//! Transaction-level advisory locks, for a pooler in transaction mode. The keys are those of [`super::direct`], so both kinds exclude each other.
+//!
+//! A hold is an open transaction, and a release is its rollback. So no lock and no setting stays in the pool's sessions.
+//! Waiters poll: a wait in the server's queue would occupy a session of the pool and keep a snapshot.
+
+mod hold;
+mod locks;
+
+use self::hold::{Hold, State};
+use self::locks::Locks;
+use super::query::{LockRow, LockTable, Wanted};
+use super::sql;
+use crate::backend::pgsql::client::login::Login;
+use crate::backend::pgsql::session::pool::Pool;
+use crate::backend::{AcquireError, Attempt, Backend, Grant, LockRequest, Owner, Released, Snapshot, Snapshots};
+use crate::clock;
+use crate::core::lease::LeaseConfig;
+use crate::error::{Error, Kind, Result};
+use async_trait::async_trait;
+use futures_util::future::join_all;
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// An answer that is not older than this is as good as a new one.
+const FRESH: Duration = Duration::from_millis(500);
+/// How long the end of all connections may take.
+const GOODBYE: Duration = Duration::from_millis(500);
+
+/// `capacity` is how many locks the process may hold at a time.
+pub async fn connect(login: Login, capacity: usize) -> Result<Rc<dyn Backend>> {
+    let pool = Pool::open(login, capacity).await?;
+    Ok(Rc::new(Pooled(Locks::new(pool, capacity))))
+}
+
+struct Pooled(Rc<Locks>);
+
+impl Pooled {
+    /// Bounds `work` by `connect_timeout`.
+    async fn in_time<T>(&self, work: impl Future<Output = T>) -> Result<T> {
+        let pool = &self.0.pool;
+        timeout(pool.login.options.patience(), work)
+            .await
+            .map_err(|_| pool.silence())
+    }
+
+    async fn snapshots(&self, wanted: Wanted) -> Result<Snapshots> {
+        let pool = &self.0.pool;
+        let rows = pool.run(&[sql::who(pool.version(), wanted.only_key())]).await?;
+        let rows = rows.iter().map(|row| LockRow::read(|at| row.try_get(at).ok()?));
+        let own = self.0.members().iter().flat_map(|member| member.shown()).collect();
+        Ok(LockTable::new(rows.collect(), own, &pool.login.context.identity).snapshots(wanted))
+    }
+}
+
+#[async_trait(?Send)]
+impl Backend for Pooled {
+    fn terms(&self) -> LeaseConfig {
+        self.0.pool.login.terms
+    }
+
+    fn answered_recently(&self) -> bool {
+        self.0.pool.answered().is_some_and(|at| clock::now().since(at) < FRESH)
+    }
+
+    async fn ping(&self) -> Result<()> {
+        match self.0.held().first() {
+            // A hold has its session even when the pool is full.
+            Some(hold) => self.in_time(hold.transaction.confirm()).await?,
+            None => self.0.pool.run(&["SELECT 1"]).await.map(drop),
+        }
+    }
+
+    async fn acquire(&self, request: Rc<LockRequest>) -> Result<Grant, AcquireError> {
+        let member = self.0.register(request.clone());
+        // A grant that came too late is taken anew: there is no place in a queue to keep.
+        member.leave();
+        request.restarted();
+        let outcome = match request.attempt {
+            Attempt::Wait => self.0.acquire(&member).await,
+            Attempt::Try => (self.in_time(self.0.acquire(&member)).await).unwrap_or_else(|late| Err(late.into())),
+            Attempt::Steal => {
+                let message = format!(
+                    "lock \"{}\" cannot be stolen: steal does not work with pooler=transaction",
+                    request.name()
+                );
+                Err(Error::new(Kind::Server, message).into())
+            }
+        };
+        match &outcome {
+            Ok(_) => {}
+            // No release follows. With two keys, the transaction may have the first.
+            Err(AcquireError::Busy) => _ = self.release(request).await?,
+            Err(_) => {
+                request.refused();
+                member.leave();
+            }
+        }
+        outcome
+    }
+
+    /// Closing its connection is all that can be done about a transaction that does not answer. The server ends it after `ttl`.
+    async fn release(&self, request: Rc<LockRequest>) -> Result<Released> {
+        let Some(member) = self.0.find(&request.owner) else {
+            return Ok(Released::NotHeld);
+        };
+        let was_held = member.is_held();
+        member.leave();
+        let outcome = match member.state() {
+            State::Leaving(hold) => self.in_time(hold.transaction.ended()).await?,
+            State::Absent | State::Acquiring(_) | State::Held { .. } => Ok(()),
+        };
+        self.0.forget(&request.owner);
+        match was_held {
+            true => outcome.map(|()| Released::Freed),
+            false => Ok(Released::NotHeld),
+        }
+    }
+
+    /// The rollback goes on without the request.
+    fn abandon(&self, request: &LockRequest) -> bool {
+        self.0.forget(&request.owner);
+        true
+    }
+
+    /// Each loss is reported when its transaction ends.
+    async fn renew(&self, _: Vec<Rc<LockRequest>>) -> Result<Vec<Owner>> {
+        self.0.pool.close_unused();
+        let heartbeat = |hold: Rc<Hold>| {
+            let locks = self.0.clone();
+            tokio::task::spawn_local(async move {
+                if hold.transaction.confirm().await.is_ok() {
+                    for member in locks.members_of(&hold) {
+                        member.request.confirmed(hold.transaction.confirmed());
+                    }
+                }
+            })
+        };
+        // A silent transaction must not hold up the next renewal of the others.
+        let _ = timeout(
+            self.terms().renew_every,
+            join_all(self.0.held().into_iter().map(heartbeat)),
+        )
+        .await;
+        Ok(Vec::new())
+    }
+
+    async fn query(&self, id: Arc<str>) -> Result<Snapshot> {
+        let wanted = Wanted::one(id, self.0.pool.login.options.lock_key);
+        Ok(self.snapshots(wanted).await?.pop().unwrap_or_default().1)
+    }
+
+    async fn list(&self, known: BTreeSet<Arc<str>>) -> Result<Snapshots> {
+        self.snapshots(Wanted::named(known, self.0.pool.login.options.lock_key))
+            .await
+    }
+
+    async fn close(&self) {
+        let _ = timeout(GOODBYE, self.0.pool.close()).await;
+    }
+}
