@@ -36,7 +36,8 @@ declare global {
  * - `max_hold`: seconds after which a hold ends, as lost. Default: never.
  * - `tls` (`true`, `false` or `insecure`), `ca`, `crt`, `key` (paths of PEM files, which imply `tls=true`).
  *
- * Redis also accepts `user` and `db`. PostgreSQL also accepts `application_name`, `pair` and `max_waiting`. Consul also accepts
+ * Redis also accepts `user` and `db`. PostgreSQL also accepts `application_name`, `pair`, `max_waiting`,
+ * `max_connections`, `pooler` (`session` or `transaction`) and `lock_key` (`32`, `both` or `64`). Consul also accepts
  * `lockdelay` and `readwait`. See docs/url.md.
  *
  * Requests are served first come, first served. A mutex is not re-entrant: a second request on the same object waits for the first hold to end.
@@ -211,7 +212,7 @@ declare namespace Mutex {
      * and so on, with the same query parameters. The first call connects, and rejects as {@link Mutex.open} would.
      *
      * A name can be any string. The lock's id is the percent-encoded name. A mutex with that id uses the same lock.
-     * Two names never share a lock, except on PostgreSQL, whose keys have 32 bits: two names have the same key
+     * Two names never share a lock, except on PostgreSQL without `lock_key=64`: two names have the same key
      * with a probability of one in four billion. Names need no setup or cleanup. An unused name costs your process nothing.
      * Redis keeps its last token for a day. Locks are not re-entrant.
      *
