@@ -126,6 +126,55 @@ test("no server's module uses another server's, and nobody outside of backend na
     assert.deepEqual(wrong, [])
 })
 
+/** The names of the module in the file at `path`: `src/a/b.rs` and `src/a/b/mod.rs` give a and b. */
+const namesOf = (path) => path.replace(/(\/mod)?\.rs$/, "").split("/").slice(1)
+
+/** What the file at `path` uses of the crate, each as a list of names from the root. */
+function imports (path) {
+    const text = code(path)
+    return [ ...text.matchAll(/(?<![\w:])(?:crate|super)::/g) ]
+        .flatMap(({ index }) => expand(text.slice(index)))
+        .map((used) => used.split("::").reduce(
+            (names, name) => name === "crate" ? [] : name === "super" ? names.slice(0, -1) : [ ...names, name ], namesOf(path)))
+}
+
+/** The imports below `folder` that do not lead down the list `layers`. A name that is not listed counts as the top. */
+function upwards (folder, layers) {
+    const depth = namesOf(folder).length
+    const isInside = (names) => `src/${names.slice(0, depth).join("/")}` === folder
+    return rust.filter((path) => isInside(namesOf(path))).flatMap((path) => imports(path)
+        .filter((used) => isInside(used) && layers.indexOf(used[depth]) < layers.indexOf(namesOf(path)[depth]))
+        .map((used) => `${path} -> ${used.join("::")}`))
+}
+
+for (const server of servers) {
+    test(`in the store ${server}, imports lead from mutex to session to client`, () => {
+        const folder = `src/backend/${server}`
+        // On Redis each hold has a lease of its own.
+        const layers = server === "redis" ? [ "mutex", "client" ] : [ "mutex", "session", "client" ]
+        const present = files(folder, ".rs").map((path) => namesOf(path)[2])
+        assert.deepEqual(layers.filter((layer) => !present.includes(layer)), [])
+        assert.deepEqual(upwards(folder, layers), [])
+        assert.notDeepEqual(upwards(folder, [ ...layers ].reverse()), [])
+    })
+}
+
+test("in the runtime, imports lead from the commands' receiver down to the state", () => {
+    const layers = [ "registry", "connect", "renew", "query", "lifecycle", "acquire", "release", "server", "health", "cleanups", "lists", "lock_queue",
+        "request", "commands", "express" ]
+    // The lane sends commands, and commands carry its requests.
+    assert.deepEqual(upwards("src/runtime", layers).filter((found) => !/express\/.* -> runtime::commands/.test(found)), [])
+})
+
+test("in the stores, the runtime and the heap's lock tables, a type's own methods stand in the file that declares it", () => {
+    const apart = rust.filter((path) => /^src\/(backend|runtime|core|local)\//.test(path) && !/\/(interleavings|model)\//.test(path)).flatMap((path) => {
+        const text = code(path)
+        const types = [ ...text.matchAll(/^impl(?:<.*?>)? (\w+)(?:<[^>]*>)? \{/gm) ].map(([ , name ]) => name)
+        return types.filter((name) => !new RegExp(`\\b(struct|enum) ${name}\\b`).test(text)).map((name) => `${path}: ${name}`)
+    })
+    assert.deepEqual(apart, [])
+})
+
 test("core knows no clock, no randomness, no environment and nothing asynchronous", () => {
     const forbidden = /\b(tokio|napi|getrandom|futures|async|await|Instant|SystemTime|std::env|std::thread|std::io|std::net|std::fs)\b/
     for (const path of rust.filter((file) => moduleOf(file) === "core"))
