@@ -25,3 +25,7 @@ export type Credentials = Mutex.Credentials
 export type AcquireMessage = Mutex.AcquireMessage
 export type HoldMessage = Mutex.HoldMessage
 export type WithReleaseError = Mutex.WithReleaseError
+export type CloseOptions = Mutex.CloseOptions
+export type LeadOptions = Mutex.LeadOptions
+export type Term = Mutex.Term
+export type LeadMessage = Mutex.LeadMessage

@@ -79,8 +79,10 @@ declare class Mutex extends EventEmitter implements AsyncDisposable {
      *
      * The `signal` of each held handle aborts with `ERR_CLOSED`. If the server does not answer, `close()` gives up after twice the
      * `connect_timeout` at most. The server then frees the locks when their leases end.
+     *
+     * With `drain`, running work keeps its locks; see {@link Mutex.CloseOptions}.
      */
-    close (): Promise<void>
+    close (options?: Mutex.CloseOptions): Promise<void>
 
     /**
      * Acquires the lock. This object holds it until {@link Mutex.release}.
@@ -283,6 +285,24 @@ declare namespace Mutex {
         request<T> (name: string, options: RequestOptions | null | undefined, callback: (lock: Lock | null) => T | PromiseLike<T>): Promise<T>
 
         /**
+         * Waits for the lock with this name, and calls `fn` as the leader. `fn` should work until `term.signal` aborts. Two terms of one call never overlap.
+         *
+         * - If the lock is lost: waits for `fn`, drops its outcome, and campaigns again.
+         * - If `fn` returns or throws: releases the lock, and settles likewise.
+         * - If `options.signal` aborts: keeps the lock until `fn` ends, and resolves. An `AbortError` of `fn` is swallowed.
+         * - At `close()`: the same, but without `drain` the lock is released at once.
+         * - After `ERR_CONNECT` or `ERR_SERVER`: calls `onError`, and tries again after 1 to 30 seconds.
+         * - After `ERR_AUTH` or `ERR_TLS`: the same, but rejects if this manager has never connected.
+         *
+         * The call keeps the process alive.
+         */
+        lead<T> (name: string, fn: (term: Term) => T | PromiseLike<T>): Promise<T | undefined>
+        lead<T> (name: string, options: LeadOptions | undefined, fn: (term: Term) => T | PromiseLike<T>): Promise<T | undefined>
+
+        /** The exclusive holder of the lock with this name, in any process, or `null`. A hint: the leader may change at any time. */
+        leader (name: string): Promise<LockInfo | null>
+
+        /**
          * Whether this manager holds the lock with this name now, without asking the server. Returns `false` as soon as you call `release()`, and after
          * the hold is lost or its lease has ended. To see the holds of others, use {@link LockManager.query}.
          * @throws {TypeError} `ERR_INVALID_ARG_TYPE`: `name` is not a string
@@ -298,8 +318,10 @@ declare namespace Mutex {
         /**
          * Releases all locks of this manager and rejects its pending calls with `ERR_CLOSED`. The `signal` of each held lock aborts with
          * `ERR_CLOSED`. A second call returns the same promise. A closed manager cannot be opened again.
+         *
+         * With `drain`, running work keeps its locks; see {@link CloseOptions}.
          */
-        close (): Promise<void>
+        close (options?: CloseOptions): Promise<void>
 
         /** The same as `close()`. */
         [Symbol.asyncDispose] (): Promise<void>
@@ -316,6 +338,29 @@ declare namespace Mutex {
          * Default: no limit.
          */
         maxPending?: number
+    }
+
+    export interface CloseOptions {
+        /**
+         * Keep held locks until they are released, for this many milliseconds at most. Waiting and new calls reject with `ERR_CLOSED` at once,
+         * and the signal of each {@link Term} aborts. Default 0.
+         */
+        drain?: number
+    }
+
+    export interface LeadOptions {
+        /** Ends the campaign, and aborts the signal of a running term. */
+        signal?: AbortSignal
+        /** Receives each failure that `lead()` outlives. If it throws, `lead()` rejects. Default: a process warning. */
+        onError?: (error: MutexError) => void
+    }
+
+    /** One uninterrupted time as the leader. See {@link LockManager.lead}. */
+    export interface Term {
+        /** The fencing token, see {@link Lock.token}. A later term has a larger one. */
+        readonly token: bigint
+        /** Aborts when the lock is lost, at `close()`, and with the `signal` of the call. Reading it checks the lease. */
+        readonly signal: AbortSignal
     }
 
     export interface LockOptions extends AcquireOptions {
@@ -468,6 +513,17 @@ declare namespace Mutex {
         readonly token?: bigint
         /** Set if the hold was lost. */
         readonly error?: MutexError
+    }
+
+    /** A message of the tracing channel `ipc-mutex:lead`. All messages of one term are the same object. */
+    export interface LeadMessage {
+        readonly id: string
+        readonly model: "spm" | "mpm" | "lpm" | "rpm"
+        readonly token: bigint
+        /** What the leader's function returned. */
+        readonly result?: unknown
+        /** What the leader's function threw. */
+        readonly error?: unknown
     }
 
     /** An error thrown by the function of `withLock()`. Has `releaseError` if the release failed too. */

@@ -4,6 +4,7 @@ const { debuglog, inspect } = require("node:util")
 const { ObservedEmitter, beforeListener } = require("./emitter.js")
 const errors = require("./errors.js")
 const limits = require("./limits.js")
+const realm = require("./host/realm.js")
 const settings = require("./settings.js")
 const { createModel } = require("./models/index.js")
 const { now } = require("./host/timing.js")
@@ -14,19 +15,21 @@ const debug = debuglog("ipc-mutex")
 let Place
 
 /* As in lib/mutex.js: loaded with the first call. */
-let ordering, notify, request, several, trace, webLocks, withLock, Patience, Session, Sessions
+let drain, ordering, notify, request, several, trace, webLocks, withLock, Candidate, Patience, Session, Sessions
 
 function load () {
     // The last: reading one of them may have failed.
     if (Sessions !== undefined)
         return
     ordering = require("./manager/order.js")
+    drain    = require("./core/drain.js").drain
     notify   = require("./core/notify.js")
     request  = require("./core/request.js")
     several  = require("./manager/several.js")
     trace    = require("./core/trace.js")
     webLocks = require("./manager/web-locks.js")
     withLock = require("./core/with-lock.js").withLock
+    Candidate = require("./manager/candidate.js").Candidate
     Patience = require("./manager/patience.js").Patience
     Session  = require("./core/session.js").Session
     Sessions = require("./manager/sessions.js").Sessions
@@ -57,6 +60,8 @@ class LockManager extends ObservedEmitter {
     #opening
     /** The calls that wait for that. */
     #early
+    /** Stops the calls of `lead()`. */
+    #candidates
     #isClosed = false
     #closing
     #sessions
@@ -150,7 +155,7 @@ class LockManager extends ObservedEmitter {
 
     #session (name, idle) {
         const { id, url } = this.#place.lockOf(name)
-        const target = { model: this.#place.model, id }
+        const target = { model: this.#place.model, id, createModel: this.#place.target.createModel }
         const session = new Session(this, url, target, this.#detector, this.#isObserved, { name, idle })
         session.model = createModel(session, this.#options)
         session.model.openWith(this.#anchor.model)
@@ -300,9 +305,38 @@ class LockManager extends ObservedEmitter {
         return webLocks.request((name, kind, given) => this.#send(name, kind, given), args)
     }
 
+    async lead (name, options, fn) {
+        if (fn === undefined && typeof options === "function")
+            [ options, fn ] = [ undefined, options ]
+        settings.checkString(name)
+        const given = settings.leadOptions(options, fn)
+        if (this.#isClosed)
+            throw errors.managerClosed()
+        load()
+        return await new Candidate({
+            name,
+            lock: (signal) => this.#send(name, "LOCK", { shared: false, signal }),
+            hasConnected: () => this.#anchor !== undefined,
+            closing: (this.#candidates ??= new realm.AbortController()).signal
+        }, given).run(fn)
+    }
+
+    async leader (name) {
+        settings.checkString(name)
+        await this.open()
+        // Unless it has been closed meanwhile.
+        this.#ready()
+        const session = this.#session(name)
+        try {
+            return (await session.model.query()).held.find(({ mode }) => mode === "exclusive") ?? null
+        }
+        finally {
+            await session.close()
+        }
+    }
+
     isHeld (name) {
-        if (typeof name !== "string")
-            throw settings.wrongType("name", "a string", name)
+        settings.checkString(name)
         return this.#direct?.holds(name) || this.#sessions?.find(name)?.isHeld === true
             || this.#parts.wide?.find(name)?.isHeld === true || this.#collisions?.isHeld(name) === true
     }
@@ -319,22 +353,32 @@ class LockManager extends ObservedEmitter {
         }
     }
 
-    close () {
+    close (options) {
+        let limit
+        try {
+            limit = settings.drainOption(options)
+        }
+        catch (error) {
+            return Promise.reject(error)
+        }
         if (!this.#isClosed) {
             this.#isClosed = true
-            this.#closing = this.#close()
+            this.#closing = this.#close(limit)
+            this.#candidates?.abort(errors.managerClosed())
             notify?.flush()
         }
         return this.#closing
     }
 
-    async #close () {
+    async #close (limit) {
         this.#endDirect()
         if (this.#opening !== undefined) {
             this.#early.fail(errors.managerClosed())
             // A failure is told to whoever called open().
             await this.#opening.catch(() => {})
         }
+        if (limit > 0 && this.#sessions !== undefined)
+            await drain(this.#allSessions.flatMap((some) => [ ...some ]), limit)
         try {
             await (this.#place.target.hasTwoKeys ? Promise.all(this.#allSessions.map((some) => some?.close())) : this.#sessions?.close())
         }

@@ -15,9 +15,10 @@ require("./models/cluster/role.js")
 let Place
 
 /* What opens and uses mutexes is loaded with the first one that opens: a program that only loads the package waits less. */
-let notify, request, trace, withLock, Opening, Session
+let drain, notify, request, trace, withLock, Opening, Session
 
 function load () {
+    drain    = require("./core/drain.js").drain
     notify   = require("./core/notify.js")
     request  = require("./core/request.js")
     trace    = require("./core/trace.js")
@@ -38,7 +39,7 @@ if (process.versions.deno !== undefined) {
 const debug = debuglog("ipc-mutex")
 /** As in lib/lock.js. */
 const asyncDispose = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose")
-const CLOSED = "closed", OPENING = "opening", OPEN = "open", CLOSING = "closing"
+const CLOSED = "closed", OPENING = "opening", OPEN = "open", DRAINING = "draining", CLOSING = "closing"
 /** What a call that succeeds at once resolves to: one promise, made once. */
 const DONE = Promise.resolve()
 
@@ -111,15 +112,24 @@ class Mutex extends ObservedEmitter {
         debug("%s: open", this.id)
     }
 
-    async close () {
+    async close (options) {
+        const limit = settings.drainOption(options)
         if (this.#state === OPENING) {
             this.#session?.end()
             await this.#opening
         }
         if (this.#state !== OPEN)
             throw errors.notOpen(this.id)
-        this.#state = CLOSING
         this.#fast = null
+        if (limit > 0) {
+            this.#state = DRAINING
+            return await (this.#closing = drain([ this.#session ], limit).then(() => this.#close()))
+        }
+        await this.#close()
+    }
+
+    async #close () {
+        this.#state = CLOSING
         const session = this.#session
         this.#session = undefined
         try {
@@ -170,6 +180,8 @@ class Mutex extends ObservedEmitter {
             const given = read(options)
             if (this.#session === undefined)
                 throw errors.notOpen(this.id)
+            if (this.#state === DRAINING)
+                throw errors.closed(this.id)
             return this.#session.ask(request[kind], given)
         }
         catch (error) {

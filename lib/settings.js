@@ -149,16 +149,57 @@ function acquireOptions (options, known = ACQUIRE) {
 function withFunction (options, fn) {
     if (typeof options === "function" && fn === undefined)
         return [ undefined, options ]
+    checkFunction(options, fn)
+    const rejectOnLoss = options?.rejectOnLoss
+    if (rejectOnLoss !== undefined && typeof rejectOnLoss !== "boolean")
+        throw wrongType("options.rejectOnLoss", "a boolean", rejectOnLoss)
+    return [ acquireOptions(options, WITH_LOCK), fn, rejectOnLoss ]
+}
+
+function checkFunction (options, fn) {
     if (typeof options === "function")
         throw wrongType("options", "an object before the function", options)
     if (fn === undefined && options instanceof Promise)
         throw wrongType("fn", "a function", options, "a promise: pass the function without calling it")
     if (typeof fn !== "function")
         throw wrongType("fn", "a function", fn)
-    const rejectOnLoss = options?.rejectOnLoss
-    if (rejectOnLoss !== undefined && typeof rejectOnLoss !== "boolean")
-        throw wrongType("options.rejectOnLoss", "a boolean", rejectOnLoss)
-    return [ acquireOptions(options, WITH_LOCK), fn, rejectOnLoss ]
+}
+
+/** For a method that takes a single name. */
+function checkString (name) {
+    if (typeof name !== "string")
+        throw wrongType("name", "a string", name)
+}
+
+/** @returns {{ signal?: AbortSignal, onError?: Function }} */
+function leadOptions (options = {}, fn) {
+    checkFunction(options, fn)
+    if (options === null || typeof options !== "object")
+        throw wrongType("options", "an object", options)
+    checkNames(options, [ "signal", "onError" ])
+    const { signal, onError } = options
+    if (signal !== undefined && !isSignal(signal))
+        throw wrongType("options.signal", "an AbortSignal", signal)
+    if (onError !== undefined && typeof onError !== "function")
+        throw wrongType("options.onError", "a function", onError)
+    return { signal, onError }
+}
+
+/**
+ * Ignores an argument that is no object: programs bind `close` as a listener, which gets the name of a signal or an exit code.
+ * @returns {number} for how many milliseconds `close()` drains
+ */
+function drainOption (options) {
+    if (options === null || typeof options !== "object")
+        return 0
+    if (options.constructor?.name === "Object")
+        checkNames(options, [ "drain" ])
+    const { drain = 0 } = options
+    if (typeof drain !== "number")
+        throw wrongType("options.drain", "a number of milliseconds", drain)
+    if (!(drain >= 0))
+        throw outOfRange(`"options.drain" must be zero or more milliseconds, not ${drain}`)
+    return Math.min(drain, LONGEST)
 }
 
 /** Gives one error another as a property, where that is possible, without showing it in enumerations. */
@@ -172,5 +213,6 @@ function attach (error, name, other) {
 }
 
 module.exports = {
-    mutexOptions, managerOptions, checkCredentials, acquireOptions, lockOptions, tryOptions, withFunction, isSignal, wrongType, wrongValue, attach
+    mutexOptions, managerOptions, checkCredentials, acquireOptions, lockOptions, tryOptions, withFunction, isSignal, wrongType, wrongValue, attach,
+    checkString, drainOption, leadOptions
 }

@@ -12,6 +12,10 @@ const { MutexError } = require("./errors.js")
 /** An id is what this runtime's `URL` makes of a path, as in 1.x, and runtimes differ in this one character. */
 const ESCAPES_CARET = new URL("rpm://h/^").pathname !== "/^"
 
+/** The global list in which `ipc-mutex/testing` keeps a reader for the URL of each of its servers. */
+const TEST_SERVERS = Symbol.for("ipc-mutex: test servers")
+const TEST_URL = /^rpm\+test:\/\/(\d+)(\/[^?]*|)(?:\?|$)/
+
 /**
  * @param {any} url text, or a `URL` of any realm
  * @returns {string}
@@ -41,6 +45,10 @@ const variables = (names) => names.map((name) => `${name}=${process.env[name] ??
  */
 function inspectUrl (url, role) {
     const text = textOf(url)
+    const test = TEST_URL.exec(text)
+    const readTest = test && /** @type {any} */ (globalThis)[TEST_SERVERS]?.[test[1]]
+    if (test && readTest)
+        return readTest(test[2], role)
     const result = native.parseUrl(text, role, ESCAPES_CARET, variables(native.urlVariables(text, role)))
     if ("error" in result)
         throw new MutexError(result.error.code, result.error.message, result.error.cause)
@@ -62,4 +70,4 @@ function readUrl (url, role) {
     return result
 }
 
-module.exports = { inspectUrl, readUrl, variables }
+module.exports = { TEST_SERVERS, inspectUrl, readUrl, variables }

@@ -44,7 +44,7 @@ for (const [ name, server ] of Object.entries(running)) {
 
     test(`one of ten web processes leads, and when it dies another does (${name})`, async (t) => {
         // The next one leads when the lease of the dead one is over; a machine that stands still for a while must not depose the living.
-        const url = server.url("leader", { ...PATIENT, ttl: 10 })
+        const url = server.url("", { ...PATIENT, ttl: 10 })
         const all = await Promise.all(Array.from({ length: 10 }, () => startChild(t, example("leader"), [ url, "0.05" ])))
         const leaders = () => all.filter(({ stdout }) => stdout.includes("leads\n"))
         await waitFor(() => all.every(({ stdout }) => stdout.includes("serves\n")) && leaders().length === 1, { ...patient, what: "a leader" })

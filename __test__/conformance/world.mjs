@@ -37,10 +37,10 @@ export function ended (milliseconds) {
 
 /** The mutex as users have it, but for the note of how long its end takes. */
 export class Mutex extends Package {
-    async close () {
+    async close (options) {
         const begun = performance.now()
         try {
-            return await super.close()
+            return await super.close(options)
         }
         finally {
             ended(performance.now() - begun)

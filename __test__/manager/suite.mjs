@@ -2,6 +2,8 @@
 import { describe } from "node:test"
 import { basics } from "./basics.mjs"
 import { webLocks } from "./web-locks.mjs"
+import { draining } from "./draining.mjs"
+import { leading } from "./leading.mjs"
 import { listing } from "./listing.mjs"
 import { order } from "./order.mjs"
 import { several } from "./several.mjs"
@@ -9,7 +11,7 @@ import { steal } from "./steal.mjs"
 import { walk } from "./walk.mjs"
 import { workers } from "./workers.mjs"
 
-const SUBJECTS = { basics, webLocks, listing, order, several, steal, walk, workers }
+const SUBJECTS = { basics, webLocks, listing, order, several, steal, walk, workers, draining, leading }
 
 /**
  * Declares the tests of every subject for one model.

@@ -20,3 +20,10 @@ export function aborted (signal) {
             signal.addEventListener("abort", () => resolve(signal.reason), { once: true })
     })
 }
+
+/** A promise with its `resolve`. */
+export function deferred () {
+    let resolve
+    const promise = new Promise((given) => { resolve = given })
+    return { promise, resolve }
+}

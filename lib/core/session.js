@@ -22,6 +22,8 @@ class Session extends Member {
     #isOpen = true
     #isNamed
     #idle
+    /** Resolves the promise of `drain()`. */
+    #drained
     /** The holds that are held, in the order in which they were granted. */
     #holds = new Members()
     /** This hold and all older ones are being released, so `isHeld` starts behind it. */
@@ -165,6 +167,8 @@ class Session extends Member {
     #rest () {
         if (this.#idle !== undefined && this.isIdle)
             this.#idle(this)
+        if (this.#drained !== undefined && this.isIdle)
+            this.#drained()
     }
 
     #tell (hold, event, reason) {
@@ -249,6 +253,16 @@ class Session extends Member {
         // An error costs more than all else here, and most names of a manager are closed when nobody uses them.
         if (this.requests.size > 0)
             Request.withdrawAll([ ...this.requests ], this.closed(), true)
+    }
+
+    /** Withdraws all that is asked. @returns {Promise<void> | undefined} when the last hold has ended */
+    drain () {
+        // Unlike at `close()`, the coordinator must forget each request now: it would grant them.
+        if (this.requests.size > 0)
+            Request.withdrawAll([ ...this.requests ], this.closed())
+        this.model.withdrawBare?.()
+        this.model.fastHold?.promote()
+        return this.isIdle ? undefined : new Promise((resolve) => { this.#drained = resolve })
     }
 
     /** Withdraws all that is asked, and releases all that is held. The caller flushes `notify` when its own state is whole. */

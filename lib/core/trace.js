@@ -5,7 +5,7 @@ const notify = require("./notify.js")
 const { now } = require("../host/timing.js")
 
 /*
- * Two tracing channels in the sense of node:diagnostics_channel: "ipc-mutex:acquire" spans the wait, "ipc-mutex:hold" the
+ * Tracing channels in the sense of node:diagnostics_channel: "ipc-mutex:acquire" spans the wait, "ipc-mutex:hold" the
  * hold. Made of plain channels, because Node.js has no tracingChannel() before 18.19; the names are the ones that it would use.
  */
 
@@ -13,6 +13,8 @@ const PARTS = [ "start", "end", "asyncStart", "asyncEnd", "error" ]
 const named = (name) => Object.fromEntries(PARTS.map((part) => [ part, channel(`tracing:${name}:${part}`) ]))
 const ACQUIRE = named("ipc-mutex:acquire")
 const HOLD = named("ipc-mutex:hold")
+/** Spans a term of `lead()`. */
+const LEAD = named("ipc-mutex:lead")
 const heard = ({ start, end, asyncStart, asyncEnd, error }) => start.hasSubscribers || end.hasSubscribers ||
     asyncStart.hasSubscribers || asyncEnd.hasSubscribers || error.hasSubscribers
 
@@ -121,4 +123,26 @@ function publish (channels, { message, error, duration, time }) {
     tell(channels.asyncEnd, message)
 }
 
-module.exports = { active, asking, ended, granted, refused }
+/** Runs `work` as one span. @template T @param {() => T | PromiseLike<T>} work @returns {Promise<T>} */
+function spanning (channels, message, work) {
+    return within(channels.start, message, async () => {
+        const working = (async () => await work())()
+        tell(channels.end, message)
+        try {
+            const result = await working
+            Reflect.set(message, "result", result)
+            return result
+        }
+        catch (error) {
+            Reflect.set(message, "error", error)
+            tell(channels.error, message)
+            throw error
+        }
+        finally {
+            tell(channels.asyncStart, message)
+            tell(channels.asyncEnd, message)
+        }
+    })
+}
+
+module.exports = { LEAD, active, asking, ended, granted, refused, spanning }

@@ -10,7 +10,9 @@ let spm, mpm, lpm, rpm
  * @returns {import("./model.js").Model}
  */
 function createModel (session, { label, credentials }) {
-    const { model } = session.target
+    const { model, createModel: ofTestServer } = session.target
+    if (ofTestServer !== undefined)
+        return ofTestServer(session, label)
     switch (model) {
         case "spm": return new (spm ??= require("./process/spm.js").SpmModel)(session, label)
         case "mpm": return (mpm ??= require("./cluster/index.js").model)(session, label)

@@ -15,6 +15,8 @@ export interface Model {
     ask (request: Request): void
     /** Withdraws a request. Returns a promise unless the coordinator forgets the request at once. */
     cancel (request: Request, isClosing: boolean): Promise<unknown> | void
+    /** Rejects with ERR_CLOSED the waiting calls that have no `Request`. */
+    withdrawBare? (): void
     /** Returns `DONE` of hold.js if the lock is free at once. Rejects with ERR_LOCK_LOST if the hold was lost. */
     release (hold: Hold): Promise<void>
 

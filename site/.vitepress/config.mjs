@@ -37,6 +37,8 @@ export default defineConfig({
                 page("Common questions", "/docs/"),
                 page("Guide", "/docs/guide"),
                 page("LockManager", "/docs/lock-manager"),
+                page("Leaders and jobs", "/docs/leaders"),
+                page("Testing your code", "/docs/testing"),
                 page("Recipes", "/docs/recipes"),
                 page("Examples", "/examples/"),
                 page("Servers compared", "/docs/servers")

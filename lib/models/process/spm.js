@@ -320,7 +320,7 @@ class SpmModel {
         return snapshot.parseAll(native.localSnapshots())
     }
 
-    async close (holds) {
+    withdrawBare () {
         while (this.line.length > 0) {
             this.line.shift().close?.()
             this.words[this.length] = this.line.length
@@ -330,6 +330,11 @@ class SpmModel {
             this.cancel(request)
             request.close()
         }
+        this.moved.clear()
+    }
+
+    async close (holds) {
+        this.withdrawBare()
         for (const hold of holds)
             // Nobody waits for a loss that comes to light now.
             this.release(hold).catch(() => {})

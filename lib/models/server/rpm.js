@@ -125,7 +125,7 @@ class RpmModel {
     }
 
     /** @param {string} [id] of another lock of the server */
-    async query (id) {
+    async query (id = this.id) {
         return snapshot.parse(await port.call((number) => native.remoteQuery(port.attach(), number, this.mutex, id)))
     }
 

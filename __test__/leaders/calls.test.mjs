@@ -1,0 +1,71 @@
+// What is the same on every model: arguments, failures and tracing.
+import { test } from "node:test"
+import assert from "node:assert/strict"
+import { channel } from "node:diagnostics_channel"
+import { once } from "node:events"
+import { opened } from "../manager/world.mjs"
+import { served } from "../testing/served.mjs"
+
+const TYPE = "ERR_INVALID_ARG_TYPE", RANGE = "ERR_OUT_OF_RANGE"
+
+/** The parts that are published on a tracing channel, each with its message. */
+function traced (t, name) {
+    const seen = []
+    for (const part of [ "start", "end", "error", "asyncStart", "asyncEnd" ]) {
+        const source = channel(`tracing:ipc-mutex:${name}:${part}`), note = (message) => seen.push([ part, message ])
+        source.subscribe(note)
+        t.after(() => source.unsubscribe(note))
+    }
+    return seen
+}
+
+test("bad arguments are named, and close nothing", async (t) => {
+    const { server, locks } = served(t), mutex = await opened(t, `${server.url}job`)
+    for (const [ call, code, message ] of [
+        [ () => locks.lead([ "a" ], assert.fail), TYPE, /"name"/ ],
+        [ () => locks.lead("a"), TYPE, /"fn"/ ],
+        [ () => locks.lead("a", { signal: 1 }, assert.fail), TYPE, /options.signal/ ],
+        [ () => locks.lead("a", { onError: 1 }, assert.fail), TYPE, /options.onError/ ],
+        [ () => locks.leader(), TYPE, /"name"/ ],
+        [ () => locks.close({ drain: true }), TYPE, /options.drain/ ],
+        [ () => mutex.close({ drain: -1 }), RANGE, /options.drain/ ]
+    ])
+        await assert.rejects(call(), { code, message })
+    await locks.open()
+    await Promise.all([ locks.close("SIGTERM"), mutex.close(0) ])
+    await assert.rejects(locks.lead("a", assert.fail), { code: "ERR_CLOSED" })
+})
+
+test("lead() reports a server that is down, and is elected when it is back", async (t) => {
+    const { server, locks } = served(t), codes = []
+    server.disconnect()
+    const onError = ({ code }) => {
+        codes.push(code)
+        server.reconnect()
+    }
+    assert.deepEqual(await locks.lead("clock", { onError }, () => codes), [ "ERR_CONNECT" ])
+})
+
+test("lead() warns by default, and close() ends its pause", async (t) => {
+    const { server, locks } = served(t)
+    server.disconnect()
+    const leading = locks.lead("clock", assert.fail)
+    assert.equal((await once(process, "warning"))[0].code, "IPC_MUTEX_LEAD")
+    await locks.close()
+    assert.equal(await leading, undefined)
+})
+
+test("a stop hides no real error of the leader", async (t) => {
+    const controller = new AbortController(), { signal } = controller, { locks } = served(t)
+    await assert.rejects(locks.lead("clock", { signal }, () => {
+        controller.abort()
+        throw new Error("cleanup failed")
+    }), { message: "cleanup failed" })
+    assert.equal(await locks.lead("clock", { signal }, assert.fail), undefined)
+})
+
+test("a term is a span", async (t) => {
+    const seen = traced(t, "lead")
+    const token = await served(t).locks.lead("clock", (term) => term.token)
+    assert.deepEqual(seen, [ "start", "end", "asyncStart", "asyncEnd" ].map((part) => [ part, { id: "clock", model: "rpm", token, result: token } ]))
+})

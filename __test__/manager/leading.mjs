@@ -1,0 +1,63 @@
+// lead() and leader().
+import { test } from "node:test"
+import assert from "node:assert/strict"
+import { setTimeout as sleep } from "node:timers/promises"
+import { waiting } from "../conformance/world.mjs"
+import { aborted, deferred, fresh, manager, opened, watch } from "./world.mjs"
+
+export function leading (world) {
+    test("lead: settles like its function, and leader() names the holder meanwhile", async (t) => {
+        const locks = manager(t, world, { label: "web-1" }), other = manager(t, world), name = fresh("the clock")
+        assert.equal(await other.leader(name), null)
+        const [ leader, isHeld ] = await locks.lead(name, async () => [ await other.leader(name), locks.isHeld(name) ])
+        assert.deepEqual([ leader.label, leader.pid, isHeld ], [ "web-1", process.pid, true ])
+        await assert.rejects(locks.lead(name, () => { throw new Error("failed") }), { message: "failed" })
+        assert.equal(await other.withLock(name, { shared: true }, () => other.leader(name)), null)
+    })
+
+    test("lead: after a loss it waits for the function, drops its error, and is elected again", async (t) => {
+        const locks = manager(t, world), other = manager(t, world), name = fresh()
+        const first = deferred(), end = deferred()
+        let terms = 0
+        const leading = locks.lead(name, async (term) => {
+            if (++terms > 1)
+                return term.token
+            first.resolve(term)
+            await end.promise
+            throw new Error("dropped")
+        })
+        const term = await first.promise
+        await other.withLock(name, { steal: true }, () => aborted(term.signal))
+        await other.withLock(name, () => {})
+        assert.deepEqual([ terms, term.signal.reason.code ], [ 1, "ERR_LOCK_LOST" ])
+        end.resolve()
+        assert.ok(await leading > term.token)
+    })
+
+    for (const [ how, keepsLock, stop ] of [
+        [ "its signal", true, (_locks, controller) => controller.abort() ],
+        [ "a draining close()", true, (locks) => locks.close({ drain: 600_000 }) ],
+        [ "close()", false, (locks) => locks.close() ]
+    ])
+        test(`lead: ${how} ends campaigns and the term, and releases ${keepsLock ? "after the function" : "at once"}`, async (t) => {
+            const locks = manager(t, world), name = fresh(), other = await opened(t, world.url(name))
+            const controller = new AbortController(), { signal } = controller, begun = deferred(), end = deferred()
+            const leading = watch(locks.lead(name, { signal }, (term) => {
+                begun.resolve(term)
+                return sleep(600_000, undefined, { signal: term.signal }).finally(() => end.promise)
+            }))
+            const term = await begun.promise
+            const candidate = locks.lead(name, { signal }, assert.fail)
+            await waiting(other, 1)
+            stop(locks, controller)
+            assert.deepEqual([ term.signal.aborted, await candidate ], [ true, undefined ])
+            if (keepsLock)
+                assert.equal(await other.tryLock(), null)
+            else
+                await other.withLock(() => {})
+            assert.equal(leading.settled, false)
+            end.resolve()
+            assert.equal(await leading.promise, undefined)
+            await other.withLock(() => {})
+        })
+}

@@ -1,0 +1,22 @@
+// @ts-check
+"use strict"
+
+const { clearTimeout, setTimeout } = require("../host/timing.js")
+
+/**
+ * Withdraws the requests of these sessions, and waits for their holds to end. The sessions' owner must refuse new calls.
+ * @param {Array<import("./session.js").Session>} sessions
+ * @param {number} limit the longest wait, in milliseconds
+ * @returns {Promise<void>}
+ */
+function drain (sessions, limit) {
+    return new Promise((resolve) => {
+        const timer = setTimeout(resolve, limit)
+        Promise.all(sessions.map((session) => session.drain())).then(() => {
+            clearTimeout(timer)
+            resolve()
+        })
+    })
+}
+
+module.exports = { drain }

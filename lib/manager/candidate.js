@@ -1,0 +1,191 @@
+// @ts-check
+"use strict"
+
+const aborts = require("../core/aborts.js")
+const errors = require("../errors.js")
+const notify = require("../core/notify.js")
+const port = require("../addon/port.js")
+const realm = require("../host/realm.js")
+const trace = require("../core/trace.js")
+const { holdOf } = require("../lock.js")
+const { clearTimeout, setTimeout } = require("../host/timing.js")
+
+/** @typedef {import("../core/hold.js").Hold} Hold */
+/** @typedef {{ readonly token: bigint, readonly signal: AbortSignal }} Term */
+
+/**
+ * What a candidate needs of its manager.
+ * @typedef {object} Election
+ * @property {string} name
+ * @property {(signal: AbortSignal) => Promise<object>} lock
+ * @property {() => boolean} hasConnected
+ * @property {AbortSignal} closing aborts at `close()`
+ */
+
+/** The pause after a failed campaign, in milliseconds. It doubles from the first to the longest. */
+const FIRST_PAUSE = 1000, LONGEST_PAUSE = 30_000
+
+/** @param {unknown} error */
+const isLoss = (error) => errors.codeOf(error) === "ERR_LOCK_LOST"
+
+/** One call of `lead()`. See index.d.ts. */
+class Candidate {
+    #election
+    #signals
+    #onError
+    /** Aborts for the caller's signal and for `close()`. */
+    #stop = new realm.AbortController()
+
+    /**
+     * @param {Election} election
+     * @param {{ signal?: AbortSignal, onError?: (error: Error) => void }} options
+     */
+    constructor (election, { signal, onError }) {
+        this.#election = election
+        this.#signals  = signal === undefined ? [ election.closing ] : [ signal, election.closing ]
+        this.#onError  = onError
+    }
+
+    /**
+     * Serves one term after the other, until one ends without a loss or the candidate is stopped.
+     * @template T
+     * @param {(term: Term) => T | PromiseLike<T>} fn
+     * @returns {Promise<T | undefined>}
+     */
+    async run (fn) {
+        const unlisten = follow(this.#stop, this.#signals)
+        // A leader may wait for nothing but its signal.
+        port.keepAlive()
+        try {
+            for (let hold; (hold = await this.#campaign()) !== undefined;) {
+                const [ outcome ] = await realm.allSettled([ this.#serve(hold, fn) ])
+                if (!await this.#resign(hold))
+                    continue
+                if (outcome.status === "fulfilled")
+                    return outcome.value
+                if (!this.#isCausedByStop(outcome.reason))
+                    throw outcome.reason
+            }
+            return undefined
+        }
+        finally {
+            port.letGo()
+            unlisten()
+        }
+    }
+
+    /** @returns {Promise<Hold | undefined>} undefined once the candidate is stopped */
+    async #campaign () {
+        const { signal } = this.#stop
+        for (let pause = FIRST_PAUSE; !signal.aborted;) {
+            try {
+                return /** @type {Hold} */ (holdOf(await this.#election.lock(signal)))
+            }
+            catch (error) {
+                if (signal.aborted || isLoss(error))
+                    continue
+                if (!this.#mayPass(error))
+                    throw error
+                this.#report(error, `tries again in ${pause / 1000} s`)
+                await sleep(pause, signal)
+                pause = Math.min(2 * pause, LONGEST_PAUSE)
+            }
+        }
+        return undefined
+    }
+
+    /**
+     * @template T
+     * @param {Hold} hold
+     * @param {(term: Term) => T | PromiseLike<T>} fn
+     */
+    async #serve (hold, fn) {
+        const controller = new AbortController()
+        const unlisten = follow(controller, [ hold.signal, this.#stop.signal ])
+        const term = Object.freeze({
+            token: /** @type {bigint} */ (hold.token),
+            get signal () {
+                const { reason } = hold
+                return reason === undefined ? controller.signal : notify.abortOnRead(controller, reason)
+            }
+        })
+        try {
+            const message = { id: hold.id, model: hold.session.target.model, token: hold.token }
+            return await trace.spanning(trace.LEAD, message, () => term.signal.aborted ? undefined : fn(term))
+        }
+        finally {
+            unlisten()
+        }
+    }
+
+    /**
+     * @param {Hold} hold
+     * @returns {Promise<boolean>} false if the hold was lost
+     */
+    async #resign (hold) {
+        if (isLoss(hold.reason))
+            return false
+        try {
+            await hold.release()
+        }
+        catch (error) {
+            if (isLoss(error))
+                return false
+            this.#report(error, "could not release its lock")
+        }
+        return true
+    }
+
+    /**
+     * Credentials that never worked are a mistake in the configuration. Those that stop working are probably being replaced.
+     * @param {unknown} error
+     */
+    #mayPass (error) {
+        const code = errors.codeOf(error)
+        return code === "ERR_CONNECT" || code === "ERR_SERVER" || (code === "ERR_AUTH" || code === "ERR_TLS") && this.#election.hasConnected()
+    }
+
+    /** @param {any} error thrown by the leader's function */
+    #isCausedByStop (error) {
+        const { aborted, reason } = this.#stop.signal
+        return aborted && (error === reason || error?.name === "AbortError" || errors.codeOf(error) === "ERR_CLOSED")
+    }
+
+    /**
+     * @param {any} error
+     * @param {string} consequence
+     */
+    #report (error, consequence) {
+        const onError = this.#onError
+        if (onError !== undefined)
+            return onError(error)
+        process.emitWarning(`lead(${JSON.stringify(this.#election.name)}) ${consequence}: ${error.message}`, { type: "MutexWarning", code: "IPC_MUTEX_LEAD" })
+    }
+}
+
+/**
+ * Aborts a controller with the first of some signals.
+ * @param {AbortController} controller
+ * @param {AbortSignal[]} signals
+ * @returns {() => void} removes the listeners
+ */
+function follow (controller, signals) {
+    const removers = signals.map((signal) => aborts.listen(signal, (reason) => { controller.abort(reason) }))
+    return () => { removers.forEach((remove) => remove()) }
+}
+
+/**
+ * @param {number} milliseconds
+ * @param {AbortSignal} signal ends the sleep early
+ */
+async function sleep (milliseconds, signal) {
+    let timer, unlisten = () => {}
+    await new Promise((resolve) => {
+        timer = setTimeout(resolve, milliseconds)
+        unlisten = aborts.listen(signal, () => resolve(undefined))
+    })
+    clearTimeout(timer)
+    unlisten()
+}
+
+module.exports = { Candidate }

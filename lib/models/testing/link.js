@@ -1,0 +1,61 @@
+// @ts-check
+"use strict"
+
+const { MutexError } = require("../../errors.js")
+
+/**
+ * The data of one test server.
+ * @typedef {object} Store
+ * @property {string} prefix sets its ids apart in the lock table of the process
+ * @property {Set<import("./model.js").TestModel>} models the open ones
+ */
+
+/** The connection between a test server and all mutexes and managers that use one URL. */
+class Link {
+    /** @type {Array<() => void> | undefined} what waits for the reconnect; undefined while connected */
+    #deferred
+    /** @type {Set<import("../../core/session.js").Session>} one for each open mutex and manager */
+    clients = new Set()
+
+    /** @param {Store} store */
+    constructor (store) {
+        this.store = store
+    }
+
+    /** @returns {Error | undefined} why the server cannot be asked now */
+    failure () {
+        return this.#deferred && new MutexError("ERR_CONNECT", "the test server is disconnected")
+    }
+
+    check () {
+        const failure = this.failure()
+        if (failure !== undefined)
+            throw failure
+    }
+
+    /** @param {() => void} step runs now, or at the reconnect */
+    whenConnected (step) {
+        if (this.#deferred === undefined)
+            step()
+        else
+            this.#deferred.push(step)
+    }
+
+    disconnect () {
+        if (this.#deferred !== undefined)
+            return
+        this.#deferred = []
+        this.clients.forEach((session) => session.tell("disconnect"))
+    }
+
+    reconnect () {
+        const steps = this.#deferred
+        if (steps === undefined)
+            return
+        this.#deferred = undefined
+        this.clients.forEach((session) => session.tell("reconnect"))
+        steps.forEach((step) => step())
+    }
+}
+
+module.exports = { Link }

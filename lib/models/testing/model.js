@@ -1,0 +1,103 @@
+// @ts-check
+"use strict"
+
+const { MutexError } = require("../../errors.js")
+const { RELEASED } = require("../../core/hold.js")
+const { SpmModel } = require("../process/spm.js")
+
+/** @typedef {import("../../core/hold.js").Hold} Hold */
+/** @typedef {import("../../core/request.js").Request} Request */
+
+/** A lock on a test server: a lock of this process, behind a link that a test can cut. */
+class TestModel extends SpmModel {
+    #link
+    /** @type {any} The fast path would bypass the link. */
+    take = undefined
+
+    /**
+     * @param {import("../../core/session.js").Session} session
+     * @param {string | undefined} label
+     * @param {import("./link.js").Link} link
+     */
+    constructor (session, label, link) {
+        super(session, label)
+        this.#link = link
+        this.id = link.store.prefix + session.id
+    }
+
+    async open () {
+        this.#link.check()
+        this.openWith()
+        this.#link.clients.add(this.session)
+    }
+
+    openWith () {
+        super.openWith()
+        this.#link.store.models.add(this)
+    }
+
+    /** @param {Request} request */
+    ask (request) {
+        if (!request.wait)
+            this.#link.check()
+        this.#link.whenConnected(() => request.isAsked && super.ask(request))
+    }
+
+    /**
+     * @param {Request} request
+     * @param {number} ticket
+     */
+    granted (request, ticket) {
+        this.#link.whenConnected(() => request.isAsked && super.granted(request, ticket))
+    }
+
+    /**
+     * @param {Request} request
+     * @param {boolean} [isClosing]
+     * @returns {Promise<never> | undefined} rejects with the `cause` for a timeout
+     */
+    cancel (request, isClosing) {
+        super.cancel(request)
+        const failure = this.#link.failure()
+        return failure === undefined || isClosing ? undefined : Promise.reject(failure)
+    }
+
+    /**
+     * A release that fails still frees the lock, as the retries of a real model do. Waiters hear of it at the reconnect.
+     * @param {Hold} hold
+     */
+    release (hold) {
+        const failure = this.#link.failure()
+        if (failure === undefined)
+            return super.release(hold)
+        hold.end(RELEASED, failure)
+        return super.release(hold).then(() => Promise.reject(failure))
+    }
+
+    /** @param {Hold} hold */
+    lose (hold) {
+        hold.lose(new MutexError("ERR_LOCK_LOST", `lock "${hold.name}" was lost: the test server has ended the hold`))
+        return super.release(hold)
+    }
+
+    async query () {
+        this.#link.check()
+        return super.query()
+    }
+
+    /** @returns {Promise<Array<[ id: string, seen: object ]>>} */
+    async queryAll () {
+        this.#link.check()
+        const { prefix } = this.#link.store
+        return (await super.queryAll()).filter(([ id ]) => id.startsWith(prefix)).map(([ id, seen ]) => [ id.slice(prefix.length), seen ])
+    }
+
+    /** @param {Hold[]} holds */
+    close (holds) {
+        this.#link.clients.delete(this.session)
+        this.#link.store.models.delete(this)
+        return super.close(holds)
+    }
+}
+
+module.exports = { TestModel }

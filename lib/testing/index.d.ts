@@ -1,0 +1,32 @@
+import Mutex = require("../../index.js")
+
+/**
+ * Creates a lock server in memory, for unit tests. It serves this thread only, shares nothing with other servers, and uses no timers.
+ *
+ * @example
+ * await using server = createServer()
+ * await using locks = new LockManager(server.url)
+ * await server.hold("report")
+ * assert.equal(await locks.tryLock("report"), null)
+ */
+export function createServer (): TestServer
+
+export interface TestServer extends AsyncDisposable {
+    /** The URL for a `LockManager`. For a `Mutex`, append the id or use the option `name`. Parameters are ignored. */
+    readonly url: string
+    /** Acquires the lock as another process would, and waits if it is held. Works while the server is disconnected. */
+    hold (name: string): Promise<Mutex.Lock>
+    /** Ends all holds of the lock with `ERR_LOCK_LOST`, and lets the next waiter in. Rejects with `ERR_NOT_ACQUIRED` if nobody holds the lock. */
+    lose (name: string): Promise<void>
+    /**
+     * Cuts the connection: mutexes and managers emit `disconnect`. Opening, tries, queries and releases reject with `ERR_CONNECT`.
+     * Waiting calls keep waiting. Holds last until {@link TestServer.lose}.
+     */
+    disconnect (): void
+    /** Restores the connection: mutexes and managers emit `reconnect`, and waiting calls continue. */
+    reconnect (): void
+    /** Releases the locks of {@link TestServer.hold} and makes the URL invalid. Close your mutexes and managers first. */
+    close (): Promise<void>
+    /** The same as `close()`. */
+    [Symbol.asyncDispose] (): Promise<void>
+}

@@ -1,0 +1,35 @@
+// @ts-check
+"use strict"
+
+/* The URLs of test servers: rpm+test://<number>/[<id>]. Parameters are ignored, so that a program may add those of its real server. */
+
+const { MutexError } = require("../errors.js")
+const { TestModel } = require("../models/testing/model.js")
+const { TEST_SERVERS, inspectUrl } = require("../url.js")
+
+/** @type {Array<((path: string, role: any) => object) | undefined>} by number. Global, because a test runner may load the package anew within a test. */
+const readers = /** @type {any} */ (globalThis)[TEST_SERVERS] ??= [ undefined ]
+
+/**
+ * Gives a link a URL.
+ * @param {import("../models/testing/link.js").Link} link
+ * @returns {{ url: string, revoke: () => void }}
+ */
+function publish (link) {
+    const number = readers.length, url = `rpm+test://${number}/`
+    /** @type {(session: import("../core/session.js").Session, label?: string) => TestModel} */
+    const createModel = (session, label) => new TestModel(session, label, link)
+    readers[number] = (path, role) => {
+        // Ids follow the rules of a real server. This URL is only parsed.
+        const { id } = inspectUrl(`rpm+redis://test.invalid${path}`, role).target
+        return { target: { model: "rpm", id, createModel }, url: url + id, before: url, after: "", warnings: [] }
+    }
+    return { url, revoke: () => { readers[number] = refuse } }
+}
+
+/** @returns {never} */
+function refuse () {
+    throw new MutexError("ERR_INVALID_URL", "the test server of this URL was closed")
+}
+
+module.exports = { publish }
