@@ -47,6 +47,7 @@ const DONE = Promise.resolve()
 class Mutex extends ObservedEmitter {
     #url
     #target
+    #name
     #options
     #detector
     #state = CLOSED
@@ -61,7 +62,7 @@ class Mutex extends ObservedEmitter {
     constructor (url, options) {
         super()
         this.#options = settings.mutexOptions(options)
-        const { name } = this.#options
+        const name = this.#name = settings.lockName(url, this.#options)
         const lock = name === undefined ? readUrl(url, "lock") : new (Place ??= require("./manager/place.js").Place)(url).mutexOf(name)
         this.#target = lock.target
         this.#url = lock.url
@@ -86,7 +87,7 @@ class Mutex extends ObservedEmitter {
         try {
             if (Session === undefined)
                 load()
-            const session = new Session(this, this.#url, this.#target, this.#detector, this.#isObserved, { name: this.#options.name })
+            const session = new Session(this, this.#url, this.#target, this.#detector, this.#isObserved, { name: this.#name })
             session.model = opening = new Opening(createModel(session, this.#options))
             this.#session = session
             opening.model = await opening.model.open() ?? opening.model

@@ -3,6 +3,7 @@
 /* What callers pass: checked, with the defaults filled in. */
 
 const { checkLabel, outOfRange } = require("./limits.js")
+const { inspectUrl } = require("./url.js")
 
 /** The longest time that a timer of Node can wait. */
 const LONGEST = 2 ** 31 - 1
@@ -62,7 +63,7 @@ const BOTH = [ "label", "detectDeadlocks", "credentials" ], MUTEX = [ ...BOTH, "
 const TRY = [ "shared" ], ACQUIRE = [ ...TRY, "timeout", "signal" ], LOCK = [ ...ACQUIRE, "steal" ], WITH_LOCK = [ ...LOCK, "rejectOnLoss" ]
 const NONE = Object.freeze({ label: undefined, detectDeadlocks: false, credentials: undefined })
 
-/** @returns {{ name?: string, label?: string, detectDeadlocks: boolean, credentials?: Function }} */
+/** @returns {{ name?: unknown, label?: string, detectDeadlocks: boolean, credentials?: Function }} */
 function mutexOptions (options, known = MUTEX) {
     if (options === undefined)
         return NONE
@@ -70,8 +71,6 @@ function mutexOptions (options, known = MUTEX) {
         throw wrongType("options", "an object", options)
     checkNames(options, known)
     const { name, label, detectDeadlocks = false, credentials } = options
-    if (name !== undefined && typeof name !== "string")
-        throw wrongType("options.name", "a string", name)
     if (label !== undefined && typeof label !== "string")
         throw wrongType("options.label", "a string", label)
     checkLabel(label ?? "")
@@ -91,6 +90,24 @@ function managerOptions (options) {
     if (!(maxPending >= 1))
         throw outOfRange(`"options.maxPending" must be 1 or more, not ${maxPending}`)
     return { ...given, maxPending }
+}
+
+/**
+ * The option `name` of a mutex. Beside a URL with an id it only warns, because 2.0.0-alpha.1 ignored it.
+ * @returns {string | undefined}
+ */
+function lockName (url, { name }) {
+    if (name === undefined)
+        return undefined
+    const meaning = inspectUrl(url, "either")
+    if ("url" in meaning) {
+        const { id, isPgsql } = meaning.target
+        warnOnce(`option "name" is ignored: the URL names the lock "${id}"; to lock by name, ${isPgsql ? "end the path with /<database>/" : "remove that id"}`)
+        return undefined
+    }
+    if (typeof name !== "string")
+        throw wrongType("options.name", "a string", name)
+    return name
 }
 
 /** @throws {TypeError} if somebody is to ask for credentials who does not */
@@ -213,6 +230,7 @@ function attach (error, name, other) {
 }
 
 module.exports = {
+    lockName,
     mutexOptions, managerOptions, checkCredentials, acquireOptions, lockOptions, tryOptions, withFunction, isSignal, wrongType, wrongValue, attach,
     checkString, drainOption, leadOptions
 }

@@ -33,7 +33,6 @@ test("a label may have 4096 bytes", async (t) => {
 })
 
 test("a mutex has one name, which is text", () => {
-    assert.throws(() => new Mutex("rpm+pgsql://h/app", { name: "job" }), { code: "ERR_INVALID_URL", message: /end the database with a slash/ })
     assert.throws(() => new Mutex("spm:", { name: 42 }), { code: "ERR_INVALID_ARG_TYPE" })
     assert.throws(() => new Mutex("spm:", { name: undefined }), { message: "no mutex id given" })
     assert.throws(() => new LockManager("spm:", { name: "job" }), { code: "ERR_INVALID_ARG_VALUE" })
