@@ -1,6 +1,7 @@
 //! The options of a remote mutex, validated, and their defaults.
 
 pub use crate::credentials::{Credentials, Given, Provider};
+use crate::secret::Secret;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -50,6 +51,16 @@ pub enum LockKey {
     Wide,
 }
 
+/// Redis behind Sentinels. The server's addresses are those of the Sentinels; its credentials are those of the primary.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
+pub struct Sentinel {
+    /// The name under which the Sentinels monitor the primary.
+    pub service: String,
+    /// The ACL user at the Sentinels. Only together with a password.
+    pub user: Option<String>,
+    pub password: Option<Secret>,
+}
+
 /// What the query of an `rpm` URL says, with every default filled in.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct RemoteOptions {
@@ -79,6 +90,9 @@ pub struct RemoteOptions {
     pub redis_user: Option<String>,
     /// Redis: the database number (`?db=`). Default 0.
     pub redis_database: u32,
+    pub sentinel: Option<Sentinel>,
+    /// Redis: how long the grants of a new primary are withheld. Default: `ttl` with Sentinels and in a cluster, otherwise zero.
+    pub grace: Option<Duration>,
     /// PostgreSQL: what the server's views show as the name of this program. Default: `ipc-mutex <host> <pid>`.
     pub application_name: Option<String>,
     /// PostgreSQL: how many requests of the process wait at the server at a time, each on a connection. Default 8.
@@ -130,6 +144,8 @@ impl Default for RemoteOptions {
             max_hold: None,
             redis_user: None,
             redis_database: 0,
+            sentinel: None,
+            grace: None,
             application_name: None,
             max_waiting: 8,
             max_connections: None,
@@ -176,6 +192,7 @@ impl Span {
     pub const LOCK_DELAY: Span = Span::from_ms(0, 60_000);
     /// Consul waits for ten minutes at most.
     pub const READ_WAIT: Span = Span::from_ms(100, 600_000);
+    pub const GRACE: Span = Span::from_ms(0, Self::DAY_MS);
     pub const MAX_HOLD: Span = Span::from_ms(100, 365 * Self::DAY_MS);
 
     /// Reads a number of seconds such as `10` or `0.5`. `None` if `text` is anything else, or out of range.

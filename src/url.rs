@@ -13,6 +13,7 @@ mod parts;
 mod protection;
 mod query;
 mod resolve;
+mod sentinel;
 mod standard;
 mod target;
 mod typed;
@@ -105,6 +106,7 @@ fn meant(text: &str) -> Option<&'static str> {
         "redis" | "valkey" => Some("rpm+redis://"),
         "rediss" | "valkeys" => Some("rpm+redis:// with tls=true"),
         "postgres" | "postgresql" | "pg" | "pgsql" => Some("rpm+pgsql://"),
+        "sentinel" | "redis-sentinel" => Some("redis+sentinel://<hosts>/<service>"),
         "consul" => Some("rpm+consul://"),
         "etcd" | "etcd3" => Some("rpm+etcd://"),
         _ => None,
@@ -151,6 +153,16 @@ fn remote(scheme: Scheme, parts: Parts) -> Result<Parsed> {
         fragment,
         ..
     } = parts;
+    let (service, path, default_port) = match parts.prefix {
+        sentinel::PREFIX => match sentinel::service(path)? {
+            (_, "" | "/") => {
+                return Err(invalid("invalid pathname in URL")
+                    .because(format!("write /<service>/<id> after the hosts, {OR_NAME}")));
+            }
+            (service, rest) => (Some(service), rest, sentinel::PORT),
+        },
+        _ => (None, path, scheme.default_port()),
+    };
     let Path {
         database,
         id,
@@ -162,8 +174,8 @@ fn remote(scheme: Scheme, parts: Parts) -> Result<Parsed> {
     if ignored.contains(['@', '=']) {
         ignored = mask(&ignored);
     }
-    let (credentials, addresses) = authority::read(scheme, authority)?;
-    let query = query::read(scheme, query)?;
+    let (credentials, addresses) = authority::read(scheme, authority, default_port)?;
+    let query = query::read(scheme, query, service)?;
     if query.options.tls != Tls::Off && addresses.iter().any(|address| address.port == 0) {
         return Err(invalid(
             "a Unix socket is not encrypted: leave out tls, ca, crt and key",

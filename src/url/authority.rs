@@ -8,7 +8,7 @@ use std::net::Ipv6Addr;
 
 /// Credentials and addresses. Messages quote nothing: without an `@`, what looks like host and port may be user and
 /// password.
-pub(super) fn read(scheme: Scheme, text: &str) -> Result<(Credentials, Vec<Address>)> {
+pub(super) fn read(scheme: Scheme, text: &str, default_port: u16) -> Result<(Credentials, Vec<Address>)> {
     let (userinfo, hosts) = match text.rsplit_once('@') {
         Some((userinfo, hosts)) => (Some(userinfo), hosts),
         None => (None, text),
@@ -17,7 +17,7 @@ pub(super) fn read(scheme: Scheme, text: &str) -> Result<(Credentials, Vec<Addre
         Some(userinfo) => credentials(scheme, userinfo)?,
         None => Credentials::default(),
     };
-    Ok((credentials, addresses(scheme, hosts)?))
+    Ok((credentials, addresses(scheme, hosts, default_port)?))
 }
 
 /// Whether the rest of a password with a slash stands in `behind`: it would be shown as the lock's name. `x:12/hunter2@host/foo` has the form of
@@ -54,7 +54,7 @@ fn credentials(scheme: Scheme, userinfo: &str) -> Result<Credentials> {
     })
 }
 
-fn addresses(scheme: Scheme, hosts: &str) -> Result<Vec<Address>> {
+fn addresses(scheme: Scheme, hosts: &str, default_port: u16) -> Result<Vec<Address>> {
     let example = match scheme {
         Scheme::Etcd => "rpm+etcd://localhost/foo or rpm+etcd://host1:2379,host2:2379/foo".to_owned(),
         _ => format!("{}://localhost/foo", scheme.prefix()),
@@ -62,16 +62,16 @@ fn addresses(scheme: Scheme, hosts: &str) -> Result<Vec<Address>> {
     if hosts.is_empty() {
         return Err(invalid(format!("missing host in URL: expected for example {example}")));
     }
-    if hosts.contains(',') && !matches!(scheme, Scheme::Etcd | Scheme::Pgsql) {
-        let prefix = scheme.prefix();
-        return Err(invalid(format!(
-            "invalid host in URL: {prefix} takes one host, only rpm+etcd and rpm+pgsql take a list"
-        )));
+    if hosts.contains(',') && scheme == Scheme::Consul {
+        return Err(invalid("invalid host in URL: rpm+consul takes one host, not a list"));
     }
-    hosts.split(',').map(|host| address(scheme, host, &example)).collect()
+    hosts
+        .split(',')
+        .map(|host| address(scheme, host, default_port, &example))
+        .collect()
 }
 
-fn address(scheme: Scheme, text: &str, example: &str) -> Result<Address> {
+fn address(scheme: Scheme, text: &str, default_port: u16, example: &str) -> Result<Address> {
     // A Unix socket, or its folder, as libpq has it in its URLs: "%2Fvar%2Frun%2Fpostgresql".
     let socket;
     let (host, port) = match text.strip_prefix('[').map(|inner| inner.split_once(']')) {
@@ -103,7 +103,7 @@ fn address(scheme: Scheme, text: &str, example: &str) -> Result<Address> {
     let port = match port {
         Some("") if is_socket => 0,
         Some(_) if is_socket => return Err(invalid("invalid port in URL: the Unix socket of this server has none")),
-        Some("") => scheme.default_port(),
+        Some("") => default_port,
         port => port.and_then(number).ok_or_else(|| {
             invalid(
                 "invalid port in URL: expected a number from 1 to 65535 \

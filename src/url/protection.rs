@@ -108,6 +108,9 @@ fn advice(scheme: Scheme, name: &str) -> Option<&'static str> {
         "remove it; the parameters for TLS are tls, ca, crt and key"
     } else if has("user pass pwd auth token secret credential login apikey sasl") {
         match scheme {
+            Scheme::Redis if has("sentinel") => {
+                "write sentinel_password=<password>, and sentinel_user=<name> for an ACL user"
+            }
             Scheme::Redis => "write x:<password>@ before the host, and user=<name> for an ACL user",
             Scheme::Consul => "write x:<token>@ before the host",
             Scheme::Pgsql | Scheme::Etcd => "write <user>:<password>@ before the host",

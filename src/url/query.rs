@@ -3,7 +3,8 @@
 use super::protection::{self, SSL_MODES, Verdict};
 use super::{Scheme, invalid, mask::shorten};
 use crate::error::Result;
-use crate::options::{ChannelBinding, LockKey, Pooler, RemoteOptions, Span, Tls};
+use crate::options::{ChannelBinding, LockKey, Pooler, RemoteOptions, Sentinel, Span, Tls};
+use crate::secret::Secret;
 use percent_encoding::percent_decode_str;
 use std::collections::HashSet;
 use std::path::PathBuf;
@@ -17,9 +18,15 @@ pub(super) struct Query {
     pub unknown: Vec<String>,
 }
 
-/// Messages name the parameter, never its value.
-pub(super) fn read(scheme: Scheme, query: &str) -> Result<Query> {
-    let mut options = RemoteOptions::default();
+/// Messages name the parameter, never its value. `service` is that of a Sentinel URL.
+pub(super) fn read(scheme: Scheme, query: &str, service: Option<String>) -> Result<Query> {
+    let mut options = RemoteOptions {
+        sentinel: service.map(|service| Sentinel {
+            service,
+            ..Sentinel::default()
+        }),
+        ..RemoteOptions::default()
+    };
     let mut tls = None;
     let mut pair = None;
     let mut foreign = Vec::new();
@@ -47,6 +54,11 @@ pub(super) fn read(scheme: Scheme, query: &str) -> Result<Query> {
             "readwait" => options.read_wait = span(name, &value, Span::READ_WAIT)?,
             "max_hold" => options.max_hold = Some(span(name, &value, Span::MAX_HOLD)?),
             "user" => options.redis_user = Some(user(value)?),
+            "grace" => options.grace = Some(span(name, &value, Span::GRACE)?),
+            "sentinel_user" => sentinel(name, &mut options)?.user = (!value.is_empty()).then_some(value),
+            "sentinel_password" => {
+                sentinel(name, &mut options)?.password = (!value.is_empty()).then(|| Secret::new(value))
+            }
             "db" => options.redis_database = database(&value)?,
             "application_name" => options.application_name = Some(value),
             "max_waiting" => options.max_waiting = count(name, &value, 1)?,
@@ -57,6 +69,13 @@ pub(super) fn read(scheme: Scheme, query: &str) -> Result<Query> {
             "channel_binding" => options.channel_binding = channel_binding(&value)?,
             _ => foreign.push((name.to_owned(), raw)),
         }
+    }
+    if options
+        .sentinel
+        .as_ref()
+        .is_some_and(|login| login.user.is_some() && login.password.is_none())
+    {
+        return Err(invalid("parameter sentinel_user in URL needs sentinel_password"));
     }
     choose_tls(scheme, tls, &mut foreign, &mut options)?;
     let mut unknown = Vec::new();
@@ -197,7 +216,7 @@ pub(super) fn is_known(scheme: Scheme, name: &str) -> bool {
     match name {
         "tls" | "ca" | "crt" | "key" | "ttl" | "connect_timeout" | "max_hold" => true,
         "lockdelay" | "readwait" => scheme == Scheme::Consul,
-        "user" | "db" => scheme == Scheme::Redis,
+        "user" | "db" | "grace" | "sentinel_user" | "sentinel_password" => scheme == Scheme::Redis,
         "application_name" | "pair" | "max_waiting" | "channel_binding" => scheme == Scheme::Pgsql,
         "max_connections" | "pooler" | "lock_key" => scheme == Scheme::Pgsql,
         _ => false,
@@ -336,6 +355,15 @@ fn span(name: &str, value: &str, accepted: Span) -> Result<std::time::Duration> 
         ))
     };
     accepted.read(value).ok_or_else(expected)
+}
+
+fn sentinel<'a>(name: &str, options: &'a mut RemoteOptions) -> Result<&'a mut Sentinel> {
+    let misplaced = || {
+        invalid(format!(
+            "parameter {name} needs a URL that begins with redis+sentinel:// or rpm+redis+sentinel://"
+        ))
+    };
+    options.sentinel.as_mut().ok_or_else(misplaced)
 }
 
 fn user(value: String) -> Result<String> {

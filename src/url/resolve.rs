@@ -4,7 +4,7 @@ use super::environment::Variables;
 use super::parts::{Caret, Parts, split};
 use super::standard::{self, Dialect, Translation};
 use super::warning::{self, Warning};
-use super::{PAIR, Scheme, Target, invalid, parse, typed, unknown_scheme};
+use super::{PAIR, Scheme, Target, invalid, parse, sentinel, typed, unknown_scheme};
 use crate::error::{Error, Result};
 
 /// Stands in for the id while a manager's URL is checked.
@@ -138,8 +138,11 @@ fn around_id(url: &str) -> Option<(String, String)> {
     let parts = Parts::of(url);
     let segments: Vec<_> = parts.path.split('/').collect();
     let path = match (Scheme::of(prefix)?, segments.as_slice()) {
-        (_, [""] | ["", ""]) => "/",
-        (Scheme::Pgsql, ["", _, ""]) => parts.path,
+        (_, ["", service] | ["", service, ""]) if prefix == sentinel::PREFIX && !service.contains('@') => {
+            format!("/{service}/")
+        }
+        (_, [""] | ["", ""]) => "/".to_owned(),
+        (Scheme::Pgsql, ["", _, ""]) => parts.path.to_owned(),
         _ => return None,
     };
     Some((format!("{prefix}://{}{path}", parts.authority), parts.tail()))
@@ -150,6 +153,7 @@ fn not_a_namespace(url: &str) -> Error {
     let advice = match Parts::of(url).prefix {
         "rpm+pgsql" => "end the database with a slash, as in rpm+pgsql://host/app/".to_owned(),
         "rpm+redis" => "write rpm+redis://host/, or rpm+redis://host/?db=1".to_owned(),
+        sentinel::PREFIX => "write rpm+redis+sentinel://host/<service>/".to_owned(),
         "lpm" => "write \"lpm:\", or lpm:?dir=/path to choose the folder".to_owned(),
         prefix @ ("spm" | "mpm") => format!("write \"{prefix}:\""),
         prefix if Scheme::of(prefix).is_some() => format!("write \"{prefix}://host/\""),

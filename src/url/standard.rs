@@ -27,6 +27,7 @@ pub enum Dialect {
 pub(super) fn scheme(text: &str) -> Option<Scheme> {
     match text.split_once("://")?.0.to_ascii_lowercase().as_str() {
         "redis" | "rediss" | "valkey" | "valkeys" => Some(Scheme::Redis),
+        "redis+sentinel" | "rediss+sentinel" | "valkey+sentinel" | "valkeys+sentinel" => Some(Scheme::Redis),
         "postgres" | "postgresql" | "pg" => Some(Scheme::Pgsql),
         _ => None,
     }

@@ -41,6 +41,9 @@ impl Scheme {
 
     /// The server whose URLs begin with `prefix`.
     pub(super) fn of(prefix: &str) -> Option<Self> {
+        if prefix == super::sentinel::PREFIX {
+            return Some(Self::Redis);
+        }
         Self::ALL.into_iter().find(|scheme| scheme.prefix() == prefix)
     }
 
@@ -76,7 +79,7 @@ pub struct Remote {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Server {
     pub scheme: Scheme,
-    /// At least one; more than one only for etcd and PostgreSQL.
+    /// At least one; for Consul, exactly one.
     pub addresses: Vec<Address>,
     pub credentials: Credentials,
     /// PostgreSQL only; `template1` when the URL names none.

@@ -79,6 +79,7 @@ fn check_remote(scheme: Scheme, parts: Parts) -> Result<()> {
             false => "if there is none, write \"@\" before the host",
         }));
     }
+    check_password_parameter(parts)?;
     if query::is_hidden_in(&format!("&{}", parts.fragment)) {
         return Err(invalid(
             "the \"#\" in URL hides the parameters behind it (in a name, write \"%23\")",

@@ -1,10 +1,11 @@
 //! `redis[s]://[[<user>]:<password>@]<host>[:<port>][/<database>]`, as ioredis reads it.
+//! With `redis[s]+sentinel://`, the path is `/<service>[/<database>]`.
 
 use super::{Translation, encode, is_listed};
 use crate::error::Result;
 use crate::url::parts::{Parts, split};
 use crate::url::warning::Warning;
-use crate::url::{Scheme, decode, invalid, query, typed};
+use crate::url::{Scheme, decode, invalid, query, sentinel, typed};
 
 /// Parameters of other clients that mean nothing for a lock.
 const IGNORED: &str = "family protocol connectionName client_name connectTimeout commandTimeout keepAlive noDelay lazyConnect \
@@ -25,8 +26,17 @@ pub fn translate(text: &str) -> Result<Translation> {
     let (userinfo, hosts) = parts.authority.rsplit_once('@').unwrap_or(("", parts.authority));
     let (user, password) = split(userinfo, ':');
     let (mut user, mut password) = (decode(user, "user")?, decode(password, "password")?);
-    let mut database = database(parts.path)?;
-    let mut lacks_tls = matches!(parts.prefix.to_ascii_lowercase().as_str(), "rediss" | "valkeys");
+    let scheme = parts.prefix.to_ascii_lowercase();
+    let (protocol, topology) = split(&scheme, '+');
+    let (prefix, service, path) = match topology {
+        "" => (Scheme::Redis.prefix(), String::new(), parts.path),
+        _ => {
+            let (service, rest) = sentinel::service(parts.path)?;
+            (sentinel::PREFIX, format!("/{}", encode(&service)), rest)
+        }
+    };
+    let mut database = database(path)?;
+    let mut lacks_tls = matches!(protocol, "rediss" | "valkeys");
     let (mut parameters, mut warnings) = (Vec::new(), Vec::new());
     for part in parts.query.split('&').filter(|part| !part.is_empty()) {
         let (name, raw) = query::named(part);
@@ -77,7 +87,7 @@ pub fn translate(text: &str) -> Result<Translation> {
     };
     let hosts = if hosts.is_empty() { "localhost" } else { hosts };
     let url = format!(
-        "rpm+redis://{login}{hosts}/?{}#{}",
+        "{prefix}://{login}{hosts}{service}/?{}#{}",
         parameters.join("&"),
         parts.fragment
     );
@@ -89,7 +99,7 @@ fn database(path: &str) -> Result<String> {
     let number = path.trim_matches('/');
     if !number.bytes().all(|byte| byte.is_ascii_digit()) {
         return Err(invalid(
-            "invalid database in URL: the path of redis:// is a number, such as /0; pass a lock's name apart from the URL",
+            "invalid database in URL: a Redis database is a number, such as /0; pass a lock's name apart from the URL",
         ));
     }
     Ok(number.to_owned())

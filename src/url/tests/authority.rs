@@ -69,7 +69,7 @@ fn etcd_takes_a_list_of_hosts() {
         .map(|address| (address.host.as_str(), address.port))
         .collect();
     assert_eq!(shown, [("h1", 1), ("h2", 2379), ("::1", 3)]);
-    for text in ["rpm+redis://a,b/x", "rpm+etcd://a,/x", "rpm+etcd://,a/x"] {
+    for text in ["rpm+redis://a,/x", "rpm+etcd://a,/x", "rpm+etcd://,a/x"] {
         assert!(refusal(text).message.starts_with("invalid host in URL"), "{text}");
     }
 }
@@ -111,7 +111,7 @@ fn pgsql_takes_several_hosts_and_the_folders_of_sockets() {
         ["/var/run 5433", "b 5432"]
     );
     for text in [
-        "rpm+redis://a,b/x",
+        "rpm+redis://a,/x",
         "rpm+consul://a,b/x",
         "rpm+pgsql://a,,b/x",
         "rpm+pgsql://%2F%FF/x",

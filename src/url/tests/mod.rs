@@ -1,6 +1,7 @@
 mod authority;
 mod query;
 mod resolve;
+mod sentinel;
 
 use super::*;
 use crate::fuzz::fuzz;
