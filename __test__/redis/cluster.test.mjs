@@ -1,107 +1,115 @@
-// A Redis that is a node of a Redis Cluster: there a script may only use keys of one slot.
+// Redis Cluster: routing, resharding and failover.
 import assert from "node:assert/strict"
 import { test } from "node:test"
-import { contender, ended, freed, opened, pending } from "../support/contenders.mjs"
+import { LockManager } from "../../index.mjs"
+import { opened } from "../support/contenders.mjs"
+import { atEnd } from "../support/ending.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
-import { returnPort, takePort } from "../support/ports.mjs"
 import { startProxy } from "../support/proxy.mjs"
-import { noLeftovers, redis } from "../support/servers.mjs"
+import { redis, redisCluster } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
+import { PATIENT, contended, testFailover, warnings } from "./topology.mjs"
 
 watchLeaks()
 
-/** A node of a cluster, without slots. */
-async function node (t) {
-    const bus = await takePort()
-    t.after(() => returnPort(bus))
-    const server = await redis(t, { config: [ "cluster-enabled yes", `cluster-port ${bus}` ] })
-    return Object.assign(server, { bus })
+const NAMES = [ "a}b", "{a}b", "{}", ...Array.from({ length: 20 }, (_, at) => `order:${at}`) ].sort()
+
+function manager (t, url, options) {
+    const locks = new LockManager(url, options)
+    atEnd(t, () => locks.close())
+    return locks
 }
 
-const own = (server, first, last) => server.admin.command("CLUSTER", "ADDSLOTSRANGE", String(first), String(last))
-
-const works = (server) => waitFor(async () => /cluster_state:ok/.test(await server.admin.command("CLUSTER", "INFO")), { what: "the cluster to be up", timeout: 60_000 })
-
-test("all keys of a lock are in one slot, whatever is asked for", async (t) => {
-    const server = await node(t)
-    await own(server, 0, 16383)
-    await works(server)
-    const url = server.url("foo")
-    const mutex = await opened(t, url)
-    await mutex.acquire()
-    await mutex.release()
-
-    const reader = await mutex.lock({ shared: true })
-    const other = await contender(t, url)
-    await other.send({ do: "lock" })
-    await pending(mutex, 1)
-    const slots = new Set()
-    for (const { key } of await server.admin.keys())
-        slots.add(await server.admin.command("CLUSTER", "KEYSLOT", key))
-    assert.equal(slots.size, 1)
-
-    await reader.release()
-    await other.message("held")
-    const next = mutex.lock()
-    await pending(mutex, 1)
-    await freed(other)
-    const lock = await next
-    assert.equal(typeof lock.token, "bigint")
-    await lock.release()
-    await ended(other)
-    await mutex.close()
-    await noLeftovers(server)
-})
-
-/** A node that has all slots but that of the lock "foo", which another node has. */
-async function withoutFoo (t) {
-    const [ one, other ] = [ await node(t), await node(t) ]
-    const slot = await one.admin.command("CLUSTER", "KEYSLOT", "foo/lock.IPC-Mutex-rpm")
-    await own(one, 0, slot - 1)
-    await own(one, slot + 1, 16383)
-    await own(other, slot, slot)
-    await one.admin.command("CLUSTER", "MEET", "127.0.0.1", String(other.port), String(other.bus))
-    await works(one)
-    return one
+/** Resolves when `node` has renewed a hold once more. */
+async function renewal (node) {
+    await node.admin.command("CONFIG", "RESETSTAT")
+    await waitFor(async () => (await node.admin.commandCounts()).pexpire > 0, { what: "a renewal", timeout: 60_000 })
 }
 
-test("a lock whose slot is on another node is an error that says so", async (t) => {
-    const one = await withoutFoo(t)
-    const mutex = await opened(t, one.url("foo"))
-    await assert.rejects(mutex.acquire(), (error) => {
-        assert.equal(error.code, "ERR_SERVER")
-        assert.match(error.message, new RegExp(`127\\.0\\.0\\.1:${one.port}.*slot is on another node`))
-        return true
+testFailover(redisCluster)
+
+test("on three primaries with replicas", async (t) => {
+    const server = await redisCluster(t)
+    const { nodes } = server
+
+    await t.test("any seed leads to every name: a primary, a replica, a proxy, or a list with a dead host", async (t) => {
+        const [ front, dead ] = [ await startProxy(nodes[1], t), await startProxy(nodes[1], t) ]
+        await dead.refuse()
+        await manager(t, server.url("", PATIENT)).withLock(NAMES, async () => {
+            for (const port of [ nodes[2].port, nodes[4].port, front.port, [ dead.port, nodes[1].port ] ]) {
+                const other = manager(t, server.url("", PATIENT, { port }))
+                assert.deepEqual((await other.query()).held.map(({ name }) => name).sort(), NAMES)
+                for (const name of NAMES)
+                    assert.equal(await other.tryLock(name), null)
+            }
+        })
+        assert.doesNotMatch(String(await server.onAll("INFO", "errorstats")), /MOVED/)
+    })
+
+    await t.test("another database than 0 is refused", async (t) => {
+        await assert.rejects(opened(t, server.url("foo", { ...PATIENT, db: 3 })), { code: "ERR_SERVER", message: /option `db`/ })
+    })
+
+    await t.test("a user without INFO and CLUSTER SLOTS is warned, and follows redirections", async (t) => {
+        await server.onAll("ACL", "SETUSER", "old", "on", ">secret", "~*lock.IPC-Mutex-rpm*", "&*", "+@all", "-info", "-cluster", "-asking")
+        const seen = [ warnings(t, "IPC_MUTEX_REDIS_GRACE"), warnings(t, "IPC_MUTEX_REDIS_SLOTS") ]
+        const login = { credentials: () => ({ user: "old", password: "secret" }) }
+        await manager(t, server.url("", { ...PATIENT, grace: undefined }), login).withLock(NAMES, () => {})
+        await waitFor(() => seen.every(({ length }) => length === 1), { what: "two warnings" })
+        await assert.rejects(manager(t, server.url("", { ...PATIENT, grace: 1 }), login).open(), { code: "ERR_AUTH", message: /\+info/ })
+    })
+
+    await t.test("a holder and a waiter follow their slot", async (t) => {
+        const { handOver } = await contended(t, server, "moved")
+        await server.reshard("moved")
+        await handOver()
+    })
+
+    await t.test("during a migration, an exclusive hold is renewed where its key is, and a try waits", async (t) => {
+        const lock = await (await opened(t, server.url("stuck", { ...PATIENT, ttl: 20 }))).lock()
+        const migration = await server.beginMigration("stuck")
+        await migration.moveKeys()
+        const tried = (await opened(t, server.url("stuck", PATIENT))).tryLock()
+        await renewal(migration.to)
+        await migration.finish()
+        assert.equal(await tried, null)
+        await lock.release()
+    })
+
+    await t.test("a failed node holds up no renewal on another, and its locks are unknown, not held", async (t) => {
+        const [ near, far, wanted ] = [ await server.idOn(nodes[1]), await server.idOn(nodes[0]), await server.idOn(nodes[0], "wanted") ]
+        const locks = manager(t, server.url("", { ...PATIENT, ttl: 20 }))
+        await locks.lock(far)
+        const lock = await locks.lock(near)
+        await nodes[0].pause()
+        await renewal(nodes[1])
+        await lock.release()
+        await nodes[0].kill()
+        const waiting = locks.withLock(wanted, () => {})
+        await assert.rejects(locks.tryLock(wanted), { code: "ERR_CONNECT" })
+        await server.settle()
+        await waiting
     })
 })
 
-test("such a lock costs the others no connection, though its request is cleared away again and again", async (t) => {
-    const one = await withoutFoo(t)
-    const mutex = await opened(t, one.url("foo", { connect_timeout: 1, max_hold: 600 }))
-    const connections = async () => (await one.admin.clients()).map(({ id }) => id)
-    const before = await connections()
-    await assert.rejects(mutex.acquire(), { code: "ERR_SERVER" })
-    const refused = async () => Number(/errorstat_MOVED:count=(\d+)/.exec(await one.admin.command("INFO", "errorstats"))?.[1])
-    await waitFor(async () => await refused() > 8, { what: "the tries to clear away" })
-    assert.deepEqual(await connections(), before)
+test("a sole primary is used at the URL's address, whatever it announces", async (t) => {
+    const server = await redisCluster(t, { primaries: 1, replicas: 1 })
+    const proxy = await startProxy(server, t)
+    const mutex = await opened(t, server.url("foo", PATIENT, proxy.port))
+    const before = proxy.bytes.requests
+    await mutex.withLock(() => {})
+    assert.ok(proxy.bytes.requests > before)
+    const { next } = await server.failover("planned", "foo")
+    assert.equal(await mutex.withLock(() => next.admin.command("EXISTS", "foo/lock.IPC-Mutex-rpm")), 1)
 })
 
-test("after a failover, connections to the former primary keep nobody from the lock", async (t) => {
-    const [ one, other ] = [ await node(t), await node(t) ]
-    await own(one, 0, 16383)
-    await one.admin.command("CLUSTER", "MEET", "127.0.0.1", String(other.port), String(other.bus))
-    await works(other)
-    await other.admin.command("CLUSTER", "REPLICATE", await one.admin.command("CLUSTER", "MYID"))
-    const says = (server, what) => waitFor(async () => (await server.admin.command("INFO", "replication")).includes(what), { what, timeout: 60_000 })
-    await says(other, "master_link_status:up")
-    const proxy = await startProxy(one, t)
-    // In the express lane, and by the addon's thread.
-    const mutexes = await Promise.all([ {}, { max_hold: 600 } ].map((params) => opened(t, one.url("foo", params, proxy.port))))
-    for (const mutex of mutexes)
-        await mutex.withLock(() => {})
-    await other.admin.command("CLUSTER", "FAILOVER")
-    await says(one, "role:slave")
-    proxy.turnTo(other.port, { keep: true })
-    for (const mutex of mutexes)
-        await mutex.withLock({ timeout: 10_000 }, () => {})
+test("a node that announces an IP address may show the certificate of the URL's host", { skip: process.platform !== "linux" }, async (t) => {
+    const server = await redisCluster(t, { replicas: 0, tls: true, config: [ "bind 127.0.0.1 127.0.0.2", "cluster-announce-ip 127.0.0.2" ] })
+    await manager(t, server.url("", PATIENT)).withLock(NAMES, () => {})
+    await assert.rejects(opened(t, server.url("foo", PATIENT).replace("127.0.0.1", "127.0.0.2")), { code: "ERR_TLS" })
+})
+
+test("several hosts are refused where there is no cluster", async (t) => {
+    const [ one, other ] = [ await redis(t), await redis(t) ]
+    await assert.rejects(opened(t, one.url("foo", {}, { port: [ one.port, other.port ] })), { code: "ERR_SERVER", message: /no Redis Cluster/ })
 })

@@ -245,6 +245,11 @@ pub trait Backend {
         }
     }
 
+    /// For a store whose locks live on several nodes: resolves when the node of lock `id` answers, of which [`Backend::ping`] says nothing.
+    async fn check_lock(&self, _id: &str) -> Result<()> {
+        Ok(())
+    }
+
     /// Takes the lock, waits for it or steals it. Recognises an ask that is already queued or granted, and dates a grant anew then: a grant
     /// that came when its lease was over is asked for again. Must be safe to drop.
     /// [`Attempt::Try`] and every exchange that the server should answer at once are bounded by `connect_timeout`; so is [`Attempt::Steal`], unless

@@ -69,6 +69,7 @@ pub async fn acquire(server: &RemoteServer, request: &Request) -> Result<Option<
 pub async fn decide_queued_try(server: &RemoteServer, request: &Request) -> Result<()> {
     let decided = async {
         server.health.probe().await?;
+        catch_panic(server.backend.check_lock(&request.spec().id)).await?;
         server.queue_of(request).try_decided(request).await;
         Ok(())
     };

@@ -108,9 +108,9 @@ class RedisAdmin extends RespClient {
         return found
     }
 
-    // the counter of fencing tokens is meant to stay for a day: it knows of tokens that a clock set back would give again
+    // token counters and the marker of a promotion are meant to stay
     async traces () {
-        return (await this.keys()).filter(({ key }) => !/^\{.*\/lock\.IPC-Mutex-rpm\}:token$/.test(key)).map(({ db, key }) => `key ${key}${db ? ` in database ${db}` : ""}`)
+        return (await this.keys()).filter(({ key }) => !/lock\.IPC-Mutex-rpm\}?:(token|since)$/.test(key)).map(({ db, key }) => `key ${key}${db ? ` in database ${db}` : ""}`)
     }
 }
 

@@ -10,7 +10,7 @@ use crate::backend::express::{Name, Route};
 use crate::backend::{AcquireError, Backend, Context, Event, Grant, LockRequest, Owner, Released, Snapshot, Snapshots};
 use crate::core::lease::LeaseConfig;
 use crate::core::time::Moment;
-use crate::error::Result;
+use crate::error::{Kind, Result};
 use crate::options::Tls;
 use crate::url::Server;
 use async_trait::async_trait;
@@ -20,6 +20,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 
 /// How long an answer of the server makes a ping needless.
 const FRESH: Duration = Duration::from_secs(1);
@@ -31,8 +32,23 @@ const FRESH: Duration = Duration::from_secs(1);
 pub async fn connect(server: &Server, context: Context) -> Result<Rc<dyn Backend>> {
     let (pushes, pushed) = mpsc::unbounded_channel();
     let terms = mutex::terms(server.options.ttl);
-    let client = Client::connect(server, &context, pushes).await?;
+    let client = Client::connect(server, terms, &context, pushes).await?;
     Ok(Rc::new(Locks::new(client, terms, context, pushed)))
+}
+
+/// Repeats a read once if it fails early on a connection that was already open. That connection may have died unnoticed, which says nothing about
+/// the server.
+async fn again_if_cut<T>(locks: &Locks, read: impl AsyncFn() -> Result<T>) -> Result<T> {
+    let was_connected = locks
+        .client
+        .nodes()
+        .iter()
+        .any(|node| node.foreground.current().is_some());
+    let early = Instant::now() + locks.client.peer.timeout() / 2;
+    match read().await {
+        Err(error) if error.kind == Kind::Connect && was_connected && Instant::now() < early => read().await,
+        outcome => outcome,
+    }
 }
 
 #[async_trait(?Send)]
@@ -48,8 +64,20 @@ impl Backend for Locks {
 
     async fn ping(&self) -> Result<()> {
         let peer = &self.client.peer;
-        let pinged = tokio::time::timeout(peer.timeout(), self.client.ping()).await;
-        Ok(pinged.map_err(|_| peer.silent())??)
+        let pinged = tokio::time::timeout(
+            peer.timeout(),
+            again_if_cut(self, async || Ok(self.client.ping().await?)),
+        )
+        .await;
+        pinged.map_err(|_| peer.silent())?
+    }
+
+    async fn check_lock(&self, id: &str) -> Result<()> {
+        let node = self.node_for(id);
+        if self.client.cluster().is_some() && !node.foreground.answered_within(FRESH) {
+            node.ping().await?;
+        }
+        Ok(())
     }
 
     async fn acquire(&self, request: Rc<LockRequest>) -> Result<Grant, AcquireError> {
@@ -70,11 +98,11 @@ impl Backend for Locks {
     }
 
     async fn query(&self, id: Arc<str>) -> Result<Snapshot> {
-        mutex::query(self, &id).await
+        again_if_cut(self, async || mutex::query(self, &id).await).await
     }
 
     async fn list(&self, _known: BTreeSet<Arc<str>>) -> Result<Snapshots> {
-        mutex::list(self).await
+        again_if_cut(self, async || mutex::list(self).await).await
     }
 
     /// After a reconnect since `sent`, the hold may be gone with the server's data.
@@ -97,8 +125,12 @@ impl Backend for Locks {
         let Server {
             options, credentials, ..
         } = &*self.client.peer.server;
-        // JavaScript's socket does not encrypt, and greets with no time to ask for credentials. Only the runtime watches `max_hold`.
-        if options.tls != Tls::Off || credentials.provider.is_some() || options.max_hold.is_some() {
+        // JavaScript's socket does not encrypt, and greets with no time to ask for credentials. Only the runtime watches `max_hold` and `grace`.
+        if options.tls != Tls::Off
+            || credentials.provider.is_some()
+            || options.max_hold.is_some()
+            || self.client.has_grace()
+        {
             return None;
         }
         let address = self.client.single_node()?.foreground.address()?;

@@ -1,9 +1,9 @@
 //! Opening a connection: TCP, TLS, authentication, database, and a look at who answers.
 
-use super::fault::{Fault, Peer, Retry};
+use super::fault::{Fault, Peer, Role};
 use crate::backend::express::Name;
 use crate::backend::net::bounded::{Bounded, BytesRead};
-use crate::backend::net::dial::Stream;
+use crate::backend::net::dial::{self, Stream};
 use crate::backend::net::endpoints::ConnectError;
 use crate::backend::net::tls;
 use crate::error::{Kind, Result};
@@ -12,21 +12,25 @@ use crate::url::Server;
 use futures_util::future::{FutureExt, LocalBoxFuture};
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Cmd, Pipeline, ProtocolVersion, PushInfo, RedisConnectionInfo, Value};
+use std::cell::Cell;
 use std::collections::HashMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 use tokio_rustls::TlsConnector;
+
+/// How often an address is tried that leads to a replica: a load balancer may lead to the primary next time.
+const REPLICA_ATTEMPTS: u32 = 30;
 
 /// A connection that is ready for use once somebody polls its driver.
 pub struct Opened {
     pub connection: MultiplexedConnection,
     pub came: BytesRead,
     pub driver: LocalBoxFuture<'static, ()>,
-    /// The server's number for this connection.
-    pub client_id: Option<i64>,
+    pub hello: Hello,
     /// Where the server was reached, if by TCP.
     pub address: Option<SocketAddr>,
 }
@@ -40,34 +44,60 @@ pub struct Introduction {
     pub previous: Option<Name>,
 }
 
-/// Opens a connection within `connect_timeout`. Needs Redis 6.2 or Valkey, as a primary.
+/// Opens a connection within `connect_timeout`. Needs Redis 6.2 or Valkey, in the peer's role.
 pub async fn open(peer: &Peer, introduction: &Introduction) -> Result<Opened, Fault> {
     let deadline = Instant::now() + peer.timeout();
     let server = &peer.server;
     let credentials = timeout_at(deadline, server.credentials.current(server.options.connect_timeout))
         .await
         .map_err(|_| peer.error(Kind::Connect, "no credentials in time (option credentials)"))??;
-    reach(peer, &credentials, introduction, deadline).await
+    let saw_replica = Cell::new(false);
+    let mut attempts = 0;
+    loop {
+        let outcome = reach(peer, &credentials, introduction, deadline, &saw_replica).await;
+        attempts += 1;
+        let pause = Duration::from_micros(500) * attempts * attempts;
+        // The rest of the time is for the last attempt, whose failure names the cause.
+        let has_time = attempts < REPLICA_ATTEMPTS && Instant::now() + pause + peer.timeout() / 4 < deadline;
+        if outcome.is_ok() || !saw_replica.take() || !has_time {
+            return outcome;
+        }
+        sleep(pause).await;
+    }
 }
 
-/// Tries each address of the host once.
+/// Tries each address of the host once. Sets `saw_replica` if another connection may lead to the primary instead.
 async fn reach(
     peer: &Peer,
     credentials: &Credentials,
     introduction: &Introduction,
     deadline: Instant,
+    saw_replica: &Cell<bool>,
 ) -> Result<Opened, Fault> {
     let greet = async |stream, address| {
         let greeted = timeout_at(deadline, handshake(peer, credentials, introduction, stream, address)).await;
-        greeted.map_err(|_| peer.silent())?
+        let opened = greeted.map_err(|_| peer.silent())??;
+        let Hello {
+            is_replica, is_cluster, ..
+        } = opened.hello;
+        let needs_primary = match peer.role {
+            Role::Named => !is_cluster || introduction.previous.is_some(),
+            Role::Announced => true,
+            Role::Member | Role::Sentinel => false,
+        };
+        if is_replica && needs_primary {
+            saw_replica.set(peer.role == Role::Named && !is_cluster);
+            return Err(peer.replica());
+        }
+        Ok(opened)
     };
-    if peer.host().host.starts_with('/') {
+    if peer.host.host.starts_with('/') {
         return greet(unix_socket(peer).await?, None).await;
     }
-    let over_tcp = async |stream, address| greet(secure(peer, stream, deadline).await?, Some(address)).await;
+    let over_tcp = async |stream, address| greet(secure(peer, stream, address, deadline).await?, Some(address)).await;
     let opened = peer
         .endpoints
-        .connect(peer.host(), deadline, Fault::severity, &over_tcp)
+        .connect(&peer.host, deadline, Fault::severity, &over_tcp)
         .await;
     opened.map_err(|error| match error {
         ConnectError::Unreachable(error) => peer.unreachable().because(error).into(),
@@ -97,22 +127,22 @@ async fn handshake(
             .map_err(|error| peer.refused(&error))?;
     let mut driver = driver.boxed_local();
     let hello = tokio::select! {
-        hello = introduce(&mut connection, introduction) => hello.map_err(|error| peer.refused(&error))?,
+        hello = introduce(&mut connection, introduction, peer.role) => hello.map_err(|error| peer.refused(&error))?,
         () = &mut driver => return Err(peer.error(Kind::Connect, "the connection was cut").into()),
     };
-    let client_id = inspect(&hello, peer)?;
+    let hello = inspect(&hello, peer)?;
     Ok(Opened {
         connection,
         came,
         driver,
-        client_id,
+        hello,
         address,
     })
 }
 
 #[cfg(unix)]
 async fn unix_socket(peer: &Peer) -> Result<Box<dyn Stream>> {
-    let stream = tokio::net::UnixStream::connect(&peer.host().host).await;
+    let stream = tokio::net::UnixStream::connect(&peer.host.host).await;
     Ok(Box::new(stream.map_err(|error| peer.unreachable().because(error))?))
 }
 
@@ -121,15 +151,36 @@ async fn unix_socket(peer: &Peer) -> Result<Box<dyn Stream>> {
     Err(peer.error(Kind::InvalidUrl, "this system has no Unix sockets"))
 }
 
-/// Sets up TLS, if the URL asks for it.
-async fn secure(peer: &Peer, stream: TcpStream, deadline: Instant) -> Result<Box<dyn Stream>> {
+/// Sets up TLS, if the URL asks for it. A node that is announced by its IP address may also show a certificate for a host of the URL.
+async fn secure(peer: &Peer, stream: TcpStream, address: SocketAddr, deadline: Instant) -> Result<Box<dyn Stream>> {
     if peer.server.options.tls == Tls::Off {
         return Ok(Box::new(stream));
     }
+    let outcome = encrypt(peer, stream, &peer.host.host, deadline).await;
+    let is_announced_ip =
+        matches!(peer.role, Role::Announced | Role::Member) && peer.host.host.parse::<IpAddr>().is_ok();
+    if is_announced_ip && outcome.as_ref().is_err_and(|error| error.kind == Kind::Tls) {
+        for named in peer
+            .server
+            .addresses
+            .iter()
+            .filter(|named| named.host != peer.host.host)
+        {
+            if let Ok(Ok(stream)) = timeout_at(deadline, dial::connect(address)).await
+                && let Ok(stream) = encrypt(peer, stream, &named.host, deadline).await
+            {
+                return Ok(stream);
+            }
+        }
+    }
+    outcome
+}
+
+async fn encrypt(peer: &Peer, stream: TcpStream, host: &str, deadline: Instant) -> Result<Box<dyn Stream>> {
     let late = |what| peer.error(Kind::Connect, what);
     let config = timeout_at(deadline, tls::client_config(&peer.server.options)).await;
     let config = config.map_err(|_| late("the certificate files were not read in time"))??;
-    let name = tls::server_name(&peer.host().host)?;
+    let name = tls::server_name(host)?;
     let stream = timeout_at(deadline, TlsConnector::from(Arc::new(config)).connect(name, stream)).await;
     let stream = stream.map_err(|_| late("no answer to TLS in time (does the server speak TLS there?)"))?;
     let stream = stream.map_err(|error| {
@@ -158,7 +209,11 @@ fn login(server: &Server, credentials: &Credentials) -> RedisConnectionInfo {
 
 /// Names the connection, looks who answers, and ends the connection before this one if the server still has it. A connection that listens hears
 /// from now on which holds of its process are stolen: who may not subscribe finds that with a renewal.
-async fn introduce(connection: &mut MultiplexedConnection, introduction: &Introduction) -> redis::RedisResult<Value> {
+async fn introduce(
+    connection: &mut MultiplexedConnection,
+    introduction: &Introduction,
+    role: Role,
+) -> redis::RedisResult<Value> {
     let Introduction { name, pushes, previous } = introduction;
     let mut pipeline = redis::pipe();
     pipeline.cmd("CLIENT").arg("SETNAME").arg(name);
@@ -172,7 +227,7 @@ async fn introduce(connection: &mut MultiplexedConnection, introduction: &Introd
     let count = pipeline.len();
     let mut listener = connection.clone();
     let subscribed = async {
-        if pushes.is_some() {
+        if pushes.is_some() && role != Role::Sentinel {
             // The channel of lua/steal.lua is that of the process, whose name is all before the number.
             let process = name.rsplit_once('-').map_or(name.as_str(), |(process, _)| process);
             let _ = listener.subscribe(format!("IPC-Mutex-rpm:{process}")).await;
@@ -236,11 +291,12 @@ pub fn welcomed(answer: &Value) -> Option<Option<i64>> {
 }
 
 /// What the answer to HELLO tells.
-struct Hello {
+pub struct Hello {
     /// The server's number for the connection.
-    id: Option<i64>,
+    pub id: Option<i64>,
     version: Option<String>,
-    is_replica: bool,
+    pub is_replica: bool,
+    pub is_cluster: bool,
     is_sentinel: bool,
 }
 
@@ -252,30 +308,29 @@ impl Hello {
             id: text("id").and_then(|id| id.parse().ok()),
             version: text("version"),
             is_replica: matches!(text("role").as_deref(), Some("replica" | "slave")),
+            is_cluster: text("mode").as_deref() == Some("cluster"),
             is_sentinel: text("mode").as_deref() == Some("sentinel"),
         })
     }
 }
 
-/// Makes sure that whoever says this can keep locks. Gives the server's number for the connection.
-fn inspect(answer: &Value, peer: &Peer) -> Result<Option<i64>, Fault> {
+/// Makes sure that whoever says this is the right kind of server.
+fn inspect(answer: &Value, peer: &Peer) -> Result<Hello, Fault> {
     let hello = Hello::read(answer).ok_or_else(|| peer.unexpected())?;
-    if hello.is_sentinel {
-        let what = "this is a Redis Sentinel, which keeps no locks: name the primary";
+    let mismatch = match (hello.is_sentinel, peer.role == Role::Sentinel) {
+        (true, false) => Some("this is a Redis Sentinel: write rpm+redis+sentinel://<hosts>/<service>/<id>"),
+        (false, true) => Some("this server is no Sentinel: name the Sentinels, or write rpm+redis://"),
+        (true, true) | (false, false) => None,
+    };
+    if let Some(what) = mismatch {
         return Err(peer.error(Kind::Server, what).into());
     }
-    if hello.is_replica {
-        return Err(Fault {
-            error: peer.error(Kind::Server, "the server is a read-only replica"),
-            retry: Retry::Reconnect,
-        });
-    }
-    if let Some(version) = hello.version {
+    if let Some(version) = &hello.version {
         let numbers: Vec<u32> = version.split('.').map(|part| part.parse().unwrap_or(0)).collect();
         if numbers < vec![6, 2] {
             let error = peer.error(Kind::Server, "too old, 6.2 or newer is needed");
             return Err(error.because(format!("version {version}")).into());
         }
     }
-    Ok(hello.id)
+    Ok(hello)
 }

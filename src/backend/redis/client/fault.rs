@@ -9,6 +9,8 @@ use redis::{ErrorKind, RedisError};
 use std::rc::Rc;
 use std::time::Duration;
 
+const NO_HELLO: &str = "HELLO 3 was refused: a proxy must pass it on, and Redis must be 6.2 or newer";
+
 /// What may end a failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Retry {
@@ -65,30 +67,75 @@ impl From<Error> for Fault {
     }
 }
 
+/// Who is expected at a host.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    /// A primary that the URL names. The first connection may also lead to a replica in a cluster.
+    Named,
+    /// A primary that a Sentinel or a cluster has named.
+    Announced,
+    /// Any node of a cluster.
+    Member,
+    Sentinel,
+}
+
 /// Which server an error is about, for messages, and what must not be in them.
 #[derive(Clone)]
 pub struct Peer {
     /// `host:port`, with brackets around an IPv6 address, or the path of a Unix socket.
     pub name: String,
+    pub host: Address,
+    pub role: Role,
     pub server: Rc<Server>,
     /// Shared by all links to the server: where there is a choice, they choose the same address.
     pub endpoints: Rc<Endpoints>,
 }
 
 impl Peer {
+    /// The server as a whole, by all hosts of its URL.
     pub fn new(server: &Server) -> Self {
-        let name = server.addresses[0].to_string();
-        let server = Rc::new(server.clone());
-        let endpoints = Rc::new(Endpoints::new(&server.addresses));
+        let names = Vec::from_iter(server.addresses.iter().map(Address::to_string));
         Self {
-            name,
-            server,
-            endpoints,
+            name: names.join(","),
+            host: server.addresses[0].clone(),
+            role: Role::Named,
+            server: Rc::new(server.clone()),
+            endpoints: Rc::new(Endpoints::new(&server.addresses)),
         }
     }
 
-    pub fn host(&self) -> &Address {
-        &self.server.addresses[0]
+    /// One host of this server.
+    pub fn at(&self, host: Address, role: Role) -> Self {
+        Self {
+            name: host.to_string(),
+            endpoints: Rc::new(Endpoints::new(std::slice::from_ref(&host))),
+            server: self.server.clone(),
+            host,
+            role,
+        }
+    }
+
+    /// The address of a node that this peer has announced. Without a host, the node is on the peer's own host.
+    pub fn announced(&self, host: &str, port: u16) -> Option<Address> {
+        let host = if matches!(host, "" | "?") {
+            &self.host.host
+        } else {
+            host
+        };
+        let is_host = host
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || b".-_:%".contains(&byte));
+        is_host.then(|| Address {
+            host: host.to_owned(),
+            port,
+        })
+    }
+
+    fn title(&self) -> &'static str {
+        match self.role {
+            Role::Sentinel => "Redis Sentinel",
+            Role::Named | Role::Announced | Role::Member => "Redis",
+        }
     }
 
     /// The limit of every exchange that the server should answer at once.
@@ -97,12 +144,15 @@ impl Peer {
     }
 
     pub fn error(&self, kind: Kind, what: &str) -> Error {
-        Error::new(kind, format!("Redis at {}: {what}", self.name))
+        Error::new(kind, format!("{} at {}: {what}", self.title(), self.name))
     }
 
     /// Nobody answers there.
     pub fn unreachable(&self) -> Error {
-        Error::new(Kind::Connect, format!("Redis at {} cannot be reached", self.name))
+        Error::new(
+            Kind::Connect,
+            format!("{} at {} cannot be reached", self.title(), self.name),
+        )
     }
 
     /// The server did not answer within the time limit: whether it did what it was asked is unknown.
@@ -110,9 +160,30 @@ impl Peer {
         self.error(Kind::Connect, "no answer in time")
     }
 
+    pub fn moving(&self) -> Fault {
+        self.error(
+            Kind::Connect,
+            "the lock is moving to another node (resharding or failover)",
+        )
+        .into()
+    }
+
+    pub fn replica(&self) -> Fault {
+        Fault {
+            error: self.error(Kind::Server, "the server is a read-only replica"),
+            retry: Retry::Reconnect,
+        }
+    }
+
     /// The server answered something that no script of ours returns.
     pub fn unexpected(&self) -> Error {
         self.error(Kind::Server, "unexpected answer")
+    }
+
+    /// The most telling of several hosts' failures; among equals, the first.
+    pub fn worst(&self, faults: Vec<Fault>) -> Fault {
+        let worst = faults.into_iter().rev().max_by_key(Fault::severity);
+        worst.unwrap_or_else(|| self.silent().into())
     }
 
     pub fn explain(&self, error: &RedisError) -> Fault {
@@ -138,7 +209,7 @@ impl Peer {
                     cause: error.cause,
                     ..self.error(
                         Kind::Connect,
-                        "the connection was cut before the first answer (does a Redis listen there, perhaps with TLS only?)",
+                        "the connection was cut before the first answer (TLS only, not Redis, or a proxy that refuses HELLO?)",
                     )
                 },
                 retry,
@@ -153,13 +224,16 @@ impl Peer {
         let (kind, what) = match (error.kind(), code(error)) {
             (ErrorKind::Io, _) => (Kind::Connect, "the connection failed or was cut"),
             (ErrorKind::AuthenticationFailed, _) | (_, "WRONGPASS") => (Kind::Auth, self.wrong_password()),
-            (ErrorKind::RESP3NotSupported, _) => (Kind::Server, "too old, 6.2 or newer is needed"),
+            (ErrorKind::RESP3NotSupported, _) | (_, "NOPROTO") => (Kind::Server, NO_HELLO),
             (ErrorKind::Parse, _) if error.to_string().contains("Unexpected end of input") => {
                 (Kind::Connect, "the connection was cut during an answer")
             }
             (ErrorKind::Parse, _) => (Kind::Server, "the server is not Redis"),
+            (_, "NOAUTH") if self.role == Role::Sentinel => {
+                (Kind::Auth, "a password is required (option sentinel_password)")
+            }
             (_, "NOAUTH") => (Kind::Auth, "a password is required"),
-            (_, "NOPERM") => (Kind::Auth, "the user lacks a permission"),
+            (_, "NOPERM") => return self.denied(&detail),
             (_, "DENIED") => (Kind::Auth, "the server accepts local clients only (protected mode)"),
             (_, "LOADING" | "BUSY" | "TRYAGAIN" | "CLUSTERDOWN" | "MASTERDOWN") => {
                 (Kind::Connect, "the server is not ready")
@@ -173,10 +247,19 @@ impl Peer {
                 let what = "the lock's id puts its keys into several slots of the Redis Cluster: leave out \"}\"";
                 (Kind::Server, what)
             }
-            _ if says("the user executing the script can't") || says("acl failure in script") => {
-                (Kind::Auth, "the user lacks a permission")
+            _ if says("the user executing the script can't")
+                || says("acl failure in script")
+                || says("no permissions to run") =>
+            {
+                return self.denied(&detail);
             }
+            _ if says("no such master") => (Kind::Server, "no primary has the service name of the URL"),
             _ if says("max number of clients") => (Kind::Connect, "the server has no connection left"),
+            // Before the next case: the refusal may quote the argument AUTH.
+            _ if says("hello") && says("command") => (Kind::Server, NO_HELLO),
+            _ if says("not allowed in cluster mode") => {
+                (Kind::Server, "a Redis Cluster has only database 0 (option `db`)")
+            }
             _ if says("auth") || says("invalid password") || says("user is disabled") => {
                 (Kind::Auth, "user or password refused")
             }
@@ -186,8 +269,23 @@ impl Peer {
         self.error(kind, what)
     }
 
+    /// Names the ACL rule that the server's `detail`, in lower case, asks for.
+    fn denied(&self, detail: &str) -> Error {
+        let command = detail
+            .split_once("to run the '")
+            .and_then(|(_, rest)| rest.split_once('\''));
+        let rule = match command {
+            Some((command, _)) => format!(" for a command: add +{}", self.masked(command).escape_debug()),
+            None if detail.contains("key") => " for the lock's keys: add ~*lock.IPC-Mutex-rpm*".to_owned(),
+            None => String::new(),
+        };
+        self.error(Kind::Auth, &format!("the user lacks a permission{rule}"))
+    }
+
     fn wrong_password(&self) -> &'static str {
-        if self.server.credentials.has_ignored_user && self.server.options.redis_user.is_none() {
+        if self.role == Role::Sentinel {
+            "user or password refused (options sentinel_user and sentinel_password)"
+        } else if self.server.credentials.has_ignored_user && self.server.options.redis_user.is_none() {
             "user or password refused; the user before the colon is ignored, write user=<name> in the query for an ACL user"
         } else {
             "user or password refused"
@@ -201,11 +299,10 @@ impl Peer {
     }
 }
 
-/// What may end a refusal of the server. After a failover, the endpoint may lead to the new primary while connections to the old one stay. In a cluster,
-/// that one says MOVED and not READONLY.
+/// What may end a refusal of the server. After a failover, the endpoint may lead to the new primary while connections to the old one stay.
 pub fn retry(error: &RedisError) -> Option<Retry> {
     match code(error) {
-        "READONLY" | "MOVED" | "MASTERDOWN" | "LOADING" | "CLUSTERDOWN" | "NOAUTH" => Some(Retry::Reconnect),
+        "READONLY" | "MASTERDOWN" | "LOADING" | "NOAUTH" => Some(Retry::Reconnect),
         "OOM" | "MISCONF" | "NOREPLICAS" => Some(Retry::IfQueued),
         _ => None,
     }
@@ -274,7 +371,7 @@ mod tests {
                 "CLUSTERDOWN The cluster is down",
                 Kind::Connect,
                 "not ready",
-                Retry::Reconnect,
+                Retry::Later,
             ),
         ] {
             for text in [answer.to_owned(), format!("{wrapped}-{answer}")] {

@@ -1,14 +1,15 @@
 //! One connection to the server: opened on demand, shared by all calls, replaced when it breaks.
 
-use super::connect::{self, Introduction};
-use super::fault::{Fault, Peer, Retry};
+use super::connect::{self, Hello, Introduction};
+use super::fault::{Fault, Peer, Retry, Role};
 use super::script::Call;
 use crate::backend::express::Name;
 use crate::backend::net::bounded::BytesRead;
 use crate::backend::{Context, Event, Latch, SingleFlight, catch_panic};
 use crate::clock;
 use crate::core::time::Moment;
-use redis::{Cmd, PushInfo, RedisError, Value};
+use crate::error::Kind;
+use redis::{Cmd, InfoDict, Pipeline, PushInfo, RedisError, Value};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -23,6 +24,18 @@ static COUNT: AtomicU64 = AtomicU64::new(1);
 
 /// How many exchanges may be under way on one connection.
 const AT_ONCE: usize = 256;
+/// After so long without an answer, a connection counts as idle.
+const IDLE: Duration = Duration::from_secs(1);
+/// How long the first answer on an idle connection may take before the connection is doubted.
+const SUSPICIOUS: Duration = Duration::from_millis(500);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Subscription {
+    Untried,
+    Active,
+    /// The ACL user lacks the channel or the command.
+    Denied,
+}
 
 /// A connection that works, as far as is known.
 pub struct Live {
@@ -34,9 +47,10 @@ pub struct Live {
     pub ended: Latch,
     /// Where grants for those who wait on this connection are published: no other connection of any process has this channel.
     pub channel: String,
-    /// Whether the channel is subscribed.
-    pub listening: Cell<bool>,
+    pub subscription: Cell<Subscription>,
     subscribing: SingleFlight<Result<(), Fault>>,
+    verifying: SingleFlight<Option<()>>,
+    pub hello: Hello,
     /// When the server last answered.
     answered: Cell<Moment>,
     came: BytesRead,
@@ -113,7 +127,7 @@ impl Link {
                 previous: link.previous.borrow().clone(),
             };
             let opened = catch_panic(connect::open(&link.peer, &introduction)).await?;
-            let (client, address) = (opened.client_id, opened.address);
+            let (client, address) = (opened.hello.id, opened.address);
             link.previous.replace(Some(Name { text: name, client }));
             link.address.set(address);
             let live = Rc::new(Live {
@@ -122,7 +136,9 @@ impl Link {
                 driver: RefCell::default(),
                 ended: Latch::default(),
                 channel: format!("IPC-Mutex-rpm:{}:{number}", link.context.identity.instance),
-                listening: Cell::new(false),
+                subscription: Cell::new(Subscription::Untried),
+                verifying: SingleFlight::default(),
+                hello: opened.hello,
                 subscribing: SingleFlight::default(),
                 answered: Cell::new(clock::now()),
                 came: opened.came,
@@ -137,8 +153,8 @@ impl Link {
                     link.discard(&live);
                 }
             });
-            if link.opened.replace(Some(clock::now())).is_some() && link.listener.is_some() {
-                link.context.tell(Event::Reconnected);
+            if link.opened.replace(Some(clock::now())).is_some() {
+                link.notify(Event::Reconnected);
             }
             Ok(live)
         })
@@ -156,8 +172,20 @@ impl Link {
         }
         live.driver.borrow_mut().abort_all();
         live.ended.set();
-        if self.listener.is_some() {
-            self.context.tell(Event::Disconnected);
+        self.notify(Event::Disconnected);
+    }
+
+    /// Gives up the present connection, and fails the calls on it.
+    pub fn abandon(self: &Rc<Self>) {
+        if let Some(live) = self.current() {
+            self.discard(&live);
+        }
+    }
+
+    /// The runtime cares only about connections that bring grants.
+    fn notify(&self, event: Event) {
+        if self.listener.is_some() && self.peer.role != Role::Sentinel {
+            self.context.tell(event);
         }
     }
 
@@ -187,7 +215,7 @@ impl Link {
         let mut connection = live.connection.clone();
         let answer = connection.send_packed_command(command);
         match self.answer(live, answer, self.peer.timeout()).await? {
-            Value::ServerError(error) => Err(self.refused(live, error).await),
+            Value::ServerError(error) => Err(self.refused(live, error)),
             value => Ok(value),
         }
     }
@@ -197,7 +225,7 @@ impl Link {
         let calls = std::slice::from_ref(call);
         let (sent, mut values) = self.call_all(live, calls, self.peer.timeout()).await?;
         match values.pop() {
-            Some(Value::ServerError(error)) => Err(self.refused(live, error).await),
+            Some(Value::ServerError(error)) => Err(self.refused(live, error)),
             value => Ok((sent, value.unwrap_or_default())),
         }
     }
@@ -243,26 +271,93 @@ impl Link {
         for call in calls {
             pipeline.add_command(call.command(is_whole(call)).into_owned());
         }
+        self.send(live, &pipeline, limit).await
+    }
+
+    async fn send(
+        self: &Rc<Self>,
+        live: &Live,
+        pipeline: &Pipeline,
+        limit: Duration,
+    ) -> Result<(Moment, Vec<Value>), Fault> {
         let sent = clock::now();
         let mut connection = live.connection.clone();
-        let answer = connection.send_packed_commands(&pipeline, 0, pipeline.len());
+        let answer = connection.send_packed_commands(pipeline, 0, pipeline.len());
         Ok((sent, self.answer(live, answer, limit).await?))
     }
 
-    /// Subscribes the connection to its channel, whoever waits for that; returns when the server has confirmed.
+    /// Calls one-key scripts on the node to which their slots are migrating.
+    pub async fn call_asking(
+        self: &Rc<Self>,
+        live: &Live,
+        calls: &[Call],
+        limit: Duration,
+    ) -> Result<(Moment, Vec<Value>), Fault> {
+        let mut pipeline = redis::pipe();
+        for call in calls {
+            pipeline.cmd("ASKING").add_command(call.command(true).into_owned());
+        }
+        let (sent, values) = self.send(live, &pipeline, limit).await?;
+        if let Some(Value::ServerError(error)) = values.first() {
+            return Err(self.refused(live, error.clone()));
+        }
+        Ok((sent, values.into_iter().skip(1).step_by(2).collect()))
+    }
+
+    /// One section of `INFO`.
+    pub async fn info(self: &Rc<Self>, live: &Live, section: &str) -> Result<InfoDict, Fault> {
+        let answer = self.ask(live, redis::cmd("INFO").arg(section)).await?;
+        Ok(redis::from_redis_value(answer).map_err(|_| self.peer.unexpected())?)
+    }
+
+    /// Returns when the server has confirmed.
+    pub async fn subscribe(self: &Rc<Self>, live: &Live, channel: &str) -> Result<(), Fault> {
+        let mut connection = live.connection.clone();
+        self.answer(live, connection.subscribe(channel), self.peer.timeout())
+            .await
+    }
+
+    /// Settles the connection's [`Subscription`] to its own channel, whoever waits for that.
     pub async fn listen(self: &Rc<Self>, live: &Rc<Live>) -> Result<(), Fault> {
-        if live.listening.get() {
+        if live.subscription.get() != Subscription::Untried {
             return Ok(());
         }
         let (link, own) = (self.clone(), live.clone());
         let subscribing = live.subscribing.join(async move {
-            let mut connection = own.connection.clone();
-            let answer = connection.subscribe(&own.channel);
-            link.answer(&own, answer, link.peer.timeout()).await?;
-            own.listening.set(true);
+            own.subscription.set(match link.subscribe(&own, &own.channel).await {
+                Ok(()) => Subscription::Active,
+                Err(Fault {
+                    error,
+                    retry: Retry::Never,
+                }) if error.kind == Kind::Auth => Subscription::Denied,
+                Err(fault) => return Err(fault),
+            });
             Ok(())
         });
         subscribing.await
+    }
+
+    /// The network may have forgotten an idle connection without a word. The connection is given up if it stays silent while the server
+    /// completes a whole handshake on a new one; a server that is only slow costs no connection.
+    fn verify_after_idle(self: &Rc<Self>, live: &Live) {
+        let (weak, answered) = (Rc::downgrade(self), live.answered.get());
+        if self.listener.is_none() || clock::now().since(answered) < IDLE {
+            return;
+        }
+        let still_silent = async move |span| {
+            tokio::time::sleep(span).await;
+            let link = weak.upgrade()?;
+            link.current().filter(|live| live.answered.get() == answered)?;
+            Some(link)
+        };
+        drop(live.verifying.join(async move {
+            let probe = still_silent(SUSPICIOUS)
+                .await
+                .map(|link| Link::new(&link.peer, &link.context, None))?;
+            probe.live().await.ok()?;
+            still_silent(SUSPICIOUS / 5).await?.abandon();
+            Some(())
+        }));
     }
 
     /// Waits for an answer. A connection that breaks, or on which none comes for `limit`, is given up at once. As long as others come, this one is
@@ -273,6 +368,7 @@ impl Link {
         answer: impl Future<Output = redis::RedisResult<T>>,
         limit: Duration,
     ) -> Result<T, Fault> {
+        self.verify_after_idle(live);
         let mut answer = std::pin::pin!(answer);
         let mut silent_since = clock::now();
         loop {
@@ -290,7 +386,7 @@ impl Link {
                 }
                 Err(_) if live.answered.get() > silent_since => silent_since = live.answered.get(),
                 Err(_) => {
-                    self.peer.endpoints.failed(self.peer.host(), live.address);
+                    self.peer.endpoints.failed(&self.peer.host, live.address);
                     self.discard(live);
                     return Err(self.peer.silent().into());
                 }
@@ -299,26 +395,12 @@ impl Link {
     }
 
     /// What an error that the server answered means. A connection that cannot be used for locks any more is given up.
-    pub async fn refused(self: &Rc<Self>, live: &Live, error: redis::ServerError) -> Fault {
-        let is_elsewhere = error.code() == "MOVED";
-        let mut fault = self.peer.explain(&RedisError::from(error));
-        if is_elsewhere && self.is_primary(live).await {
-            // It has other slots, and another connection would lead to it again.
-            fault.retry = Retry::Never;
-        }
+    pub fn refused(self: &Rc<Self>, live: &Live, error: redis::ServerError) -> Fault {
+        let fault = self.peer.explain(&RedisError::from(error));
         if fault.retry == Retry::Reconnect {
             self.discard(live);
         }
         fault
-    }
-
-    /// Whether this connection still leads to a primary.
-    async fn is_primary(self: &Rc<Self>, live: &Live) -> bool {
-        let mut connection = live.connection.clone();
-        let hello = redis::cmd("HELLO");
-        let answer = connection.send_packed_command(&hello);
-        let answer = self.answer(live, answer, self.peer.timeout()).await;
-        answer.is_ok_and(|hello| connect::welcomed(&hello).is_some())
     }
 }
 

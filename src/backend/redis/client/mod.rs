@@ -3,28 +3,56 @@
 //! - A connection is ended at the server before its successor is used (`connect.rs`), so an abandoned command cannot arrive late.
 //! - Renewals have a connection of their own (`node.rs`).
 //! - A failure says whether and how to retry (`fault.rs`).
+//! - The primaries come from the URL, from Sentinels (`sentinel.rs`) or from a cluster's table of slots (`cluster.rs`).
+//! - A new primary may lack the last writes (`grace.rs`).
 
+pub mod cluster;
 pub mod connect;
 pub mod fault;
 pub mod frame;
+mod grace;
 pub mod link;
 pub mod node;
 pub mod script;
+mod sentinel;
+pub mod slot;
 
-use self::fault::{Fault, Peer};
+use self::cluster::{Cluster, HEAD_START, Redirect};
+use self::fault::{Fault, Peer, Retry, Role};
 use self::link::{Live, Pushes};
 use self::node::Node;
 use self::script::Call;
+use self::sentinel::Sentinels;
 use crate::backend::Context;
+use crate::clock;
+use crate::core::lease::LeaseConfig;
 use crate::core::time::Moment;
+use crate::error::Kind;
 use crate::url::Server;
-use redis::Value;
+use futures_util::future::{FutureExt, select_ok};
+use redis::{ServerError, Value};
 use std::rc::Rc;
+use std::time::Duration;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, timeout_at};
+
+/// The shortest and the longest pause before a redirected call is repeated.
+const PAUSES: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(100));
+
+enum Topology {
+    Single(Rc<Node>),
+    Sentinel(Sentinels),
+    Cluster(Rc<Cluster>),
+}
 
 pub struct Client {
     /// The server as the URL names it.
     pub peer: Peer,
-    node: Rc<Node>,
+    topology: Topology,
+    /// Notified when a key may belong to another node.
+    changed: Rc<Notify>,
+    /// Zero if there is no grace period.
+    grace: Duration,
 }
 
 /// A script's answer, and where it came from.
@@ -37,47 +65,243 @@ pub struct Reply {
 }
 
 impl Client {
-    /// Resolves when the server has answered.
-    pub async fn connect(server: &Server, context: &Context, pushes: Pushes) -> Result<Self, Fault> {
-        let peer = Peer::new(server);
-        let node = Node::new(peer.clone(), context, &pushes);
-        node.foreground.live().await?;
-        Ok(Self { peer, node })
+    /// Finds out the topology, and resolves when a primary has answered.
+    pub async fn connect(
+        server: &Server,
+        terms: LeaseConfig,
+        context: &Context,
+        pushes: Pushes,
+    ) -> Result<Self, Fault> {
+        let (peer, changed) = (Peer::new(server), Rc::default());
+        let topology = match &server.options.sentinel {
+            Some(options) => Topology::Sentinel(
+                Sentinels::connect(&peer, options, terms.renew_every, context, &pushes, &changed).await?,
+            ),
+            None => discover(&peer, context, &pushes, &changed).await?,
+        };
+        let grace = server.options.grace.unwrap_or(match topology {
+            Topology::Single(_) => Duration::ZERO,
+            Topology::Sentinel(_) | Topology::Cluster(_) => terms.ttl,
+        });
+        let mut client = Self {
+            peer,
+            topology,
+            changed,
+            grace,
+        };
+        let node = client.any_node(async |node| node.foreground.live().await).await?;
+        let (policy, grace) = tokio::join!(node.eviction_policy(), client.grace_left(&node));
+        let warn = |code, what: &str| context.warn(code, node.peer.error(Kind::Server, what).message);
+        if let Some(policy) = policy {
+            warn(
+                "REDIS_EVICTION",
+                &format!("maxmemory-policy {policy:?} may evict a held lock: set noeviction"),
+            );
+        }
+        match grace {
+            Ok(_) => {}
+            // The ACL of earlier releases lacks INFO. Only a grace period that the URL demands fails for that.
+            Err(fault) if fault.retry == Retry::Never && server.options.grace.is_none() => {
+                warn(
+                    "REDIS_GRACE",
+                    "no grace period after a failover, because INFO fails: add +info to the ACL user, or set grace=0",
+                );
+                client.grace = Duration::ZERO;
+            }
+            Err(fault) => return Err(fault),
+        }
+        Ok(client)
     }
 
     /// The primary that has `key`.
-    pub fn node_for(&self, _key: &str) -> Rc<Node> {
-        self.node.clone()
+    pub fn node_for(&self, key: &str) -> Rc<Node> {
+        match &self.topology {
+            Topology::Single(node) => node.clone(),
+            Topology::Sentinel(sentinels) => sentinels.primary(),
+            Topology::Cluster(cluster) => cluster.node_for(key),
+        }
     }
 
-    /// All known primaries.
+    /// All known primaries; at least one.
     pub fn nodes(&self) -> Vec<Rc<Node>> {
-        vec![self.node.clone()]
+        match &self.topology {
+            Topology::Single(node) => vec![node.clone()],
+            Topology::Sentinel(sentinels) => vec![sentinels.primary()],
+            Topology::Cluster(cluster) => cluster.nodes(),
+        }
     }
 
     /// The node that has all keys, now and later.
     pub fn single_node(&self) -> Option<&Rc<Node>> {
-        Some(&self.node)
+        match &self.topology {
+            Topology::Single(node) => Some(node),
+            Topology::Sentinel(_) | Topology::Cluster(_) => None,
+        }
+    }
+
+    pub fn cluster(&self) -> Option<&Rc<Cluster>> {
+        match &self.topology {
+            Topology::Cluster(cluster) => Some(cluster),
+            Topology::Single(_) | Topology::Sentinel(_) => None,
+        }
+    }
+
+    /// Whether `key` still belongs to `node`. A former primary's answer proves nothing.
+    pub fn serves(&self, node: &Rc<Node>, key: &str) -> bool {
+        Rc::ptr_eq(node, &self.node_for(key))
+    }
+
+    /// Resolves when `key` belongs to another node than `node`.
+    pub async fn moved(&self, node: &Rc<Node>, key: &str) {
+        while self.serves(node, key) {
+            self.changed.notified().await;
+        }
+    }
+
+    /// Learns from an error of `node`, if that is a cluster's redirection.
+    pub fn redirect(&self, node: &Rc<Node>, error: &ServerError) -> Option<Redirect> {
+        self.cluster()?.redirect(node, error)
+    }
+
+    /// Looks for a successor of `node` in the background, if `fault` may mean that there is one.
+    pub fn failed(&self, node: &Rc<Node>, fault: &Fault) {
+        if let (Some(cluster), Retry::Later | Retry::Reconnect) = (self.cluster(), fault.retry) {
+            drop(cluster.refresh(Some(node)));
+        }
     }
 
     /// Runs a script on the node of `key`. `call` builds the call once there is a connection.
+    ///
+    /// Repeats only a call that has certainly not run. `ASK` is not followed: during a migration, neither node runs a script with absent keys.
     pub async fn call(&self, key: &str, call: impl Fn(&Live) -> Call) -> Result<Reply, Fault> {
-        let node = self.node_for(key);
-        let live = node.foreground.live().await?;
-        let (sent, value) = node.foreground.call(&live, &call(&live)).await?;
-        Ok(Reply {
-            value,
-            sent,
-            node,
-            live,
-        })
+        // Before the caller's own limit, so that the error names the cause.
+        let deadline = Instant::now() + self.peer.timeout() * 9 / 10;
+        let mut pause = Duration::ZERO;
+        loop {
+            let (node, live) = self.connection_for(key, deadline).await?;
+            let answer = node
+                .foreground
+                .call_all(&live, &[call(&live)], self.peer.timeout())
+                .await;
+            let (sent, mut values) = answer.inspect_err(|fault| self.failed(&node, fault))?;
+            let error = match values.pop().unwrap_or_default() {
+                Value::ServerError(error) => error,
+                value => {
+                    return Ok(Reply {
+                        value,
+                        sent,
+                        node,
+                        live,
+                    });
+                }
+            };
+            if self.redirect(&node, &error).is_none() {
+                let fault = node.foreground.refused(&live, error);
+                self.failed(&node, &fault);
+                return Err(fault);
+            }
+            if Instant::now() + pause >= deadline {
+                return Err(node.peer.moving());
+            }
+            sleep(pause).await;
+            pause = (pause * 2).clamp(PAUSES.0, PAUSES.1);
+        }
     }
 
+    async fn connection_for(&self, key: &str, deadline: Instant) -> Result<(Rc<Node>, Rc<Live>), Fault> {
+        loop {
+            let node = self.node_for(key);
+            let opened = tokio::select! {
+                biased;
+                opened = node.foreground.live() => opened,
+                () = self.moved(&node, key) => continue,
+            };
+            if let (Err(_), Some(cluster)) = (&opened, self.cluster()) {
+                let _ = timeout_at(deadline, cluster.refresh(Some(&node))).await;
+            }
+            if opened.is_ok() || self.serves(&node, key) || Instant::now() >= deadline {
+                return Ok((node, opened?));
+            }
+        }
+    }
+
+    /// Resolves when any primary answers.
     pub async fn ping(&self) -> Result<(), Fault> {
-        self.node.foreground.ping().await.map(drop)
+        self.any_node(async |node| node.foreground.ping().await).await.map(drop)
+    }
+
+    /// The first primary on which `attempt` succeeds. Connected ones begin first.
+    async fn any_node<T>(&self, attempt: impl AsyncFn(&Node) -> Result<T, Fault>) -> Result<Rc<Node>, Fault> {
+        let mut nodes = self.nodes();
+        nodes.sort_by_key(|node| node.foreground.current().is_none());
+        let in_turn = async |turn: u32, node: Rc<Node>| {
+            if turn > 0 {
+                sleep(HEAD_START * turn).await;
+            }
+            attempt(&node).await.inspect_err(|fault| self.failed(&node, fault))?;
+            Ok::<_, Fault>(node)
+        };
+        let (node, _) = select_ok((0..).zip(nodes).map(|(turn, node)| in_turn(turn, node).boxed_local())).await?;
+        Ok(node)
+    }
+
+    pub fn has_grace(&self) -> bool {
+        !self.grace.is_zero()
+    }
+
+    /// How much longer the grants of `node` must be withheld.
+    pub async fn grace_left(&self, node: &Rc<Node>) -> Result<Duration, Fault> {
+        if !self.has_grace() {
+            return Ok(Duration::ZERO);
+        }
+        let ends = match node.tenure.fresh(&node.foreground) {
+            Some(ends) => ends,
+            None => self.read_tenure(node).await?,
+        };
+        Ok(ends.since(clock::now()))
+    }
+
+    /// The grace period begins when a process first looks at a new primary, so each new connection looks without waiting for a grant.
+    pub fn begin_grace(&self, node: &Rc<Node>) {
+        if self.has_grace() && node.foreground.current().is_some() && !node.tenure.is_known(&node.foreground) {
+            drop(self.read_tenure(node));
+        }
+    }
+
+    fn read_tenure(&self, node: &Rc<Node>) -> impl Future<Output = Result<Moment, Fault>> + use<> {
+        let tag = self.cluster().and_then(|cluster| cluster.tag_for(node)).unwrap_or(0);
+        node.tenure.read(&node.peer, &node.foreground, self.grace, tag)
     }
 
     pub fn close(&self) {
-        self.node.close();
+        self.nodes().iter().for_each(|node| node.close());
+        match &self.topology {
+            Topology::Single(_) => {}
+            Topology::Sentinel(sentinels) => sentinels.close(),
+            Topology::Cluster(cluster) => cluster.close(),
+        }
     }
+}
+
+/// Connects to any host of the URL, whose `HELLO` tells a cluster from a single server.
+async fn discover(peer: &Peer, context: &Context, pushes: &Pushes, changed: &Rc<Notify>) -> Result<Topology, Fault> {
+    let open = async |host| {
+        let node = Node::new(peer.at(host, Role::Named), context, pushes);
+        Ok((node.foreground.live().await?, node))
+    };
+    let opened = peer
+        .endpoints
+        .any_host(peer.timeout() / 2, Fault::severity, &open)
+        .await;
+    let (live, node) = opened.map_err(|faults| peer.worst(faults))?;
+    if live.hello.is_cluster {
+        return Ok(Topology::Cluster(
+            Cluster::connect(node, &live, context, pushes, changed).await?,
+        ));
+    }
+    if peer.server.addresses.len() > 1 {
+        let what = "the URL has several hosts, but this is no Redis Cluster: name only the primary";
+        return Err(node.peer.error(Kind::Server, what).into());
+    }
+    Ok(Topology::Single(node))
 }

@@ -2,9 +2,10 @@
 
 use super::connect;
 use super::fault::{Fault, Peer, Retry};
+use super::grace::Tenure;
 use super::link::{Link, Live, Pushes};
-use crate::backend::Context;
 use crate::backend::express::Name;
+use crate::backend::{Context, SingleFlight};
 use crate::error::Result;
 use futures_util::future::{FutureExt, select_ok};
 use std::rc::Rc;
@@ -16,6 +17,8 @@ pub struct Node {
     pub foreground: Rc<Link>,
     /// For renewals, which must not queue behind work. Opens with the first hold.
     pub renewal: Rc<Link>,
+    pub tenure: Rc<Tenure>,
+    pinging: SingleFlight<Result<(), Fault>>,
 }
 
 impl Node {
@@ -24,6 +27,8 @@ impl Node {
         Rc::new(Self {
             foreground: Link::new(&peer, context, Some(pushes.clone())),
             renewal: Link::new(&peer, context, None),
+            tenure: Rc::default(),
+            pinging: SingleFlight::default(),
             peer,
         })
     }
@@ -47,6 +52,20 @@ impl Node {
         let link = self.foreground.clone();
         // A failure ends the connection, which wakes the waiters.
         tokio::task::spawn_local(async move { link.ping().await });
+    }
+
+    /// One ping for all who ask while it is under way.
+    pub async fn ping(&self) -> Result<(), Fault> {
+        let link = self.foreground.clone();
+        self.pinging.join(async move { link.ping().await.map(drop) }).await
+    }
+
+    /// The `maxmemory-policy`, if the node may evict locks and lets this user know.
+    pub async fn eviction_policy(&self) -> Option<String> {
+        let live = self.foreground.current()?;
+        let memory = self.foreground.info(&live, "memory").await.ok()?;
+        let policy: String = memory.get("maxmemory_policy")?;
+        (memory.get::<u64>("maxmemory")? > 0 && policy != "noeviction").then_some(policy)
     }
 
     /// Makes the server drop a connection of the express lane.

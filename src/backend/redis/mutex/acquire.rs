@@ -6,11 +6,17 @@ use super::scripts::main_key;
 use super::waiting::Wait;
 use crate::backend::redis::client::Reply;
 use crate::backend::redis::client::fault::{Fault, Retry};
-use crate::backend::redis::client::link::Live;
+use crate::backend::redis::client::link::{Live, Subscription};
+use crate::backend::redis::client::node::Node;
 use crate::backend::{AcquireError, Attempt, Grant, LockRequest};
 use crate::clock;
 use crate::error::{Error, Kind};
 use std::rc::Rc;
+use std::time::Duration;
+
+/// In place of a channel: the waiter polls, see `first_waiter` in `lua/state.lua`.
+const POLLING: &str = "poll";
+const POLL: Duration = Duration::from_millis(50);
 
 /// Takes the lock for `request`, or waits for it.
 pub async fn acquire(locks: &Locks, request: &Rc<LockRequest>) -> Result<Grant, AcquireError> {
@@ -19,29 +25,58 @@ pub async fn acquire(locks: &Locks, request: &Rc<LockRequest>) -> Result<Grant, 
         Attempt::Wait => wait_for(locks, request, &key).await,
         Attempt::Try | Attempt::Steal => take_at_once(locks, request, &key).await,
     };
-    let grant = match outcome {
+    let (grant, node) = match outcome {
         Err(error) if request.attempt != Attempt::Try => granted_meanwhile(locks, request).await.ok_or(error)?,
         outcome => outcome?,
     };
     // What keeps the hold is there before it is needed.
-    locks.client.node_for(&key).renewal.prepare();
-    Ok(grant)
+    node.renewal.prepare();
+    let left = locks.client.grace_left(&node).await?;
+    if !locks.client.serves(&node, &key) {
+        // The grant comes from a former primary: its successor is asked at once.
+        return Err(AcquireError::Withheld(Duration::ZERO));
+    }
+    if left.is_zero() {
+        request.explain(None);
+        return Ok(grant);
+    }
+    request.explain(Some(in_grace(&node)));
+    Err(AcquireError::Withheld(left))
 }
 
-async fn take_at_once(locks: &Locks, request: &LockRequest, key: &str) -> Result<Grant, AcquireError> {
+fn in_grace(node: &Node) -> Error {
+    node.peer.error(
+        Kind::Server,
+        "the primary is new, and its grants wait for the grace period (option grace)",
+    )
+}
+
+/// The channel that a waiter names in the queue. A place is taken only once it is clear how the grant will arrive.
+fn channel(live: &Live) -> Option<&str> {
+    match live.subscription.get() {
+        Subscription::Untried => None,
+        Subscription::Active => Some(&live.channel),
+        Subscription::Denied => Some(POLLING),
+    }
+}
+
+async fn take_at_once(locks: &Locks, request: &LockRequest, key: &str) -> Result<(Grant, Rc<Node>), AcquireError> {
     let answer = tokio::time::timeout(locks.client.peer.timeout(), ask(locks, request, key)).await;
     let (reply, _, standing) = answer.map_err(|_| locks.client.node_for(key).peer.silent())??;
     match standing {
-        Standing::Held { token } => Ok(Grant {
-            token,
-            leased_at: reply.sent,
-        }),
+        Standing::Held { token } => Ok((
+            Grant {
+                token,
+                leased_at: reply.sent,
+            },
+            reply.node,
+        )),
         Standing::Busy => Err(AcquireError::Busy),
         Standing::Queued(_) | Standing::Gone => Err(reply.node.peer.unexpected().into()),
     }
 }
 
-async fn wait_for(locks: &Locks, request: &LockRequest, key: &str) -> Result<Grant, AcquireError> {
+async fn wait_for(locks: &Locks, request: &LockRequest, key: &str) -> Result<(Grant, Rc<Node>), AcquireError> {
     // Entered before the first call: the grant may come before the answer that says to wait.
     let waiter = locks.waiting.enter(&request.owner);
     let refusal = |fault: Fault| match fault.retry {
@@ -58,30 +93,49 @@ async fn wait_for(locks: &Locks, request: &LockRequest, key: &str) -> Result<Gra
             return Err(AcquireError::Unavailable(error));
         }
         match standing {
-            Standing::Held { token } => return Ok(Grant { token, leased_at: sent }),
+            Standing::Held { token } => return Ok((Grant { token, leased_at: sent }, node)),
             Standing::Queued(_) => {
                 request.queued();
                 request.authorized();
                 waiter.change(|wait| locks.inform(wait, standing, sent));
+                // The holder may be a request whose own grant is withheld. The explanation ends with the grace period.
+                let grace_ends = node.tenure.grace_ends().filter(|ends| clock::now() < *ends);
+                request.explain(grace_ends.map(|_| in_grace(&node)));
+                if let Some(ends) = grace_ends {
+                    waiter.change(|wait| wait.ask_by(ends));
+                }
+                if live.subscription.get() == Subscription::Denied {
+                    waiter.change(|wait| wait.ask_by(clock::now() + POLL));
+                }
                 let grant = tokio::select! {
                     biased;
                     grant = waiter.granted(asked) => grant,
                     () = live.ended.wait() => None,
+                    // Scripts skip a waiter that is subscribed at another node.
+                    () = locks.client.moved(&node, key) => None,
                 };
                 // After a long sleep of this process or machine the hold may be over already: ask.
                 if let Some(grant) = grant.filter(|grant| clock::now() < locks.terms.valid_until(grant.leased_at)) {
-                    return Ok(grant);
+                    return Ok((grant, node));
                 }
             }
             // Redis 8 refuses a subscription too when it is out of memory.
-            Standing::Busy => node.foreground.listen(&live).await.map_err(refusal)?,
+            Standing::Busy => {
+                node.foreground.listen(&live).await.map_err(refusal)?;
+                if live.subscription.get() == Subscription::Denied {
+                    let what = "waiters poll, because the ACL user may not subscribe: add &IPC-Mutex-rpm:* +subscribe";
+                    locks
+                        .context
+                        .warn("REDIS_CHANNELS", node.peer.error(Kind::Auth, what).message);
+                }
+            }
             Standing::Gone => return Err(node.peer.unexpected().into()),
         }
     }
 }
 
 /// For a waiter or a thief that cannot ask. Renewals may go on keeping its place, and then a grant that nobody takes.
-async fn granted_meanwhile(locks: &Locks, request: &Rc<LockRequest>) -> Option<Grant> {
+async fn granted_meanwhile(locks: &Locks, request: &Rc<LockRequest>) -> Option<(Grant, Rc<Node>)> {
     // Thousands of calls would stand before the renewals.
     if request.attempt == Attempt::Wait {
         locks.granted.borrow_mut().remove(&request.owner)?;
@@ -92,7 +146,7 @@ async fn granted_meanwhile(locks: &Locks, request: &Rc<LockRequest>) -> Option<G
     let call = locks.calls.renew(std::slice::from_ref(request));
     let (leased_at, value) = link.call(&live, &call).await.ok()?;
     match answer::renewed(&value)?.first()? {
-        &Standing::Held { token } => Some(Grant { token, leased_at }),
+        &Standing::Held { token } => Some((Grant { token, leased_at }, node.clone())),
         _ => None,
     }
 }
@@ -104,10 +158,7 @@ async fn ask(locks: &Locks, request: &LockRequest, key: &str) -> Result<(Reply, 
         match request.attempt {
             Attempt::Steal => locks.calls.steal(request),
             Attempt::Try => locks.calls.acquire(request, None),
-            // A place in the queue is taken only on a connection that receives the grant.
-            Attempt::Wait => locks
-                .calls
-                .acquire(request, live.listening.get().then_some(&*live.channel)),
+            Attempt::Wait => locks.calls.acquire(request, channel(live)),
         }
     };
     let reply = locks.client.call(key, call).await?;

@@ -14,6 +14,7 @@ pub(super) struct Calls {
     /// Milliseconds, as the scripts want it.
     ttl: String,
     identity: Arc<Identity>,
+    is_cluster: bool,
 }
 
 impl Calls {
@@ -21,7 +22,13 @@ impl Calls {
         Self {
             ttl: server.options.ttl.as_millis().to_string(),
             identity,
+            is_cluster: false,
         }
+    }
+
+    /// The same calls, for a cluster or not.
+    pub fn in_cluster(self, is_cluster: bool) -> Self {
+        Self { is_cluster, ..self }
     }
 
     /// Takes the lock, or else a place in the queue if there is a `channel` on which the grant is heard.
@@ -39,7 +46,7 @@ impl Calls {
         let (mode, channel) = (info::letter(ask.mode), channel.unwrap_or("-"));
         let info = info::write(ask, &self.identity);
         let arguments = [&*ask.owner.0, mode, attempt, fenced(ask), &self.ttl, channel, &info];
-        scripts::ACQUIRE.call(&ask.id, &arguments)
+        scripts::ACQUIRE.call(&ask.id, self.is_cluster, &arguments)
     }
 
     /// Takes the lock from whoever has it.
@@ -50,7 +57,7 @@ impl Calls {
     /// A call that takes the lock exclusively and at once.
     fn insist(&self, script: &'static LockScript, ask: &LockRequest) -> Call {
         let info = info::write(ask, &self.identity);
-        script.call(&ask.id, &[&ask.owner.0, fenced(ask), &self.ttl, &info])
+        script.call(&ask.id, self.is_cluster, &[&ask.owner.0, fenced(ask), &self.ttl, &info])
     }
 
     /// Takes the lock if that is the simplest case, else does nothing.
@@ -60,28 +67,32 @@ impl Calls {
 
     /// Releases the lock if that is the simplest case, else does nothing.
     pub fn release_simply(&self, ask: &LockRequest) -> Call {
-        scripts::EXPRESS_RELEASE.call(&ask.id, &[&held_by(ask)])
+        scripts::EXPRESS_RELEASE.call(&ask.id, self.is_cluster, &[&held_by(ask)])
     }
 
     pub fn release(&self, ask: &LockRequest) -> Call {
         let knows = !ask.lease.is_valid(clock::now());
         let note = if knows { "DEL" } else { "EXISTS" };
-        scripts::RELEASE.call(&ask.id, &[&ask.owner.0, note])
+        scripts::RELEASE.call(&ask.id, self.is_cluster, &[&ask.owner.0, note])
     }
 
     /// Renews the holds and places of `asks`, which are for the same lock.
     pub fn renew(&self, asks: &[Rc<LockRequest>]) -> Call {
         let owners = asks.iter().map(|ask| &*ask.owner.0);
-        scripts::RENEW.call(&asks[0].id, &Vec::from_iter(once(&*self.ttl).chain(owners)))
+        scripts::RENEW.call(
+            &asks[0].id,
+            self.is_cluster,
+            &Vec::from_iter(once(&*self.ttl).chain(owners)),
+        )
     }
 
     /// Renews an exclusive hold if it is there, else does nothing.
     pub fn renew_simply(&self, ask: &LockRequest) -> Call {
-        scripts::EXPRESS_RENEW.call(&ask.id, &[&held_by(ask), &self.ttl])
+        scripts::EXPRESS_RENEW.call(&ask.id, self.is_cluster, &[&held_by(ask), &self.ttl])
     }
 
     pub fn query(&self, id: &str) -> Call {
-        scripts::QUERY.call(id, &[])
+        scripts::QUERY.call(id, self.is_cluster, &[])
     }
 }
 

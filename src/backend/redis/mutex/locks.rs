@@ -33,7 +33,7 @@ impl Locks {
         let waiting = Rc::<Waiting>::default();
         tokio::task::spawn_local(listen(context.clone(), waiting.clone(), pushed));
         Self {
-            calls: Calls::new(&client.peer.server, context.identity.clone()),
+            calls: Calls::new(&client.peer.server, context.identity.clone()).in_cluster(client.cluster().is_some()),
             client,
             terms,
             context,

@@ -27,6 +27,9 @@ pub async fn query(locks: &Locks, id: &str) -> Result<Snapshot> {
 
 /// All locks of all primaries. Fails if any primary fails.
 pub async fn list(locks: &Locks) -> Result<Snapshots> {
+    if let Some(cluster) = locks.client.cluster() {
+        cluster.refresh(None).await?;
+    }
     let nodes = locks.client.nodes();
     let found = try_join_all(nodes.iter().map(|node| scan(locks, node))).await?;
     Ok(Vec::from_iter(BTreeMap::from_iter(found.into_iter().flatten())))

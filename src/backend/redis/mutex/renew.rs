@@ -2,7 +2,9 @@
 
 use super::answer::{self, Standing};
 use super::locks::Locks;
+use crate::backend::redis::client::cluster::Redirect;
 use crate::backend::redis::client::fault::Fault;
+use crate::backend::redis::client::link::{Link, Live};
 use crate::backend::redis::client::node::Node;
 use crate::backend::{LockRequest, Owner, Stage};
 use crate::core::lease::LeaseConfig;
@@ -45,6 +47,10 @@ pub async fn renew(locks: &Locks, requests: Vec<Rc<LockRequest>>) -> Result<Vec<
     let rounds = groups.into_iter().map(async |(node, requests)| {
         let mut gone = Vec::new();
         let outcome = renew_on(locks, &node, requests, &mut gone).await;
+        match &outcome {
+            Ok(()) => locks.client.begin_grace(&node),
+            Err(fault) => locks.client.failed(&node, fault),
+        }
         if outcome.is_err() || !is_only_node {
             // Neither a failure nor a slow node may keep a holder from learning of its loss.
             let why = format!("Redis at {} no longer has this hold", node.peer.name);
@@ -59,8 +65,9 @@ pub async fn renew(locks: &Locks, requests: Vec<Rc<LockRequest>>) -> Result<Vec<
 }
 
 type Requests = Vec<Rc<LockRequest>>;
+type Groups = Vec<(Rc<Node>, Requests)>;
 
-fn add_to_group(groups: &mut Vec<(Rc<Node>, Requests)>, node: Rc<Node>, request: Rc<LockRequest>) {
+fn add_to_group(groups: &mut Groups, node: Rc<Node>, request: Rc<LockRequest>) {
     match groups.iter_mut().find(|(other, _)| Rc::ptr_eq(other, &node)) {
         Some((_, group)) => group.push(request),
         None => groups.push((node, vec![request])),
@@ -79,7 +86,8 @@ async fn renew_on(locks: &Locks, node: &Rc<Node>, requests: Requests, gone: &mut
         Mode::Exclusive => is_held(request),
         Mode::Shared => false,
     });
-    rest.extend(renew_exclusive(locks, node, &simple).await?);
+    let mut migrated = Groups::new();
+    rest.extend(renew_exclusive(locks, node, &simple, &mut migrated).await?);
     rest.sort_by(|a, b| a.id.cmp(&b.id));
     // As they are now: one that is granted meanwhile must not be taken for a hold that the server does not have.
     let (held, waiting): (Requests, Requests) = rest.into_iter().partition(is_held);
@@ -88,12 +96,15 @@ async fn renew_on(locks: &Locks, node: &Rc<Node>, requests: Requests, gone: &mut
     for (stage, part) in held.chain(waiting.chunks(PART).map(|part| (Stage::Waiting, part))) {
         let by_lock: Vec<_> = part.chunk_by(|a, b| a.id == b.id).collect();
         let calls: Vec<_> = by_lock.iter().map(|requests| locks.calls.renew(requests)).collect();
-        let (link, live) = node.for_renewal().await?;
+        let (link, live) = connection(locks, node).await?;
         let (sent, values) = link.call_all(&live, &calls, limit(locks)).await?;
-        let mut errors = Vec::new();
+        ensure_primary(locks, node, part)?;
         for (requests, value) in by_lock.into_iter().zip(values) {
             if let Value::ServerError(error) = value {
-                errors.push(link.refused(&live, error));
+                refused = Err(match locks.client.redirect(node, &error) {
+                    Some(_) => node.peer.moving(),
+                    None => link.refused(&live, error),
+                });
                 continue;
             }
             let standings = answer::renewed(&value).ok_or_else(|| node.peer.unexpected())?;
@@ -105,11 +116,14 @@ async fn renew_on(locks: &Locks, node: &Rc<Node>, requests: Requests, gone: &mut
                 }
             }
         }
-        if let Some(fault) = join_all(errors).await.pop() {
-            refused = Err(fault);
-        }
     }
-    refused
+    let moved = join_all(
+        migrated
+            .iter()
+            .map(|(target, holds)| renew_migrated(locks, target, holds)),
+    )
+    .await;
+    refused.and(moved.into_iter().collect())
 }
 
 fn inform_waiter(locks: &Locks, request: &Rc<LockRequest>, standing: Standing, sent: Moment) {
@@ -121,20 +135,60 @@ fn inform_waiter(locks: &Locks, request: &Rc<LockRequest>, standing: Standing, s
 }
 
 /// Renews exclusive holds; gives those that the server did not renew, for whatever reason: a replica finds what it has, and changes nothing.
-async fn renew_exclusive(locks: &Locks, node: &Rc<Node>, holds: &[Rc<LockRequest>]) -> Result<Requests, Fault> {
+async fn renew_exclusive(
+    locks: &Locks,
+    node: &Rc<Node>,
+    holds: &[Rc<LockRequest>],
+    migrated: &mut Groups,
+) -> Result<Requests, Fault> {
     let mut rest = Vec::new();
     for part in holds.chunks(SIMPLE_PART) {
         let calls: Vec<_> = part.iter().map(|hold| locks.calls.renew_simply(hold)).collect();
-        let (link, live) = node.for_renewal().await?;
+        let (link, live) = connection(locks, node).await?;
         let (sent, values) = link.call_all(&live, &calls, limit(locks)).await?;
+        ensure_primary(locks, node, part)?;
         for (hold, value) in part.iter().zip(values) {
             match value {
                 Value::Int(1) => hold.confirmed(sent),
+                Value::ServerError(error) => match locks.client.redirect(node, &error) {
+                    Some(Redirect::Ask(target)) => add_to_group(migrated, target, hold.clone()),
+                    // The table knows the new owner. The runtime soon renews what was not confirmed.
+                    Some(Redirect::Moved | Redirect::TryAgain) => {}
+                    None => rest.push(hold.clone()),
+                },
                 _ => rest.push(hold.clone()),
             }
         }
     }
     Ok(rest)
+}
+
+/// Renews exclusive holds whose keys have gone ahead of their slot to `target`. So they survive a migration of any length.
+async fn renew_migrated(locks: &Locks, target: &Node, holds: &[Rc<LockRequest>]) -> Result<(), Fault> {
+    let calls: Vec<_> = holds.iter().map(|hold| locks.calls.renew_simply(hold)).collect();
+    let (link, live) = connection(locks, target).await?;
+    let (sent, values) = link.call_asking(&live, &calls, limit(locks)).await?;
+    for (hold, _) in holds.iter().zip(values).filter(|(_, value)| *value == Value::Int(1)) {
+        hold.confirmed(sent);
+    }
+    Ok(())
+}
+
+/// In a cluster, a silent node must not hold up the round: the other nodes need the next one.
+async fn connection<'a>(locks: &Locks, node: &'a Node) -> Result<(&'a Rc<Link>, Rc<Live>), Fault> {
+    if locks.client.cluster().is_none() {
+        return node.for_renewal().await;
+    }
+    let opened = tokio::time::timeout(limit(locks), node.for_renewal()).await;
+    opened.map_err(|_| node.peer.silent())?
+}
+
+/// Fails if `node` was replaced while it answered for `requests`.
+fn ensure_primary(locks: &Locks, node: &Rc<Node>, requests: &[Rc<LockRequest>]) -> Result<(), Fault> {
+    let is_primary = requests
+        .iter()
+        .any(|request| Rc::ptr_eq(node, &locks.node_for(&request.id)));
+    is_primary.then_some(()).ok_or_else(|| node.peer.moving())
 }
 
 /// Not longer than the time to the next renewal, so that a cut connection is replaced in time.

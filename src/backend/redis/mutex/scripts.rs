@@ -1,6 +1,7 @@
 //! The scripts, how they are called, and the names of their keys.
 
 use crate::backend::redis::client::script::{Call, Script};
+use crate::backend::redis::client::slot::{slot_of, tag_of};
 use redis::Cmd;
 use std::sync::LazyLock;
 
@@ -37,12 +38,14 @@ impl LockScript {
         Self { beside, script }
     }
 
-    /// A call for the lock `id`.
-    pub fn call(&'static self, id: &str, arguments: &[&str]) -> Call {
+    /// A call for the lock `id`. In a cluster, a script that gets all keys also gets the high-water key of their slot.
+    pub fn call(&'static self, id: &str, is_cluster: bool, arguments: &[&str]) -> Call {
+        let tag = (is_cluster && self.beside.len() == BESIDE.len()).then(|| tag_of(slot_of(&main_key(id))));
+        let high_water = tag.map(|tag| format!("{{{tag}}}lock.IPC-Mutex-rpm:token"));
         self.script.call(|command| {
-            command.arg(1 + self.beside.len());
+            command.arg(1 + self.beside.len() + usize::from(high_water.is_some()));
             write_keys(id, self.beside, command);
-            command.arg(arguments);
+            command.arg(high_water).arg(arguments);
         })
     }
 }

@@ -44,6 +44,6 @@ local function call_back ()
     end
     local owner, channel = first_waiter()
     if owner then
-        call('PUBLISH', channel, owner .. ' after ' .. text(math.max(turns() - now, 0)))
+        publish(channel, owner .. ' after ' .. text(math.max(turns() - now, 0)))
     end
 end

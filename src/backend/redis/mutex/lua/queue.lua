@@ -54,7 +54,7 @@ local function settle ()
             take(owner, minted, mode, fenced, ttl, channel, info)
             -- Last: a message is not taken back if a write fails, as on a primary that has become a replica.
             -- A waiter of 2.0.0-alpha.1 stores no <asked>, and expects the time of the grant in its place.
-            call('PUBLISH', channel, owner .. ' ' .. minted .. ' ' .. (asked == '-' and micros or asked))
+            publish(channel, owner .. ' ' .. minted .. ' ' .. (asked == '-' and micros or asked))
         end
     end
     return false

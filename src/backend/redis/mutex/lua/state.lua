@@ -2,6 +2,26 @@
 
 local ENTRY = '^(%a) (%d) (%d+) (%S+) (%S+) (.*)$'
 
+-- Before 7.2, Redis does not say which command of a script the user may not run. A user without channels publishes nothing: the addressee
+-- learns the same from its next renewal.
+function call (command, ...)
+    local answer = redis.pcall(command, ...)
+    if type(answer) ~= 'table' or not answer.err then
+        return answer
+    elseif string.find(answer.err, "can't run this command", 1, true) then
+        error("no permissions to run the '" .. (command == 'PUBSUB' and 'pubsub|numsub' or command) .. "' command")
+    elseif command ~= 'PUBLISH' or not string.find(answer.err, 'channel', 1, true) then
+        -- Fails again, in the server's own words.
+        return redis.call(command, ...)
+    end
+end
+
+local function publish (channel, message)
+    if channel ~= 'poll' then
+        call('PUBLISH', channel, message)
+    end
+end
+
 read_clock()
 local now = math.floor(micros / 1000)
 
@@ -80,6 +100,14 @@ end
 -- A waiter that does not listen is parked behind all others, by adding this to its ticket. So each is passed over once, not by every script.
 local PARKED = 2 ^ 39
 
+-- A waiter that may not subscribe polls, and counts as listening for two seconds after each poll.
+local function listens (channel, asked)
+    if channel == 'poll' then
+        return micros - asked < 2000000
+    end
+    return call('PUBSUB', 'NUMSUB', channel)[2] > 0
+end
+
 -- The first waiter that listens at this server, and its entry. What is published goes to replicas as well, one of which may be the former primary,
 -- with connections that nobody has closed.
 local function first_waiter ()
@@ -89,7 +117,7 @@ local function first_waiter ()
             return
         end
         local mode, fenced, ttl, channel, asked, info = string.match(call('HGET', INFO, owner) or '', ENTRY)
-        if channel and call('PUBSUB', 'NUMSUB', channel)[2] > 0 then
+        if channel and listens(channel, asked) then
             return owner, channel, mode, fenced, ttl, asked, info
         end
         call('ZADD', QUEUE, text(ticket + PARKED), owner)

@@ -18,7 +18,7 @@ if not answer then
     for _, loser in ipairs(losers) do
         -- The message may not arrive.
         call('SET', theft_from(loser), '', 'PX', left)
-        call('PUBLISH', 'IPC-Mutex-rpm:ipc-mutex:' .. string.match(loser, '^[^-]*'), loser .. ' stolen')
+        publish('IPC-Mutex-rpm:ipc-mutex:' .. string.match(loser, '^[^-]*'), loser .. ' stolen')
     end
 end
 return { micros, answer }

@@ -9,19 +9,22 @@
 -- KEYS[5] BEATS    sorted set, owner -> until when (ms) the waiter counts as alive; renewed like a hold
 -- KEYS[6] READERS  sorted set, owner -> until when (ms) the shared hold lasts
 -- KEYS[7] INFO     hash, owner -> "<mode> <fenced> <ttl> <channel> <token> <info>" of each reader; for a waiter <token> is <asked>
+-- KEYS[8] HIGH     string, the high-water mark of the clock, for the tokens of all locks in a cluster's slot. Other servers have one such key,
+--                  which is not declared: a user who may not use it could not run the script
 -- Beside INFO: <INFO>:stolen:<owner>, for as long as the owner may believe in a hold that was stolen.
 --
 -- A script that needs only the first of them gets no more.
 --
--- <mode> is x or s, <fenced> 1 or 0, <ttl> milliseconds, <channel> that of the waiter's own connection, <token> digits or -, <asked> when the
+-- <mode> is x or s, <fenced> 1 or 0, <ttl> milliseconds, <channel> that of the waiter's own connection or 'poll', <token> digits or -, <asked> when the
 -- waiter asked last (microseconds), <info> JSON for query.lua. All times are the server's own. Every key runs out by itself when nobody renews it.
 --
 -- A script is atomic on the server. Where it frees or keeps a hold, its first write is one that a server without free memory allows (DEL, ZREM,
 -- PEXPIRE): then the server allows all later writes too.
 
 local MAIN, QUEUE, COUNTER, TURNS, BEATS, READERS, INFO = unpack(KEYS)
--- How long the last token is remembered: longer than a server's clock is ever set back.
-local REMEMBER = '86400000'
+local HIGH = KEYS[8] or '{/lock.IPC-Mutex-rpm}:token'
+-- In ms. A day is longer than a server's clock is ever set back.
+local MINUTE, DAY = '60000', '86400000'
 
 local call = redis.call
 
@@ -36,20 +39,50 @@ local function read_clock ()
     micros = clock[1] .. string.sub('00000', #clock[2]) .. clock[2]
 end
 
+-- The smallest number that is at least `least` and above `last`, all as digits. `last` may be absent or unreadable.
+local function above (last, least)
+    if not last or #last == #least and last < least then
+        return least
+    end
+    return text(math.max((tonumber(last) or 0) + 1, tonumber(least)))
+end
+
+-- The server's clock, made to grow even if it is set back. Nothing if HIGH is out of reach: under a narrow ACL, or behind a proxy that shards keys.
+local function steady_clock ()
+    local last = redis.pcall('SET', HIGH, micros, 'PX', DAY, 'GET')
+    if type(last) == 'table' then
+        return
+    end
+    local steady = above(last, micros)
+    if steady ~= micros then
+        call('SET', HIGH, steady, 'PX', DAY)
+    end
+    return steady
+end
+
 -- The next token: larger than all before it, also than those of a counter that was lost, since the server's clock is ahead of them, and than
 -- those of a clock that was set back.
+--
+-- Earlier releases know only COUNTER. For them it lasts until the clock is a minute past the token, and the day that they give it is not cut short.
 local function mint (fenced)
     if fenced ~= '1' then
         return '-'
     elseif not micros then
         read_clock()
     end
-    local last = call('SET', COUNTER, micros, 'PX', REMEMBER, 'GET')
-    if not last or #last == #micros and last < micros then
-        return micros
+    local steady = steady_clock()
+    local last = call('SET', COUNTER, micros, 'KEEPTTL', 'GET')
+    local token = above(last, steady or micros)
+    if token ~= micros then
+        call('SET', COUNTER, token, 'KEEPTTL')
+    elseif last and string.sub(last, 1, -7) == string.sub(micros, 1, -7) then
+        -- The expiry was set within this second.
+        return token
     end
-    local token = text(math.max((tonumber(last) or 0) + 1, tonumber(micros)))
-    call('SET', COUNTER, token, 'PX', REMEMBER)
+    local keep = token ~= steady and DAY or token == micros and MINUTE or text(math.min((token - micros) / 1000 + MINUTE, DAY))
+    if not last or call('PTTL', COUNTER) < tonumber(keep) then
+        call('PEXPIRE', COUNTER, keep)
+    end
     return token
 end
 

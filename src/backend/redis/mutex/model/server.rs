@@ -113,6 +113,12 @@ impl Server {
                 self.set(key, text, number(4));
                 before.into()
             }
+            ("SET", [_, text, keep, ..]) if &**keep == "KEEPTTL" => {
+                let before = self.get(key).cloned();
+                let until = self.data(key).and_then(|(_, until)| *until);
+                self.keys.insert(key.into(), (Data::Text(text.clone()), until));
+                before.into()
+            }
             ("DEL", keys) => {
                 let there: Vec<_> = keys.iter().filter(|key| self.data(key).is_some()).cloned().collect();
                 there.iter().for_each(|key| drop(self.keys.remove(key)));
@@ -267,6 +273,7 @@ impl Interpreter {
             called.borrow_mut().command(&words).into_lua(lua)
         });
         let redis = lua.create_table().unwrap();
+        redis.set("pcall", call.clone().unwrap()).unwrap();
         redis.set("call", call.unwrap()).unwrap();
         lua.globals().set("redis", redis).unwrap();
         Self {
