@@ -92,6 +92,25 @@ test("on three primaries with replicas", async (t) => {
     })
 })
 
+test("an idle client's first try finds the successor of a primary that is silent, or has left the cluster", async (t) => {
+    const server = await redisCluster(t)
+    const id = await server.idOn(server.nodes[1])
+    const [ connected, unconnected, late ] = await Promise.all([ 601, 602, 603 ].map((ttl) => opened(t, server.url(id, { ...PATIENT, ttl }))))
+    await connected.query()
+    const { old, next } = await server.failover("frozen", id)
+    const assertServed = async (mutex) => {
+        await waitFor(async () => (await next.admin.command("CLUSTER", "INFO")).includes("cluster_state:ok"), { what: "the successor to serve" })
+        const lock = await mutex.tryLock()
+        assert.equal(await next.admin.command("EXISTS", `${id}/lock.IPC-Mutex-rpm`), 1)
+        await lock.release()
+    }
+    await assertServed(connected)
+    await assertServed(unconnected)
+    await server.settle()
+    await old.admin.command("CLUSTER", "RESET")
+    await assertServed(late)
+})
+
 test("a sole primary is used at the URL's address, whatever it announces", async (t) => {
     const server = await redisCluster(t, { primaries: 1, replicas: 1 })
     const proxy = await startProxy(server, t)

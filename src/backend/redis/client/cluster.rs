@@ -1,4 +1,4 @@
-//! Which primary of a Redis Cluster serves which slot. The table is read at the start, after `MOVED`, and after a node has failed.
+//! Which primary of a Redis Cluster serves which slot. The table is read at the start, after `MOVED`, and when a node fails or is silent.
 
 use super::fault::{Fault, Peer, Role};
 use super::link::{Link, Live, Pushes};

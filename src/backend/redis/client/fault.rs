@@ -32,6 +32,11 @@ pub struct Fault {
 }
 
 impl Fault {
+    /// Whether the node cannot serve at all, so that another may have taken its place.
+    pub fn is_outage(&self) -> bool {
+        matches!(self.retry, Retry::Later | Retry::Reconnect)
+    }
+
     /// What a server has said tells more than that another did not answer.
     pub fn severity(&self) -> Severity {
         match self.error.kind {

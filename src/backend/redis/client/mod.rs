@@ -38,6 +38,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 /// The shortest and the longest pause before a redirected call is repeated.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(100));
+/// How long a cluster's node may be silent before the others are asked whether it was replaced.
+const SILENCE: Duration = Duration::from_millis(500);
 
 enum Topology {
     Single(Rc<Node>),
@@ -165,9 +167,30 @@ impl Client {
 
     /// Looks for a successor of `node` in the background, if `fault` may mean that there is one.
     pub fn failed(&self, node: &Rc<Node>, fault: &Fault) {
-        if let (Some(cluster), Retry::Later | Retry::Reconnect) = (self.cluster(), fault.retry) {
+        if let Some(cluster) = self.cluster()
+            && fault.is_outage()
+        {
             drop(cluster.refresh(Some(node)));
         }
+    }
+
+    /// Whether the table gives `key` to another node than `node`, once a cluster has been asked.
+    async fn has_successor(&self, node: &Rc<Node>, key: &str, deadline: Instant) -> bool {
+        if let Some(cluster) = self.cluster() {
+            let _ = timeout_at(deadline, cluster.refresh(Some(node))).await;
+        }
+        !self.serves(node, key)
+    }
+
+    /// Resolves when `node` is silent and `key` belongs to another. A host that is gone sends no `MOVED`.
+    async fn vanished(&self, node: &Rc<Node>, key: &str, deadline: Instant) {
+        while self.cluster().is_some() {
+            sleep(SILENCE).await;
+            if !node.foreground.answered_within(SILENCE) && self.has_successor(node, key, deadline).await {
+                return;
+            }
+        }
+        std::future::pending().await
     }
 
     /// Runs a script on the node of `key`. `call` builds the call once there is a connection.
@@ -179,10 +202,12 @@ impl Client {
         let mut pause = Duration::ZERO;
         loop {
             let (node, live) = self.connection_for(key, deadline).await?;
-            let answer = node
-                .foreground
-                .call_all(&live, &[call(&live)], self.peer.timeout())
-                .await;
+            let calls = [call(&live)];
+            let answer = tokio::select! {
+                biased;
+                answer = node.foreground.call_all(&live, &calls, self.peer.timeout()) => answer,
+                () = self.vanished(&node, key, deadline) => Err(node.peer.moving()),
+            };
             let (sent, mut values) = answer.inspect_err(|fault| self.failed(&node, fault))?;
             let error = match values.pop().unwrap_or_default() {
                 Value::ServerError(error) => error,
@@ -197,8 +222,10 @@ impl Client {
             };
             if self.redirect(&node, &error).is_none() {
                 let fault = node.foreground.refused(&live, error);
-                self.failed(&node, &fault);
-                return Err(fault);
+                // A node that has left its cluster answers `CLUSTERDOWN`.
+                if !fault.is_outage() || !self.has_successor(&node, key, deadline).await {
+                    return Err(fault);
+                }
             }
             if Instant::now() + pause >= deadline {
                 return Err(node.peer.moving());
@@ -215,11 +242,9 @@ impl Client {
                 biased;
                 opened = node.foreground.live() => opened,
                 () = self.moved(&node, key) => continue,
+                () = self.vanished(&node, key, deadline) => continue,
             };
-            if let (Err(_), Some(cluster)) = (&opened, self.cluster()) {
-                let _ = timeout_at(deadline, cluster.refresh(Some(&node))).await;
-            }
-            if opened.is_ok() || self.serves(&node, key) || Instant::now() >= deadline {
+            if opened.is_ok() || !self.has_successor(&node, key, deadline).await || Instant::now() >= deadline {
                 return Ok((node, opened?));
             }
         }
