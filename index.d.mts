@@ -29,3 +29,6 @@ export type CloseOptions = Mutex.CloseOptions
 export type LeadOptions = Mutex.LeadOptions
 export type Term = Mutex.Term
 export type LeadMessage = Mutex.LeadMessage
+export type OnceOptions = Mutex.OnceOptions
+export type OnceResult<T> = Mutex.OnceResult<T>
+export type OnceMessage = Mutex.OnceMessage

@@ -328,6 +328,17 @@ declare namespace Mutex {
 
         /** See {@link Events}. */
         on<Name extends keyof Events> (event: Name, listener: (...args: Events[Name]) => void): this
+        /**
+         * Runs `fn` under the lock with this name, unless any process has run it for this period or a later one. It schedules nothing, and does not wait
+         * for the lock. Rejects like {@link Mutex.withLock}.
+         *
+         * The period is marked before `fn` starts, so neither an exception nor a crash repeats it; see `retry`. PostgreSQL needs a table for the marks:
+         * without it, the call rejects with `ERR_SERVER` and shows the statement.
+         *
+         * @example
+         * await locks.once("report", { every: 30 * 60_000 }, postReport)
+         */
+        once<T> (name: string, options: OnceOptions, fn: (lock: Lock) => T | PromiseLike<T>): Promise<OnceResult<T>>
         once<Name extends keyof Events> (event: Name, listener: (...args: Events[Name]) => void): this
         off<Name extends keyof Events> (event: Name, listener: (...args: Events[Name]) => void): this
     }
@@ -354,6 +365,23 @@ declare namespace Mutex {
         /** Receives each failure that `lead()` outlives. If it throws, `lead()` rejects. Default: a process warning. */
         onError?: (error: MutexError) => void
     }
+
+    /** The period of {@link LockManager.once}: give `every` or `at`. */
+    export type OnceOptions = ({
+        /** The length of a period in whole milliseconds. Periods count from 1970 in UTC, by the caller's clock. */
+        every: number
+        at?: undefined
+    } | {
+        /** The time for which your scheduler planned this run. It must be the same in all processes, to the millisecond. */
+        at: Date
+        every?: undefined
+    }) & {
+        /** Mark the period only after `fn` has succeeded, so that a later call repeats a failed run. Default `false`. */
+        retry?: boolean
+    }
+
+    /** `"done"`: the period is marked. `"running"`: it was not, but the lock is held. */
+    export type OnceResult<T> = { ran: true, value: T } | { ran: false, reason: "done" | "running" }
 
     /** One uninterrupted time as the leader. See {@link LockManager.lead}. */
     export interface Term {
@@ -523,6 +551,16 @@ declare namespace Mutex {
         /** What the leader's function returned. */
         readonly result?: unknown
         /** What the leader's function threw. */
+        readonly error?: unknown
+    }
+
+    /** A message of the tracing channel `ipc-mutex:once`. All messages of one call are the same object. */
+    export interface OnceMessage {
+        readonly id: string
+        readonly model: "spm" | "mpm" | "lpm" | "rpm"
+        /** The start of the period, in milliseconds since 1970. */
+        readonly period: number
+        readonly result?: OnceResult<unknown>
         readonly error?: unknown
     }
 

@@ -150,8 +150,8 @@ function upwards (folder, layers) {
 for (const server of servers) {
     test(`in the store ${server}, imports lead from mutex to session to client`, () => {
         const folder = `src/backend/${server}`
-        // On Redis each hold has a lease of its own.
-        const layers = server === "redis" ? [ "mutex", "client" ] : [ "mutex", "session", "client" ]
+        // On Redis each hold has a lease of its own, and the key of a mark derives from that of its lock.
+        const layers = server === "redis" ? [ "mark", "mutex", "client" ] : [ "mutex", "mark", "session", "client" ]
         const present = files(folder, ".rs").map((path) => namesOf(path)[2])
         assert.deepEqual(layers.filter((layer) => !present.includes(layer)), [])
         assert.deepEqual(upwards(folder, layers), [])

@@ -15,7 +15,7 @@ const debug = debuglog("ipc-mutex")
 let Place
 
 /* As in lib/mutex.js: loaded with the first call. */
-let drain, ordering, notify, request, several, trace, webLocks, withLock, Candidate, Patience, Session, Sessions
+let drain, ordering, notify, request, runOnce, several, trace, webLocks, withLock, Candidate, Patience, Session, Sessions
 
 function load () {
     // The last: reading one of them may have failed.
@@ -25,6 +25,7 @@ function load () {
     drain    = require("./core/drain.js").drain
     notify   = require("./core/notify.js")
     request  = require("./core/request.js")
+    runOnce  = require("./manager/period.js").runOnce
     several  = require("./manager/several.js")
     trace    = require("./core/trace.js")
     webLocks = require("./manager/web-locks.js")
@@ -333,6 +334,28 @@ class LockManager extends ObservedEmitter {
         finally {
             await session.close()
         }
+    }
+
+    /** With a listener in place of the options, this is the method of `EventEmitter`. */
+    once (name, options, fn) {
+        if (typeof options !== "function" || fn?.every !== undefined || fn?.at !== undefined)
+            return this.#runOnce(name, options, fn)
+        settings.checkEvent(name)
+        return super.once(name, options)
+    }
+
+    async #runOnce (name, options, fn) {
+        settings.checkString(name)
+        load()
+        const { id } = this.#place.lockOf(name)
+        return await runOnce({
+            id,
+            model: this.#place.model,
+            open: () => this.open(),
+            tryLock: () => this.#send(name, "TRY_LOCK", { shared: false }),
+            // The anchor stays open while the manager drains.
+            raiseMark: (period) => this.#anchor?.isOpen ? this.#anchor.model.raiseMark(id, period) : Promise.reject(errors.managerClosed())
+        }, options, fn)
     }
 
     isHeld (name) {

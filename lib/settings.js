@@ -188,6 +188,14 @@ function checkString (name) {
         throw wrongType("name", "a string", name)
 }
 
+const EVENTS = [ "acquire", "release", "lost", "disconnect", "reconnect", "error", "newListener", "removeListener" ]
+
+/** A job whose options were forgotten would become a listener, and never run. */
+function checkEvent (name) {
+    if (typeof name === "string" && !EVENTS.includes(name))
+        warnOnce(`once(${quotedOption(name)}, fn) waits for an unknown event; to run a job, call once(name, { every }, fn)`)
+}
+
 /** @returns {{ signal?: AbortSignal, onError?: Function }} */
 function leadOptions (options = {}, fn) {
     checkFunction(options, fn)
@@ -232,5 +240,5 @@ function attach (error, name, other) {
 module.exports = {
     lockName,
     mutexOptions, managerOptions, checkCredentials, acquireOptions, lockOptions, tryOptions, withFunction, isSignal, wrongType, wrongValue, attach,
-    checkString, drainOption, leadOptions
+    checkEvent, checkFunction, checkNames, checkString, drainOption, leadOptions
 }

@@ -101,6 +101,8 @@ pub struct RemoteOptions {
     pub max_connections: Option<u32>,
     pub pooler: Pooler,
     pub lock_key: LockKey,
+    /// PostgreSQL: the table of `once()`, as `name` or `schema.name`. Each part has only letters, digits and `_`.
+    pub marks: String,
 }
 
 impl RemoteOptions {
@@ -151,6 +153,7 @@ impl Default for RemoteOptions {
             max_connections: None,
             pooler: Pooler::Session,
             lock_key: LockKey::Narrow,
+            marks: "ipc_mutex_marks".to_owned(),
         }
     }
 }

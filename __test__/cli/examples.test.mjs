@@ -12,21 +12,18 @@ import { announced } from "../examples/prints.mjs"
 import { PATIENT } from "./programs.mjs"
 
 watchLeaks()
-const running = { redis: await redis(after, { password: true }), pgsql: await postgres(after, { password: true }) }
+const running = { redis: await redis(after, { password: true }), pgsql: await postgres(after, { password: true, database: "postgres", marks: true }) }
 const patient = { timeout: 60_000 }
 const example = (name) => new URL(`../../examples/${name}.mjs`, import.meta.url)
 
 for (const [ name, server ] of Object.entries(running)) {
     test(`a cron job on three machines runs once (${name})`, async (t) => {
-        // kept until the others have come, however slow this machine is
-        const machines = await Promise.all([ 1, 2, 3 ].map(() => startChild(t, example("cron"), [ server.url("cron", { ...PATIENT, ttl: 10 }), "600" ])))
-        const says = (pattern) => machines.filter(({ stdout }) => pattern.test(stdout))
-        await waitFor(() => says(/another machine does it\n/).length === 2 && says(/writes the report\n/).length === 1,
-            { ...patient, what: "one machine to work and two to go home" })
-        const [ worker ] = says(/writes the report\n/)
-        for (const machine of machines.filter((each) => each !== worker))
+        // A period that does not end during the test.
+        const machines = await Promise.all([ 1, 2, 3 ].map(() => startChild(t, example("cron"), [ server.url("", PATIENT), "1500000000" ])))
+        for (const machine of machines)
             await machine.success(patient)
-        await worker.kill("SIGTERM")
+        const says = (pattern) => machines.filter(({ stdout }) => pattern.test(stdout)).length
+        assert.deepEqual([ says(/writes the report\n/), says(/another machine does it\n/) ], [ 1, 2 ])
     })
 
     test(`a migration at deployment is done once, and every instance starts after it (${name})`, async (t) => {
@@ -70,5 +67,5 @@ test("an example takes the URL from the environment", async (t) => {
 test("nothing is left at the servers", async () => {
     // What a killed process held on Redis is there until its lease of 10 s ends.
     for (const server of Object.values(running))
-        await noLeftovers(server, { timeout: 60_000 })
+        await noLeftovers(server, { timeout: 60_000, ignore: /:period$/ })
 })

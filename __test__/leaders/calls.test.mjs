@@ -26,6 +26,16 @@ test("bad arguments are named, and close nothing", async (t) => {
         [ () => locks.lead("a"), TYPE, /"fn"/ ],
         [ () => locks.lead("a", { signal: 1 }, assert.fail), TYPE, /options.signal/ ],
         [ () => locks.lead("a", { onError: 1 }, assert.fail), TYPE, /options.onError/ ],
+        [ () => locks.once(1, { every: 1 }, assert.fail), TYPE, /"name"/ ],
+        [ () => locks.once("a", { every: 1 }), TYPE, /"fn"/ ],
+        [ () => locks.once("a", assert.fail, { every: 1 }), TYPE, /before the function/ ],
+        [ () => locks.once("a", 1000, assert.fail), TYPE, /"options"/ ],
+        [ () => locks.once("a", {}, assert.fail), "ERR_INVALID_ARG_VALUE", /exactly one/ ],
+        [ () => locks.once("a", { every: "1h" }, assert.fail), TYPE, /options.every/ ],
+        [ () => locks.once("a", { every: 0 }, assert.fail), RANGE, /options.every/ ],
+        [ () => locks.once("a", { at: 1000 }, assert.fail), TYPE, /options.at/ ],
+        [ () => locks.once("a", { at: new Date(NaN) }, assert.fail), RANGE, /options.at/ ],
+        [ () => locks.once("a", { every: 1, retry: 3 }, assert.fail), TYPE, /options.retry/ ],
         [ () => locks.leader(), TYPE, /"name"/ ],
         [ () => locks.close({ drain: true }), TYPE, /options.drain/ ],
         [ () => mutex.close({ drain: -1 }), RANGE, /options.drain/ ]
@@ -68,4 +78,32 @@ test("a term is a span", async (t) => {
     const seen = traced(t, "lead")
     const token = await served(t).locks.lead("clock", (term) => term.token)
     assert.deepEqual(seen, [ "start", "end", "asyncStart", "asyncEnd" ].map((part) => [ part, { id: "clock", model: "rpm", token, result: token } ]))
+})
+
+test("a call of once() is a span, and `every` allows for an early timer", async (t) => {
+    const seen = traced(t, "once"), { locks } = served(t), { now } = Date
+    t.after(() => { Date.now = now })
+    for (const [ time, every, period ] of [ [ 118_999, 60_000, 60_000 ], [ 119_000, 60_000, 120_000 ], [ 1899, 1000, 1000 ], [ 1900, 1000, 2000 ] ]) {
+        Date.now = () => time
+        const result = await locks.once("job", { every }, () => {})
+        assert.deepEqual(seen.at(-1), [ "asyncEnd", { id: "job", model: "rpm", period, result } ])
+    }
+})
+
+test("once() with a listener is that of EventEmitter, and warns of an unknown event", async (t) => {
+    const { locks } = served(t), names = []
+    assert.equal(locks.once("acquire", ({ name }) => names.push(name)), locks)
+    await locks.lock("a")
+    await locks.lock("b")
+    assert.deepEqual(names, [ "a" ])
+    locks.once("report", assert.fail)
+    assert.match((await once(process, "warning"))[0].message, /once\(name, \{ every \}, fn\)/)
+})
+
+test("once() reports a loss, and does not repeat the job that succeeded", async (t) => {
+    const { server, locks } = served(t), options = { at: new Date(1000), retry: true }
+    await assert.rejects(locks.once("job", options, () => server.lose("job")), { code: "ERR_LOCK_LOST" })
+    assert.equal((await locks.once("job", options, assert.fail)).reason, "done")
+    server.disconnect()
+    await assert.rejects(locks.once("job", options, assert.fail), { code: "ERR_CONNECT" })
 })

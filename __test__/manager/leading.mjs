@@ -15,7 +15,7 @@ export function leading (world) {
         assert.equal(await other.withLock(name, { shared: true }, () => other.leader(name)), null)
     })
 
-    test("lead: after a loss it waits for the function, drops its error, and is elected again", async (t) => {
+    test("lead: after a loss it waits for the function, drops its error, and is elected again", { skip: world.canSteal === false }, async (t) => {
         const locks = manager(t, world), other = manager(t, world), name = fresh()
         const first = deferred(), end = deferred()
         let terms = 0

@@ -5,6 +5,7 @@ import { spawnSync } from "node:child_process"
 import { setImmediate as turn } from "node:timers/promises"
 import { createServer } from "ipc-mutex/testing"
 import { main } from "../conformance/world.mjs"
+import { periods } from "../leaders/periods.mjs"
 import { draining } from "../manager/draining.mjs"
 import { leading } from "../manager/leading.mjs"
 import { LockManager, opened, rejection, watch } from "../manager/world.mjs"
@@ -14,7 +15,7 @@ const CONNECT = { code: "ERR_CONNECT" }
 
 const common = createServer()
 after(() => common.close())
-for (const declare of [ draining, leading ])
+for (const declare of [ draining, leading, periods ])
     declare({ name: "test", url: (id) => common.url + id })
 
 test("hold() keeps managers and mutexes of this server out, and nobody else", async (t) => {

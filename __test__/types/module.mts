@@ -1,5 +1,6 @@
 // The typings as an ECMAScript module sees them.
 import Mutex, { LockManager, Mutex as NamedMutex, MutexError } from "ipc-mutex"
+import { createServer, type TestServer } from "ipc-mutex/testing"
 import { subscribe } from "node:diagnostics_channel"
 import type { AcquireMessage, AcquireOptions, HoldMessage, Lock, LockInfo, LockManagerSnapshot, LockSet, MutexOptions } from "ipc-mutex"
 
@@ -96,3 +97,13 @@ void [ itsName, perhaps, sum, word, closed, bothTokens, bothOrNone, names, reque
 new Mutex("redis://localhost", { name: "order:42" })
 // @ts-expect-error a manager gets a name with each call
 new Mutex.LockManager("redis://localhost", { name: "order:42" })
+
+const testServer: TestServer = createServer()
+const lastToken: bigint | undefined = await locks.lead("clock", { signal, onError: (error) => void error.code }, (term) => term.token)
+const leader: LockInfo | null = await locks.leader((await testServer.hold("clock")).name)
+const outcome = await locks.once("lost", (error) => void error.code).once("report", { every: 1000, retry: true }, async () => 1)
+const told: number | "done" | "running" = outcome.ran ? outcome.value : outcome.reason
+// @ts-expect-error: a period has one definition
+await locks.once("report", { every: 1000, at: new Date() }, () => {})
+await Promise.all([ locks.close({ drain: 1000 }), mutex.close({ drain: 1000 }) ])
+void [ lastToken, leader, told ]

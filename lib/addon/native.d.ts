@@ -56,6 +56,7 @@ declare namespace native {
         localToken (ticket: number): bigint | undefined
         localSnapshot (id: string): SnapshotText
         localSnapshots (): SnapshotText
+        localRaiseMark (id: string, period: number): number
         localWords (chunk: number): ArrayBuffer | undefined
         localReleaseFast (owner: number, handle: number): Grants
         localPutFirst (ticket: number): void
@@ -74,6 +75,7 @@ declare namespace native {
         clusterToken: Portable["localToken"]
         clusterSnapshot: Portable["localSnapshot"]
         clusterSnapshots: Portable["localSnapshots"]
+        clusterRaiseMark: Portable["localRaiseMark"]
         clusterOwner (env: number): number
         clusterGone (owner: number): Grants
         clusterRole (role: number): number
@@ -98,6 +100,7 @@ declare namespace native {
         machineIsTaken (session: number, handle: number): boolean | Failure
         machineSnapshot (session: number, handle: number): SnapshotText | Failure
         machineSnapshots (session: number): SnapshotText | Failure
+        machineRaiseMark (session: number, id: string, period: number): number | Failure
         machinePath (session: number): string | undefined
 
         remoteRoots (pem: string | undefined): boolean
@@ -112,6 +115,7 @@ declare namespace native {
         remoteLossEpoch (env: number): number
         remoteQuery (env: number, call: number, mutex: number, id?: string): void
         remoteList (env: number, call: number, mutex: number, ids: string): void
+        remoteRaiseMark (env: number, call: number, mutex: number, id: string, period: number): void
         remoteClose (env: number, call: number, mutex: number): void
 
         laneOf (mutex: number): number

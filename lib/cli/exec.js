@@ -10,6 +10,7 @@ const OPTIONS = {
     exclusive: { type: "boolean", short: "x" },
     nonblock: { type: "boolean", short: "n" },
     timeout: { type: "string", short: "w" },
+    "once-every": { type: "string" },
     "conflict-exit-code": { type: "string", short: "E" },
     close: { type: "boolean", short: "o" },
     grace: { type: "string" },
@@ -27,6 +28,8 @@ const exec = {
         const { values, positionals } = args.parse(before, OPTIONS)
         const run = async () => {
             const checked = job(values, positionals, command)
+            if (checked.every !== undefined)
+                return require("./run-once.js").runOnce(checked, speaker)
             return require("./run-locked.js").runLocked(checked, speaker)
         }
         return { values, run }
@@ -50,10 +53,23 @@ function job (values, positionals, command) {
         nonblock: values.nonblock,
         timeout: args.seconds(values.timeout, "--timeout"),
         conflict: args.exitCode(values["conflict-exit-code"], "--conflict-exit-code"),
+        every: periodOf(values),
         close: values.close,
         grace: args.seconds(values.grace, "--grace") ?? args.seconds(values["kill-after"], "--kill-after"),
         verbose: values.verbose
     }
+}
+
+/** @returns {number | undefined} whole milliseconds */
+function periodOf (values) {
+    const every = args.seconds(values["once-every"], "--once-every")
+    if (every === undefined)
+        return undefined
+    if (every < 1)
+        throw usage("--once-every takes 0.001 seconds or more")
+    if (values.shared || values.timeout !== undefined)
+        throw usage("--once-every takes the exclusive lock and never waits: leave out --shared and --timeout")
+    return Math.round(every)
 }
 
 /** The lock's URL: the one argument, or the environment's; and its name, if that is given apart. */

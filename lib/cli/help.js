@@ -30,6 +30,8 @@ Usage: ipc-mutex exec [options] <url> -- <command> [args...]
   -s, --shared          take a shared lock
   -n, --nonblock        do not wait: if the lock is held, exit with 1
   -w, --timeout <s>     wait at most this many seconds, then exit with 1
+      --once-every <s>  run at most once in each period of this many seconds.
+                        If it has run, or the lock is held, exit with 0 (or -E)
   -E, --conflict-exit-code <n>
                         exit with this code instead of 1. With 0, a held lock is
                         not an error, and nothing is printed

@@ -28,6 +28,7 @@ const LONGEST_FILE_NAME = 255
  * @property {number} [conflict] the exit code then
  * @property {number} [grace] milliseconds
  * @property {boolean} [close] whether the lock is given back when the command ends, whatever it has started
+ * @property {number} [every] the period of --once-every, in milliseconds
  * @property {boolean} [verbose]
  */
 
@@ -41,7 +42,8 @@ async function runLocked (job, speaker) {
     const { command, shared = false, grace = GRACE, close = false } = job
     const note = job.verbose ? (text) => speaker.say(text) : () => {}
     const signals = new Signals()
-    const { mutex, ttl } = open(job)
+    const { label, ttl } = prepare(job)
+    const mutex = new Mutex(job.url, { name: job.name, label })
     await signals.orEnd(mutex.open())
     const begun = performance.now()
     const lock = await take(mutex, job, signals, speaker)
@@ -60,15 +62,15 @@ async function runLocked (job, speaker) {
     return end
 }
 
-/** A command in another process can only be kept apart by a lock that reaches there. */
-function open ({ url, name, command: [ file ] }) {
+/** A command in another process can only be kept apart by a lock that reaches there. @param {Job} job */
+function prepare ({ url, name, command: [ file ] }) {
     // Elsewhere, this program would not hear of the command's end, and leave at once with 0.
     if (process.versions.bun ?? process.versions.deno)
         throw usage("running a command needs Node.js; with Bun or Deno, use withLock() in a program")
     const { model, ttl } = inspectUrl(url, name === undefined ? "lock" : "namespace").target
     if (model === "spm" || model === "mpm")
         throw usage(`${model}: locks do not reach other processes: use lpm: or rpm+<server>: instead`)
-    return { mutex: new Mutex(url, { name, label: path.basename(nameOf(file)).slice(0, LONGEST_FILE_NAME) }), ttl }
+    return { label: path.basename(nameOf(file)).slice(0, LONGEST_FILE_NAME), ttl }
 }
 
 /** @returns {Promise<object | null>} null: it is taken, and was not to be waited for any longer */
@@ -134,4 +136,4 @@ async function giveBack (mutex, lock, end, signals, speaker) {
     return end
 }
 
-module.exports = { runLocked }
+module.exports = { GRACE, LAST, giveBack, prepare, runLocked }

@@ -15,6 +15,8 @@ const ACQUIRE = named("ipc-mutex:acquire")
 const HOLD = named("ipc-mutex:hold")
 /** Spans a term of `lead()`. */
 const LEAD = named("ipc-mutex:lead")
+/** Spans a call of `once()`. */
+const ONCE = named("ipc-mutex:once")
 const heard = ({ start, end, asyncStart, asyncEnd, error }) => start.hasSubscribers || end.hasSubscribers ||
     asyncStart.hasSubscribers || asyncEnd.hasSubscribers || error.hasSubscribers
 
@@ -145,4 +147,4 @@ function spanning (channels, message, work) {
     })
 }
 
-module.exports = { LEAD, active, asking, ended, granted, refused, spanning }
+module.exports = { LEAD, ONCE, active, asking, ended, granted, refused, spanning }

@@ -29,6 +29,9 @@ export interface Model {
     /** Lists all locks of the coordinator. `ids` are those in use here, for a server that knows locks only by number. */
     queryAll (ids: string[]): Promise<Array<[ id: string, seen: object ]>>
 
+    /** Stores the larger of `period` and the mark of any lock at this coordinator, atomically. Resolves to the previous mark, or 0. */
+    raiseMark (id: string, period: number): Promise<number>
+
     readonly fastHold?: FastHold
 }
 

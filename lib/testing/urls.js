@@ -21,8 +21,8 @@ function publish (link) {
     const createModel = (session, label) => new TestModel(session, label, link)
     readers[number] = (path, role) => {
         // Ids follow the rules of a real server. This URL is only parsed.
-        const { id } = inspectUrl(`rpm+redis://test.invalid${path}`, role).target
-        return { target: { model: "rpm", id, createModel }, url: url + id, before: url, after: "", warnings: [] }
+        const parsed = inspectUrl(`rpm+redis://test.invalid${path}`, role), { id } = parsed.target
+        return { target: { model: "rpm", id, createModel }, warnings: [], ..."url" in parsed ? { url: url + id } : { before: url, after: "" } }
     }
     return { url, revoke: () => { readers[number] = refuse } }
 }

@@ -291,6 +291,10 @@ pub trait Backend {
     /// locks by something else than their ids tells of these.
     async fn list(&self, known: BTreeSet<Arc<str>>) -> Result<Snapshots>;
 
+    /// Stores the larger of `period` and the [mark](crate::core::mark) of lock `id`, atomically and without expiry. Returns the previous mark, or 0.
+    /// So a period of 0 only reads. Of the calls with one period, one at most gets a smaller number. Bounded by the caller; must be safe to drop.
+    async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64>;
+
     /// Takes over an ask that was granted on the express lane, where the question for it was sent at `sent`: from now on it is
     /// looked after like any hold.
     fn adopt(&self, _ask: Rc<LockRequest>, _sent: Moment) {}

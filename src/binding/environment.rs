@@ -154,6 +154,7 @@ impl Sink for Answers {
             Notice::Done => Event::Done(number),
             Notice::Snapshot(snapshot) => Event::Snapshot(number, snapshot),
             Notice::Snapshots(snapshots) => Event::Snapshots(number, snapshots),
+            Notice::Mark(mark) => Event::Mark(number, mark),
             Notice::Failed(error) => Event::Failed(number, error),
             Notice::Lost(error) => {
                 environment.leases.lock().note_loss();

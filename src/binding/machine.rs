@@ -12,7 +12,7 @@ use super::wakeup::Wakeup;
 use crate::core::ids::Ticket;
 use crate::error::{Error, Kind, Result};
 use crate::runtime;
-use crate::shared_table::{Crowd, Handle, News, Seen, Session};
+use crate::shared_table::{self, Crowd, Handle, News, Seen, Session};
 use napi::sys;
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -36,6 +36,7 @@ pub const FUNCTIONS: &[Function] = &[
     ("machineIsTaken", is_taken),
     ("machineSnapshot", snapshot),
     ("machineSnapshots", snapshots),
+    ("machineRaiseMark", raise_mark),
     ("machinePath", path),
 ];
 
@@ -284,6 +285,15 @@ entry! {
             Ok(all) => js.text(&snapshots_json(&all.into_iter().map(|(id, seen)| (id.into(), shown(seen))).collect::<Vec<_>>())),
             Err(error) => js.error(&error),
         }
+    }
+}
+
+entry! {
+    /// `machineRaiseMark(session, id, period)`: the previous mark, or an error as an object.
+    raise_mark(3) |js, args| {
+        let (id, period) = (js.string(args[1]).unwrap_or_default(), js.u53(args[2]));
+        let previous = find_session(js, args[0]).and_then(|joined| shared_table::raise_mark(&joined.session.member, &id, period));
+        previous.map_or_else(|error| js.error(&error), |previous| js.number(previous as f64))
     }
 }
 

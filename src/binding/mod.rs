@@ -22,6 +22,7 @@ mod machine;
 #[cfg(not(any(target_os = "linux", target_os = "macos", windows)))]
 #[path = "machine_elsewhere.rs"]
 mod machine;
+mod marks;
 #[cfg(any(target_os = "linux", target_os = "macos", windows))]
 mod memberships;
 mod parse;
@@ -47,6 +48,7 @@ const FUNCTIONS: &[&[Function]] = &[
     table::FUNCTIONS,
     cluster::FUNCTIONS,
     machine::FUNCTIONS,
+    marks::FUNCTIONS,
     remote::FUNCTIONS,
     lane::FUNCTIONS,
     #[cfg(unix)]

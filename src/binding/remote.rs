@@ -27,6 +27,7 @@ pub const FUNCTIONS: &[Function] = &[
     ("remoteOrderKeys", order_keys),
     ("remoteQuery", query),
     ("remoteList", list),
+    ("remoteRaiseMark", raise_mark),
     ("remoteClose", close),
 ];
 
@@ -200,6 +201,17 @@ entry! {
         express.list(MutexId(js.u32(args[2])), call(js, args[0], args[1]), ids);
         Way::Runtime
     })
+}
+
+entry! {
+    /// `remoteRaiseMark(env, call, mutex, id, period)`: `call` hears the previous mark, in decimal.
+    raise_mark(5) |js, args| {
+        let (call, lock) = (call(js, args[0], args[1]), wanted(js, args[2], args[3]));
+        if let Some(runtime) = environment::running() {
+            runtime.send(Command::RaiseMark { lock, call, period: js.u53(args[4]) });
+        }
+        ptr::null_mut()
+    }
 }
 
 entry! {

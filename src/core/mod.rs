@@ -5,6 +5,7 @@ pub mod attempt;
 pub mod ids;
 pub mod lease;
 mod locks;
+pub mod mark;
 pub mod mode;
 mod owners;
 mod queue;

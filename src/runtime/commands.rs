@@ -80,6 +80,8 @@ pub enum Command {
         /// Locks to look at besides those that the server or the process knows of.
         ids: Vec<Arc<str>>,
     },
+    /// See [`crate::backend::Backend::raise_mark`]: `Mark` or `Failed`.
+    RaiseMark { lock: Wanted, call: Call, period: u64 },
     /// Withdraws and frees everything of the mutex; its requests hear no more. `Done` comes within `connect_timeout` and a
     /// second. The last mutex of a server ends the connections.
     Close { mutex: MutexId, call: Call },
@@ -101,6 +103,8 @@ pub enum Notice {
     Done,
     Snapshot(Snapshot),
     Snapshots(Arc<Snapshots>),
+    /// The previous mark.
+    Mark(u64),
     Failed(Error),
     Lost(Error),
     /// The connection to the server is gone; `call.cookie` is the mutex.

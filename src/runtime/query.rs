@@ -62,7 +62,7 @@ async fn all(server: &RemoteServer, known: BTreeSet<Arc<str>>) -> Result<Snapsho
 }
 
 /// A closed backend would connect again.
-fn still_open(server: &RemoteServer, message: &str) -> Result<()> {
+pub fn still_open(server: &RemoteServer, message: &str) -> Result<()> {
     match server.health.is_closed() {
         true => Err(Error::new(Kind::Closed, message)),
         false => Ok(()),

@@ -6,7 +6,7 @@ use super::express::{Adoption, Express, Place, Presence};
 use super::request::{Caller, Phase, Request};
 use super::server::{Process, RemoteServer, no_answer};
 use super::{lifecycle, query};
-use crate::backend::{Attempt, Background, Identity, LockRequest, Owner};
+use crate::backend::{Attempt, Background, Identity, LockRequest, Owner, catch_panic};
 use crate::clock;
 use crate::core::mode::Mode;
 use crate::error::{Error, Kind};
@@ -100,7 +100,15 @@ impl Registry {
             Command::Cancel { request, call } => self.cancel(request, call),
             Command::Answered { request, call } => self.answered(request, call),
             Command::Release { request } => self.release(request),
-            Command::Query { lock, call } => self.query(lock, call),
+            Command::Query { lock, call } => self.answer(lock, call, async |server, id| {
+                query::one(server, id).await.map(Notice::Snapshot)
+            }),
+            Command::RaiseMark { lock, call, period } => self.answer(lock, call, async move |server, id| {
+                query::still_open(server, "the lock manager was closed")?;
+                catch_panic(server.backend.raise_mark(id, period))
+                    .await
+                    .map(Notice::Mark)
+            }),
             Command::List { mutex, call, ids } => self.list(mutex, call, ids),
             Command::Close { mutex, call } => {
                 let this = self.clone();
@@ -275,17 +283,20 @@ impl Registry {
         });
     }
 
-    fn query(&self, Wanted { mutex, id }: Wanted, call: Call) {
+    /// Answers `call` with the outcome of `work` on one lock, within `connect_timeout`.
+    fn answer(
+        &self,
+        Wanted { mutex, id }: Wanted,
+        call: Call,
+        work: impl AsyncFnOnce(&RemoteServer, Arc<str>) -> Result<Notice, Error> + 'static,
+    ) {
         let Some(open) = self.asked_of(mutex, call) else { return };
         let sink = self.process.sink.clone();
         tokio::task::spawn_local(async move {
-            let limit = open.server.timeout();
-            let notice = match timeout(limit, query::one(&open.server, id.unwrap_or_else(|| open.id.clone()))).await {
-                Ok(Ok(snapshot)) => Notice::Snapshot(snapshot),
-                Ok(Err(error)) => Notice::Failed(error),
-                Err(_) => Notice::Failed(no_answer(&open.server.url)),
-            };
-            sink.notify(call, notice);
+            let id = id.unwrap_or_else(|| open.id.clone());
+            let outcome = timeout(open.server.timeout(), work(&open.server, id)).await;
+            let outcome = outcome.unwrap_or_else(|_| Err(no_answer(&open.server.url)));
+            sink.notify(call, outcome.unwrap_or_else(Notice::Failed));
         });
     }
 

@@ -19,6 +19,7 @@ mod keeper;
 mod layout;
 mod lists;
 mod looks;
+mod mark;
 mod member;
 mod memory;
 mod mutex;
@@ -33,6 +34,7 @@ mod table;
 mod words;
 
 pub use looks::{Crowd, Seen};
+pub use mark::raise_mark;
 pub use member::Member;
 pub use news::News;
 pub use places::Opened;

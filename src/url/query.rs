@@ -64,6 +64,7 @@ pub(super) fn read(scheme: Scheme, query: &str, service: Option<String>) -> Resu
             "max_waiting" => options.max_waiting = count(name, &value, 1)?,
             "max_connections" => options.max_connections = Some(count(name, &value, 2)?),
             "pooler" => options.pooler = pooler(&value)?,
+            "marks" => options.marks = table(value)?,
             "lock_key" => options.lock_key = lock_key(&value)?,
             "pair" => pair = Some(integers(&value)?),
             "channel_binding" => options.channel_binding = channel_binding(&value)?,
@@ -218,7 +219,7 @@ pub(super) fn is_known(scheme: Scheme, name: &str) -> bool {
         "lockdelay" | "readwait" => scheme == Scheme::Consul,
         "user" | "db" | "grace" | "sentinel_user" | "sentinel_password" => scheme == Scheme::Redis,
         "application_name" | "pair" | "max_waiting" | "channel_binding" => scheme == Scheme::Pgsql,
-        "max_connections" | "pooler" | "lock_key" => scheme == Scheme::Pgsql,
+        "max_connections" | "pooler" | "lock_key" | "marks" => scheme == Scheme::Pgsql,
         _ => false,
     }
 }
@@ -312,6 +313,18 @@ fn pooler(value: &str) -> Result<Pooler> {
         "transaction" => Ok(Pooler::Transaction),
         _ => Err(invalid(
             "invalid parameter pooler in URL: expected session or transaction",
+        )),
+    }
+}
+
+fn table(value: String) -> Result<String> {
+    let is_name = |part: &str| {
+        (1..=63).contains(&part.len()) && part.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+    };
+    match value.splitn(2, '.').all(is_name) {
+        true => Ok(value),
+        false => Err(invalid(
+            "invalid parameter marks in URL: expected table or schema.table, in letters, digits and _",
         )),
     }
 }

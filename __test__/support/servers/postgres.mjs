@@ -102,6 +102,9 @@ class PostgresServer extends Server {
         await this.admin.query(`CREATE ROLE ${named(this.user)} LOGIN${this.password === undefined ? "" : ` PASSWORD ${quoted(this.password)}`}`)
         if (this.database !== undefined && ![ "template1", "postgres" ].includes(this.database))
             await this.admin.query(`CREATE DATABASE ${named(this.database)}`)
+        // The table of once(), in the database "postgres".
+        if (this.options.marks)
+            await this.admin.query("CREATE TABLE ipc_mutex_marks (id text PRIMARY KEY, period bigint NOT NULL); GRANT ALL ON ipc_mutex_marks TO PUBLIC")
         if (this.options.standby) {
             await this.admin.query("CHECKPOINT") // the role outlives a stop that has to be made by force
             await this.stop()

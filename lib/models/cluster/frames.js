@@ -29,7 +29,7 @@ const ASK = Object.freeze({
     REQUEST: 2, // mutex, request, flags
     CANCEL:  3, // request
     RELEASE: 4, // request
-    QUERY:   5, // call, id; null for all locks
+    QUERY:   5, // call, id; null for all locks. "<id> <period>" raises a mark: an earlier primary would drop the frame at a new kind
     CLOSE:   6, // call, mutex
     END:     7  // frees everything of the client
 })
@@ -45,7 +45,7 @@ const ANSWER = Object.freeze({
     RELEASED:  6,  // request
     REFUSED:   7,  // request: it is no hold of this client
     WITHDRAWN: 8,  // request: it has or will have no lock
-    SNAPSHOT:  9,  // call, text for lib/addon/snapshot.js
+    SNAPSHOT:  9,  // call, text for lib/addon/snapshot.js, or the previous mark in decimal
     CLOSED:    10, // call
     UNOPENED:  11, // mutex: the table has no room for it
     FULL:      12, // request: the same

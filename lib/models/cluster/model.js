@@ -88,6 +88,13 @@ class MpmModel {
         return this.#look(null, snapshot.parseAll)
     }
 
+    async raiseMark (id, period) {
+        const previous = Number(await this.client.query(`${id} ${period}`) ?? NaN)
+        if (Number.isNaN(previous))
+            throw new errors.MutexError("ERR_PRIMARY", "the cluster primary runs a version of ipc-mutex without once(): upgrade and restart it")
+        return previous
+    }
+
     async #look (id, parse) {
         const text = await this.client.query(id)
         try {

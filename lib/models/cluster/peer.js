@@ -142,6 +142,9 @@ class Peer {
     }
 
     #query (call, id) {
+        const [ , marked, period ] = /^(\S+) (\d+)$/.exec(id) ?? []
+        if (marked !== undefined)
+            return this.#answer([ ANSWER.SNAPSHOT, call, String(native.clusterRaiseMark(marked, Number(period))) ])
         this.#answer([ ANSWER.SNAPSHOT, call, id === null ? native.clusterSnapshots() : native.clusterSnapshot(id) ])
     }
 

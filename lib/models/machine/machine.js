@@ -303,6 +303,11 @@ class MachineLock {
         return snapshot.parseAll(this.#call(native.machineSnapshots))
     }
 
+    /** See lib/models/model.d.ts. */
+    async raiseMark (id, period) {
+        return this.#call((table) => native.machineRaiseMark(table, id, period))
+    }
+
     /** All that it has has ended, but for what it took by the word. */
     closeNow () {
         this.#word = NONE

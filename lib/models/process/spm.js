@@ -320,6 +320,10 @@ class SpmModel {
         return snapshot.parseAll(native.localSnapshots())
     }
 
+    async raiseMark (id, period) {
+        return native.localRaiseMark(id, period)
+    }
+
     withdrawBare () {
         while (this.line.length > 0) {
             this.line.shift().close?.()

@@ -137,6 +137,10 @@ class RpmModel {
         return snapshot.parseAll(await port.call((number) => native.remoteList(port.attach(), number, this.mutex, ids.join(" "))))
     }
 
+    async raiseMark (id, period) {
+        return Number(await port.call((number) => native.remoteRaiseMark(port.attach(), number, this.mutex, id, period)))
+    }
+
     close (holds) {
         for (const hold of holds)
             port.forget(hold.key)

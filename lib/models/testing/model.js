@@ -92,6 +92,15 @@ class TestModel extends SpmModel {
         return (await super.queryAll()).filter(([ id ]) => id.startsWith(prefix)).map(([ id, seen ]) => [ id.slice(prefix.length), seen ])
     }
 
+    /**
+     * @param {string} id
+     * @param {number} period
+     */
+    async raiseMark (id, period) {
+        this.#link.check()
+        return super.raiseMark(this.#link.store.prefix + id, period)
+    }
+
     /** @param {Hold[]} holds */
     close (holds) {
         this.#link.clients.delete(this.session)

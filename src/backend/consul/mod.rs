@@ -37,6 +37,7 @@
 mod client;
 #[cfg(test)]
 mod interleavings;
+mod mark;
 mod mutex;
 mod session;
 
@@ -132,6 +133,10 @@ impl Backend for Consul {
 
     async fn query(&self, id: Arc<str>) -> Result<Snapshot> {
         query::one(&self.mutexes, &id).await
+    }
+
+    async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64> {
+        mark::raise(&self.link, &id, period).await
     }
 
     async fn list(&self, _known: BTreeSet<Arc<str>>) -> Result<Snapshots> {

@@ -27,6 +27,7 @@
 mod client;
 #[cfg(test)]
 mod interleavings;
+mod mark;
 mod mutex;
 mod session;
 #[cfg(test)]
@@ -139,6 +140,10 @@ impl Backend for Etcd {
 
     async fn query(&self, id: Arc<str>) -> Result<Snapshot> {
         query::one(&self.cluster, &id).await
+    }
+
+    async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64> {
+        mark::raise(&self.cluster, &id, period).await
     }
 
     async fn list(&self, _known: BTreeSet<Arc<str>>) -> Result<Snapshots> {

@@ -1,6 +1,7 @@
 //! PostgreSQL: advisory locks. Imports go from [`mutex`] to [`session`] to [`client`].
 
 mod client;
+mod mark;
 mod mutex;
 mod session;
 

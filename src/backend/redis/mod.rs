@@ -2,6 +2,7 @@
 //! each hold has its own expiry.
 
 mod client;
+mod mark;
 mod mutex;
 
 use self::client::Client;
@@ -99,6 +100,14 @@ impl Backend for Locks {
 
     async fn query(&self, id: Arc<str>) -> Result<Snapshot> {
         again_if_cut(self, async || mutex::query(self, &id).await).await
+    }
+
+    async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64> {
+        let raise = async || mark::raise(&self.client, &id, period).await;
+        match period {
+            0 => again_if_cut(self, raise).await,
+            _ => raise().await,
+        }
     }
 
     async fn list(&self, _known: BTreeSet<Arc<str>>) -> Result<Snapshots> {

@@ -131,6 +131,10 @@ impl Backend for Server {
         Ok(Snapshot::default())
     }
 
+    async fn raise_mark(&self, _id: Arc<str>, _period: u64) -> Result<u64> {
+        unreachable!("these tests use no marks")
+    }
+
     async fn list(&self, _known: BTreeSet<Arc<str>>) -> Result<Snapshots> {
         Ok(Vec::new())
     }
@@ -340,6 +344,7 @@ fn word(notice: &Notice) -> String {
         Notice::Warning(warning) => warning.message.clone(),
         Notice::Busy => "busy".into(),
         Notice::Done => "done".into(),
+        Notice::Mark(_) => "mark".into(),
         Notice::Snapshot(_) | Notice::Snapshots(_) => "snapshot".into(),
         Notice::Failed(error) => format!("failed {}", error.kind.code()),
         Notice::Lost(_) => "lost".into(),

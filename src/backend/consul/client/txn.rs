@@ -23,6 +23,7 @@ pub enum Op {
     Lock(String, String, Vec<u8>),
     /// Frees the key from the session and writes it.
     Unlock(String, String, Vec<u8>),
+    Set(String, Vec<u8>),
     Delete(String),
     /// All keys that begin so, whoever has them locked.
     DeleteTree(String),
@@ -43,6 +44,7 @@ impl Op {
             Op::Unlock(key, session, value) => {
                 json!({ "Verb": "unlock", "Key": key, "Session": session, "Value": STANDARD.encode(value) })
             }
+            Op::Set(key, value) => json!({ "Verb": "set", "Key": key, "Value": STANDARD.encode(value) }),
             Op::Delete(key) => json!({ "Verb": "delete", "Key": key }),
             Op::DeleteTree(key) => json!({ "Verb": "delete-tree", "Key": key }),
             Op::Get(key) => json!({ "Verb": "get", "Key": key }),

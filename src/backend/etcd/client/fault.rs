@@ -93,7 +93,9 @@ pub fn sort(error: &etcd_client::Error, peer: &str, credentials: &Credentials) -
             Fault::OldToken(error(Kind::Connect, message))
         }
         Code::PermissionDenied => {
-            let message = format!("etcd at {peer}: the user has no permission on the lock's keys");
+            let message = format!(
+                "etcd at {peer}: the user has no permission on the lock's keys: grant readwrite on the prefix IPC-Mutex-RPM-"
+            );
             Fault::Forbidden(error(Kind::Auth, message))
         }
         Code::Unauthenticated => refused(peer, text),

@@ -110,6 +110,12 @@ pub fn describe(login: &Login, peer: &str, failure: &Failure) -> Error {
     Error::new(kind, message).because(cause)
 }
 
+/// Whether [`describe`] made `error` of a failure with this code.
+pub fn has_state(error: &Error, state: &SqlState) -> bool {
+    let text = format!("(SQLSTATE {})", state.code());
+    error.cause.as_ref().is_some_and(|cause| cause.contains(&text))
+}
+
 /// Nothing has come from the server for so long.
 pub fn silent(peer: impl Display, limit: Duration) -> Error {
     Error::new(

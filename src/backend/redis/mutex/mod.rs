@@ -42,3 +42,4 @@ pub use locks::Locks;
 pub use query::{list, query};
 pub use release::release;
 pub use renew::{renew, terms};
+pub use scripts::{main_key, write_keys};

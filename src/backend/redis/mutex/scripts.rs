@@ -61,7 +61,7 @@ const MAIN: &str = "/lock.IPC-Mutex-rpm";
 pub(super) const EVERY_LOCK: &str = "*/lock.IPC-Mutex-rpm*";
 
 /// The key that decides on which node a lock lives.
-pub(super) fn main_key(id: &str) -> String {
+pub fn main_key(id: &str) -> String {
     [id, MAIN].concat()
 }
 
@@ -78,7 +78,7 @@ pub(super) fn lock_of(key: &str) -> Option<&str> {
 
 /// Adds the main key of a lock and those `beside` it, all in one slot of a Redis Cluster. That is decided by what stands between the first
 /// braces of a key, else by all of it: the others have the main key in braces, or begin with it where it has braces of its own.
-fn write_keys(id: &str, beside: &[&str], command: &mut Cmd) {
+pub fn write_keys(id: &str, beside: &[&str], command: &mut Cmd) {
     let braces = id.split_once('{').and_then(|(_, rest)| rest.split_once('}'));
     let (open, close) = match braces {
         Some((inside, _)) if !inside.is_empty() => ("", ":"),

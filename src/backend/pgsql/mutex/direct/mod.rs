@@ -35,6 +35,7 @@ use super::names::Names;
 use super::query::{LockTable, Wanted};
 use crate::backend::pgsql::client::fault;
 use crate::backend::pgsql::client::login::Login;
+use crate::backend::pgsql::mark;
 use crate::backend::pgsql::session::dedicated::Session;
 use crate::backend::pgsql::session::group::Purpose;
 use crate::backend::task::background::Detached;
@@ -311,6 +312,13 @@ impl Backend for Direct {
     async fn query(&self, id: Arc<str>) -> Result<Snapshot> {
         let wanted = Wanted::one(id, self.locks.group.login.options.lock_key);
         Ok(self.snapshots(wanted).await?.pop().unwrap_or_default().1)
+    }
+
+    async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64> {
+        let locks = &self.locks;
+        locks.tidy_soon();
+        let previous = mark::raise_direct(&locks.control, &locks.group.login, &id, period).await;
+        previous.inspect_err(|_| locks.leave_if_unused())
     }
 
     async fn list(&self, known: BTreeSet<Arc<str>>) -> Result<Snapshots> {

@@ -11,6 +11,7 @@ use self::locks::Locks;
 use super::query::{LockRow, LockTable, Wanted};
 use super::sql;
 use crate::backend::pgsql::client::login::Login;
+use crate::backend::pgsql::mark;
 use crate::backend::pgsql::session::pool::Pool;
 use crate::backend::{AcquireError, Attempt, Backend, Grant, LockRequest, Owner, Released, Snapshot, Snapshots};
 use crate::clock;
@@ -150,6 +151,10 @@ impl Backend for Pooled {
     async fn query(&self, id: Arc<str>) -> Result<Snapshot> {
         let wanted = Wanted::one(id, self.0.pool.login.options.lock_key);
         Ok(self.snapshots(wanted).await?.pop().unwrap_or_default().1)
+    }
+
+    async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64> {
+        mark::raise_pooled(&self.0.pool, &id, period).await
     }
 
     async fn list(&self, known: BTreeSet<Arc<str>>) -> Result<Snapshots> {

@@ -1,0 +1,16 @@
+// time limit: 600 s
+import { after, test } from "node:test"
+import assert from "node:assert/strict"
+import { manager } from "../manager/world.mjs"
+import { watchLeaks } from "../support/leaks.mjs"
+import { etcd } from "../support/servers.mjs"
+import { suite, urlOf } from "./suite.mjs"
+
+watchLeaks()
+const server = await etcd(after, { password: true })
+suite("etcd", urlOf(server))
+
+test("the mark has its documented key and value", async (t) => {
+    await manager(t, { url: urlOf(server) }).once("foo", { at: new Date(1234) }, () => {})
+    assert.equal((await server.admin.keys()).find(({ key }) => key === "IPC-Mutex-RPM-foo-period").value, "0000000000001234")
+})

@@ -1,0 +1,39 @@
+// once(), as one process sees it.
+import { test } from "node:test"
+import assert from "node:assert/strict"
+import { fresh, manager } from "../manager/world.mjs"
+
+const DONE = { ran: false, reason: "done" }, RUNNING = { ran: false, reason: "running" }
+const ran = (value) => ({ ran: true, value })
+const at = (time, more) => ({ at: new Date(time), ...more })
+const fail = () => { throw new Error("failed") }
+
+export function periods (world) {
+    test("once: each name has a mark that only grows, and query() shows none", async (t) => {
+        const locks = manager(t, world), stem = fresh()
+        for (const name of [ stem, stem.toUpperCase(), `${stem}'); --\\ {é}/$1${"x".repeat(300)}` ])
+            for (const [ time, runs ] of [ [ 0, true ], [ 0, false ], [ 999, true ], [ 1000, true ], [ 999, false ], [ 8.64e15, true ], [ 8.64e15, false ] ])
+                assert.deepEqual(await locks.once(name, at(time), (lock) => lock.name), runs ? ran(name) : DONE)
+        assert.deepEqual(await locks.query(), { held: [], pending: [] })
+    })
+
+    test("once: neither an exception nor close() repeats a period", async (t) => {
+        const locks = manager(t, world), name = fresh()
+        await assert.rejects(locks.once(name, at(1000), fail), { message: "failed" })
+        await locks.close()
+        assert.deepEqual(await manager(t, world).once(name, at(1000), assert.fail), DONE)
+    })
+
+    test("once: the next period does not start beside a running job, and is not used up", async (t) => {
+        const locks = manager(t, world), other = manager(t, world), name = fresh()
+        assert.deepEqual(await locks.once(name, at(1000), () => other.once(name, at(2000), assert.fail)), ran(RUNNING))
+        assert.deepEqual(await other.once(name, at(2000), () => 2), ran(2))
+    })
+
+    test("once: with retry, only a success marks the period, also while the manager drains", async (t) => {
+        const locks = manager(t, world), name = fresh(), options = at(1000, { retry: true })
+        await assert.rejects(locks.once(name, options, fail), { message: "failed" })
+        assert.deepEqual(await locks.once(name, options, () => { locks.close({ drain: 600_000 }) }), ran(undefined))
+        assert.deepEqual(await manager(t, world).once(name, options, assert.fail), DONE)
+    })
+}

@@ -1,0 +1,12 @@
+import { describe } from "node:test"
+import { PATIENT } from "../conformance/world.mjs"
+import { fleet } from "./fleet.mjs"
+import { periods } from "./periods.mjs"
+
+/** @param {(id: string, params?: object) => string} url */
+export function suite (name, url, { more = [], canSteal = true } = {}) {
+    describe(name, () => [ periods, ...more, fleet ].forEach((declare) => declare({ url, canSteal })))
+}
+
+/** The `url` of a private server. */
+export const urlOf = (server, fixed) => (id, params) => server.url(id, { ...PATIENT, ...fixed, ...params })

@@ -1,0 +1,32 @@
+//! The mark of `once()`: a key without expiry, in the slot of its lock.
+
+use super::client::Client;
+use super::client::script::Script;
+use super::mutex::{main_key, write_keys};
+use crate::core::mark;
+use crate::error::{Error, Kind, Result};
+use redis::{Cmd, Value};
+use std::sync::LazyLock;
+
+static RAISE: LazyLock<Script> = LazyLock::new(|| Script::new(include_str!("mark.lua")));
+
+pub async fn raise(client: &Client, id: &str, period: u64) -> Result<u64> {
+    let main = main_key(id);
+    let write = |command: &mut Cmd| {
+        write_keys(id, &["period"], command.arg(2));
+        command.arg(mark::encode(period));
+    };
+    let reply = client.call(&main, |_| RAISE.call(write)).await;
+    let reply = reply.map_err(|fault| with_advice(fault.into()))?;
+    match &reply.value {
+        Value::BulkString(value) => mark::decode(value, &format!("the Redis key {{{main}}}:period")),
+        _ => Err(reply.node.peer.unexpected()),
+    }
+}
+
+fn with_advice(mut error: Error) -> Error {
+    if error.kind == Kind::Auth {
+        error.message += "; once() needs ~*lock.IPC-Mutex-rpm* +eval +evalsha +get +set";
+    }
+    error
+}
