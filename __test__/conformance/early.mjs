@@ -100,8 +100,7 @@ export function early (world) {
 
     if (world.model === "rpm")
         test("an open() that fails rejects early requests with its error; one that gave up before has its own", async () => {
-            const url = new URL(world.url(freshId(), { connect_timeout: 1 }))
-            url.port = "1"
+            const url = world.url(freshId(), { connect_timeout: 1 }).replace(/:\d+(?=[,/])/g, ":1")
             const mutex = new Mutex(url)
             const open = rejection(mutex.open())
             const controller = new AbortController()

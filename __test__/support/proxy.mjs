@@ -101,6 +101,11 @@ class Proxy {
         this.#change({ lie })
     }
 
+    /** Replies go through `translation`, from bytes to bytes. Unlike a lie, this is no fault, and `pass()` does not end it. */
+    translate (translation) {
+        this.#change({ translation })
+    }
+
     /** Everything takes `milliseconds` longer from now on, each way. */
     delay (milliseconds) {
         this.#change({ delay: milliseconds })
@@ -138,7 +143,7 @@ class Proxy {
      * unless `keep` is true.
      */
     async pass ({ keep = false } = {}) {
-        this.#settings = { ...SETTINGS }
+        this.#settings = { ...SETTINGS, translation: this.#settings.translation }
         this.#frozen = false
         for (const link of this.#links)
             link.thaw()
@@ -261,7 +266,7 @@ class Link {
             pending.push({ data, due: performance.now() + delay })
             timer ??= setTimeout(flush, delay)
         }
-        from.on("data", pass)
+        from.on("data", (data) => pass(direction === "replies" && settings().translation?.(data) || data))
         from.on("end", () => pass(null))
         from.on("close", () => clearTimeout(timer))
     }

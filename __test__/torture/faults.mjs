@@ -156,7 +156,54 @@ const consul = {
     }
 }
 
-const own = { redis, pgsql, pgbouncer, etcd, consul }
+/** A failover of Sentinels or a Redis Cluster. What a replica that lags has missed is lost, and exclusion must hold all the same. */
+const failover = (how, { lags = false } = {}) => async (world, random) => {
+    const { server } = world, id = world.someLock(random)
+    if (lags) {
+        await server.lag(id)
+        await sleep(200 + random() * world.ttl * 500)
+    }
+    await server.failover(how, id)
+    await sleep(span(world, random))
+    await server.settle()
+    // Until the grace period is over, the next fault would find no holder.
+    await sleep(Math.min(world.longest, world.ttl * 1000))
+}
+
+/** Those of a single Redis, at the primary of one lock, and the failovers. */
+const topology = {
+    ...Object.fromEntries(Object.entries(redis).map(([ name, fault ]) =>
+        [ name, async (world, random) => fault({ server: await world.server.primary(world.someLock(random)) }, random) ])),
+    "a planned failover": failover("planned"),
+    "a forced failover to a lagging replica": failover("forced", { lags: true }),
+    "a failover from a killed primary": failover("killed"),
+    "a failover from a killed primary to a lagging replica": failover("killed", { lags: true }),
+    "a failover from a frozen primary to a lagging replica": failover("frozen", { lags: true })
+}
+
+const sentinel = {
+    ...topology,
+    async "Sentinels are killed" (world, random) {
+        await Promise.all(world.server.sentinels.filter(() => random() < 0.7).map((each) => each.kill()))
+        await sleep(span(world, random))
+        await world.server.settle()
+    }
+}
+
+const redisCluster = {
+    ...topology,
+    async "resharding" (world, random) {
+        await world.server.reshard(world.someLock(random))
+    },
+    async "resharding stalls halfway" (world, random) {
+        const migration = await world.server.beginMigration(world.someLock(random))
+        await migration.moveKeys(1 + Math.floor(random() * 4))
+        await sleep(span(world, random))
+        await migration.finish()
+    }
+}
+
+const own = { redis, sentinel, cluster: redisCluster, pgsql, pgbouncer, etcd, consul }
 
 const PAGE = "<html><body>502 Bad Gateway</body></html>"
 const BAD_GATEWAY = Buffer.from(`HTTP/1.1 502 Bad Gateway\r\nContent-Type: text/html\r\nContent-Length: ${PAGE.length}\r\n\r\n${PAGE}`)
@@ -271,8 +318,10 @@ const cluster = {
 
 /** The faults of a target by their names: those that contain `only`, or one of its parts between "|". */
 export function faultsOf (target, only) {
-    const remote = target in own ? { ...network, ...server, ...own[target] } : target === "mpm" ? cluster : {}
-    const more = target in own && only !== "" ? { ...named, ...namedServer, ...namedOwn[target] } : {}
+    // These fail node by node.
+    const isTopology = target === "sentinel" || target === "cluster"
+    const remote = target in own ? { ...network, ...!isTopology && server, ...own[target] } : target === "mpm" ? cluster : {}
+    const more = target in own && only !== "" ? { ...named, ...!isTopology && namedServer, ...namedOwn[target] } : {}
     return Object.fromEntries(Object.entries({ ...clients, ...remote, ...more }).filter(([ name ]) => only.split("|").some((part) => name.includes(part))))
 }
 

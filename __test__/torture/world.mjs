@@ -8,12 +8,15 @@ import { startChild, waitFor } from "../support/children.mjs"
 import { History, now } from "../support/history.mjs"
 import { descendants } from "../support/processes.mjs"
 import { startProxy } from "../support/proxy.mjs"
+import { announceProxies } from "./announced.mjs"
 import { Bystander } from "./bystander.mjs"
-import { noLeftovers, startConsul, startEtcd, startPgBouncer, startPostgres, startRedis } from "../support/servers.mjs"
+import { noLeftovers, startConsul, startEtcd, startPgBouncer, startPostgres, startRedis, startRedisCluster, startRedisSentinel } from "../support/servers.mjs"
 
 /** How each server is started, and the time to live that its locks have (seconds). */
 const TARGETS = {
     redis: { start: (options) => startRedis({ persistent: true, config: [ "appendfsync always" ], ...options }), ttl: 2 },
+    sentinel: { start: () => startRedisSentinel(), ttl: 3, isTopology: true },
+    cluster: { start: () => startRedisCluster(), ttl: 3, isTopology: true },
     pgsql: { start: (options) => startPostgres({ replicated: true, ...options }), ttl: 3 },
     pgbouncer: { start: (options) => startPostgres({ database: "postgres", ...options }), ttl: 3 },
     etcd: { start: (options) => startEtcd({ nodes: 3, ...options }), ttl: 4 },
@@ -33,6 +36,7 @@ export const targets = Object.keys(TARGETS)
 const DISK = 512
 
 const LOCKS = 3, CLIENTS = 4, FLOWS = 3
+const IDS = Array.from({ length: LOCKS }, (_, at) => `torture${at}`)
 
 /** How long after the decision to kill it a process may still begin to write, in nanoseconds; later, it is another one with the same number. */
 const DEATH = 5_000_000_000n
@@ -52,7 +56,9 @@ export class World {
     /** @param {{ longest: number, isCalm: boolean, timed: boolean, long: number }} options see torture.mjs; whether there are no faults */
     constructor (target, seed, { longest, isCalm, timed, long, held, jumps, fails, divides, elects, fills }) {
         this.jumps = jumps
-        this.fails = fails
+        /** Whether the server has replicas of its own, and tells clients where to connect. */
+        this.isTopology = TARGETS[target].isTopology ?? false
+        this.fails = fails && !this.isTopology
         this.options = { isDivisible: divides, disk: fills && DISK, ...elects && { nodes: 3 } }
         this.held = held
         this.long = long
@@ -81,7 +87,7 @@ export class World {
         this.#register = await startChild(undefined, new URL("./register.mjs", import.meta.url), [ join(this.folder, "register"), this.#accesses ])
         await this.#register.message("listens")
         // It keeps to one server.
-        if (this.server !== undefined && !this.fails)
+        if (this.server !== undefined && !this.fails && !this.isTopology)
             this.#bystander = new Bystander(this.target, this.server)
         for (let each = 0; each < (WITHIN_ONE.includes(this.target) ? 1 : CLIENTS); each++)
             await this.startClient()
@@ -143,26 +149,32 @@ export class World {
     }
 
     async #urls (number) {
-        const ids = Array.from({ length: LOCKS }, (_, at) => `torture${at}`)
         if (this.target === "lpm")
-            return ids.map((id) => `lpm:${id}?dir=${encodeURIComponent(this.folder)}`)
+            return IDS.map((id) => `lpm:${id}?dir=${encodeURIComponent(this.folder)}`)
         if (this.server === undefined)
-            return ids.map((id) => `${this.target}:${id}`)
+            return IDS.map((id) => `${this.target}:${id}`)
         // Beside a pooler, every fourth client connects directly.
         const front = number % 4 === 3 ? this.server : this.pooler ?? this.server
         const all = [ front.address().port ].flat()
         // A client of Consul talks to one agent.
         const ports = this.target === "consul" ? [ all[number % all.length] ] : all
-        const proxies = await Promise.all(ports.map((port) => startProxy(port)))
+        const reachable = this.isTopology ? this.server.clientPorts : ports
+        const proxies = await Promise.all(reachable.map((port) => startProxy(port)))
+        if (this.isTopology)
+            announceProxies(reachable, proxies)
         this.#proxies[number] = proxies
-        const where = proxies.map((proxy) => proxy.port)
-        return ids.map((id) => front.url(id, { ttl: this.ttl, connect_timeout: 3 }, where.length > 1 ? { port: where } : where[0]))
+        const where = ports.map((port) => proxies[reachable.indexOf(port)].port)
+        return IDS.map((id) => front.url(id, { ttl: this.ttl, connect_timeout: 3 }, where.length > 1 ? { port: where } : where[0]))
     }
 
     someClient (random) {
         const client = this.clients[Math.floor(random() * this.clients.length)]
         this.touched.push(client.pid)
         return client
+    }
+
+    someLock (random) {
+        return IDS[Math.floor(random() * IDS.length)]
     }
 
     someProxy (random) {

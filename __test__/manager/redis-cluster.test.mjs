@@ -1,0 +1,11 @@
+// time limit: 600 s
+import { after } from "node:test"
+import { watchLeaks } from "../support/leaks.mjs"
+import { redisCluster } from "../support/servers.mjs"
+import { PATIENT } from "../conformance/world.mjs"
+import { suite } from "./suite.mjs"
+
+watchLeaks({ grace: 120_000 })
+const server = await redisCluster(after, { replicas: 0, tls: true, user: "app", password: true })
+// By default, a server that has just started grants nothing for a whole ttl.
+suite({ name: "redis cluster", url: (id, params) => server.url(id, { ...PATIENT, grace: 1, ...params }), listsAll: true })
