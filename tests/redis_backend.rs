@@ -404,6 +404,10 @@ fn a_restart_without_data_is_found_out_and_waiters_go_on() {
         server.kill();
         let port = server.port;
         server = Private::start_on(port, &[]);
+        // The runtime pings after a disconnect.
+        let cut = async { while !matches!(a.events.recv().await, Some(Event::Disconnected)) {} };
+        tokio::time::timeout(LIMIT, cut).await.unwrap();
+        a.backend.ping().await.unwrap();
         // With that the runtime asks about all that is held.
         let back = async { while !matches!(a.events.recv().await, Some(Event::Reconnected)) {} };
         tokio::time::timeout(LIMIT, back).await.unwrap();
