@@ -32,9 +32,16 @@ pub(super) fn is_cut_password(scheme: Scheme, authority: &str, behind: &str) -> 
         return userinfo.contains(':') && !host.trim_end_matches(':').contains(':') && after.contains('/');
     }
     // What stands in the place of the user for Redis and Consul.
-    let is_placeholder = authority.split(':').next() == Some("x");
+    let first = authority.split(':').next().unwrap_or_default();
+    let is_placeholder = first == "x";
     !authority.ends_with(&format!(":{}", scheme.default_port()))
-        && (is_placeholder || host.ends_with(':') || after.contains('/'))
+        && (is_placeholder || host.ends_with(':') || after.contains('/') && may_be_user(scheme, first))
+}
+
+/// Whether the start of an authority may be a user instead of a host. Users of PostgreSQL and etcd can have dots.
+fn may_be_user(scheme: Scheme, text: &str) -> bool {
+    let is_address = text == "localhost" || text.starts_with('[') || text.parse::<std::net::Ipv4Addr>().is_ok();
+    !is_address && (matches!(scheme, Scheme::Pgsql | Scheme::Etcd) || !text.contains('.'))
 }
 
 /// Redis and Consul know no user here: 1.x ignored what stands before the colon, and people write `x:`.

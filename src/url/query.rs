@@ -29,14 +29,18 @@ pub(super) fn read(scheme: Scheme, query: &str, service: Option<String>) -> Resu
     };
     let mut tls = None;
     let mut pair = None;
-    let mut foreign = Vec::new();
+    let (mut foreign, mut unknown) = (Vec::new(), Vec::new());
     let mut seen = HashSet::new();
     for part in query.split('&').filter(|part| !part.is_empty()) {
         let (name, raw) = named(part);
         let name = name.as_str();
         check_separators(raw)?;
         if !is_known(scheme, name) {
-            foreign.push((name.to_owned(), raw));
+            // An empty value demands nothing. A name alone, as in `?ssl`, does.
+            match raw.is_empty() && part.ends_with('=') {
+                true => unknown.push(shown(name)),
+                false => foreign.push((name.to_owned(), raw)),
+            }
             continue;
         }
         if !seen.insert(name.to_owned()) {
@@ -79,7 +83,6 @@ pub(super) fn read(scheme: Scheme, query: &str, service: Option<String>) -> Resu
         return Err(invalid("parameter sentinel_user in URL needs sentinel_password"));
     }
     choose_tls(scheme, tls, &mut foreign, &mut options)?;
-    let mut unknown = Vec::new();
     for (name, raw) in foreign {
         match protection::judge(scheme, &name, raw, options.tls) {
             Verdict::Met => {}
