@@ -163,9 +163,12 @@ async function takeAll (order, given, take, ahead, group) {
         }
         while (taken.length < order.length) {
             if (ahead !== undefined && taken.length + 1 < order.length) {
-                const { before, behind } = await takeFree(order.slice(taken.length, taken.length + width).map(attempt))
+                const { before, behind, failure } = await takeFree(order.slice(taken.length, taken.length + width).map(attempt))
                 released = behind.length === 0 ? undefined : giveBack(behind)
                 before.forEach(keep)
+                // A new request has no time left to learn the cause again.
+                if (errors.codeOf(failure) === "ERR_TIMEOUT" && failure.cause !== undefined)
+                    throw failure
                 const hasAll = before.length === width || taken.length === order.length
                 width = hasAll ? 4 * width : AHEAD
                 if (hasAll)
@@ -199,12 +202,16 @@ async function takeAll (order, given, take, ahead, group) {
 
 /**
  * @param {Array<Promise<object | null>>} attempts
- * @returns {Promise<{ before: object[], behind: object[] }>} the locks that were free, before and behind the first that was not
+ * @returns {Promise<{ before: object[], behind: object[], failure?: Error }>} the locks that were free, before and behind the first that was not, and
+ *     the error of that attempt
  */
 async function takeFree (attempts) {
-    const locks = (await realm.allSettled(attempts)).map(({ value }) => value ?? null)
+    const outcomes = await realm.allSettled(attempts)
+    const locks = outcomes.map(({ value }) => value ?? null)
     const first = locks.indexOf(null)
-    return first < 0 ? { before: locks, behind: [] } : { before: locks.slice(0, first), behind: locks.slice(first).filter((lock) => lock !== null) }
+    if (first < 0)
+        return { before: locks, behind: [] }
+    return { before: locks.slice(0, first), behind: locks.slice(first).filter((lock) => lock !== null), failure: outcomes[first].reason }
 }
 
 /**
