@@ -38,6 +38,9 @@ const CUT = /the connection .*was lost/
 const REVOKED = { etcd: /its key is gone|etcd lease of this process has ended/, pgsql: CUT, pgbouncer: CUT }[settings.target] ?? /^$/
 const NEWS = settings.timed ? 300_000_000n : 2n ** 62n
 
+/** How often all clients call `once()` for the same job (milliseconds). */
+const PERIOD = 250
+
 let stopping = false
 let tick = now()
 /** When this thread last noticed that it had stood still. */
@@ -107,6 +110,20 @@ class Flow {
         await this.close(url)
     }
 
+    /** Races all other clients for each period of a job that does nothing else. */
+    async tick () {
+        const url = settings.urls[0].replace("torture0", "ticks")
+        const named = new Named(url, { label: this.owner })
+        // On spm: and mpm:, a killed predecessor has taken the mark of the present period with it.
+        await sleep(PERIOD)
+        while (!stopping) {
+            const period = Date.now() - Date.now() % PERIOD
+            await this.timed("once", 60_000, named.once(period, () => say("run", { period }))).catch((error) => this.failed(error))
+            await sleep(PERIOD - Date.now() % PERIOD)
+        }
+        await named.close().catch((error) => this.failed(error))
+    }
+
     failed (error) {
         const code = error?.code ?? error?.name
         if (!EXPECTED.has(code) && error?.name !== "TimeoutError" && error?.message !== "shutdown")
@@ -173,6 +190,8 @@ class Flow {
             return sleep(20)
         }
         this.grants++
+        if (lock.isTerm)
+            say("term")
         await this.hold(mutex, lock, shared)
     }
 
@@ -273,7 +292,7 @@ else
 
 const ended = worker === undefined ? undefined : new Promise((resolve) => worker.once("exit", resolve))
 const flows = Array.from({ length: settings.flows + settings.held }, (_, number) => new Flow(number))
-await Promise.all(flows.map((flow) => flow.number < settings.flows ? flow.run() : flow.keep()))
+await Promise.all([ flows[0].tick(), ...flows.map((flow) => flow.number < settings.flows ? flow.run() : flow.keep()) ])
 await ended
 register.close()
 history.close()

@@ -23,6 +23,9 @@ const UNFENCED = { repeated: "came to the register", overwritten: "an update is 
 /** How it may disturb a holder where exclusion ends, see guarded.mjs: it refuses the token, or has what another wrote meanwhile. */
 const DISTURBED = { holdersRefused: "the register refuses", holdersOverwritten: "the register has" }
 
+/** Faults after which the server may lack its last writes. */
+const LOSES_MARKS = /without its data|that lags|failover/
+
 const nanoseconds = (seconds) => BigInt(Math.round(seconds * 1e9))
 const concerns = ({ pids }, owner) => pids === undefined || pids.includes(parseInt(owner))
 const overlaps = ({ from, to = now() }, begin, end, grace) => begin <= to + grace && end >= from
@@ -73,6 +76,11 @@ export function judge ({ histories, lines, accesses, calls, schedule, ttl, targe
         if (UNANNOUNCED.has(kind) && (exclusion && !revokedTokens.has(details.token) || !isAboutOthers(details.message)))
             violations.push(`${kind} on ${target}: ${JSON.stringify(details)}`)
     }
+    const periods = lines.filter(({ kind }) => kind === "run").map(({ period }) => period).sort()
+    const repeated = periods.filter((period, at) => period === periods[at - 1])
+    if (!schedule.some(({ name }) => LOSES_MARKS.test(name)))
+        violations.push(...repeated.map((period) => `once() ran the period ${period} twice`))
+    Object.assign(counts, { terms: count("term"), runs: periods.length, repeatedRuns: repeated.length })
     if (timed) {
         const order = overtaken(events, schedule, ttl)
         // Behind a transaction pooler, waiters poll and have no order.

@@ -1,5 +1,6 @@
-// One lock of a LockManager, used as the torture uses a Mutex. Every third call takes a second name with it.
+// One lock of a LockManager, used as the torture uses a Mutex. Every third call takes a second name with it. Some others go through lead().
 import { LockManager } from "../../index.mjs"
+import { term } from "./term.mjs"
 
 /** The URL of a mutex: what is before the id, the id, and the query. */
 const PARTS = /^([^?]*[:/])([^:/?]+)(\?.*)?$/
@@ -32,10 +33,16 @@ export class Named {
 
     async #take (how, options) {
         const { id } = this
-        if (++this.#calls % 3 !== 0)
+        if (++this.#calls % 3 === 1 && how === "lock" && !options.shared && id.startsWith("torture"))
+            return term(this.#locks, id, options)
+        if (this.#calls % 3 !== 0)
             return this.#locks[how](id, options)
         const set = await this.#locks[how]([ id, `beside-${id}` ], options)
         return set && Object.assign(set, { id, token: set.tokens.get(id) })
+    }
+
+    once (period, fn) {
+        return this.#locks.once(this.id, { at: new Date(period) }, fn)
     }
 
     close () {

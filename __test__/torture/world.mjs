@@ -17,8 +17,8 @@ const TARGETS = {
     redis: { start: (options) => startRedis({ persistent: true, config: [ "appendfsync always" ], ...options }), ttl: 2 },
     sentinel: { start: () => startRedisSentinel(), ttl: 3, isTopology: true },
     cluster: { start: () => startRedisCluster(), ttl: 3, isTopology: true },
-    pgsql: { start: (options) => startPostgres({ replicated: true, ...options }), ttl: 3 },
-    pgbouncer: { start: (options) => startPostgres({ database: "postgres", ...options }), ttl: 3 },
+    pgsql: { start: (options) => startPostgres({ replicated: true, database: "postgres", marks: true, ...options }), ttl: 3 },
+    pgbouncer: { start: (options) => startPostgres({ database: "postgres", marks: true, ...options }), ttl: 3 },
     etcd: { start: (options) => startEtcd({ nodes: 3, ...options }), ttl: 4 },
     // A node that is stopped stays a member.
     consul: { start: (options) => startConsul({ config: { autopilot: { cleanup_dead_servers: false } }, ...options }), ttl: 10 },
@@ -212,7 +212,7 @@ export class World {
         await this.replica?.close()
         // On Consul, who was killed leaves an unlocked leader key until the lock is used again (docs/consul.md).
         if (this.server !== undefined && stuck.length === 0)
-            await noLeftovers(this.server, { timeout: (this.ttl * 3 + 30) * 1000, connections: this.pooler === undefined, ignore: /token|\/leader$/ })
+            await noLeftovers(this.server, { timeout: (this.ttl * 3 + 30) * 1000, connections: this.pooler === undefined, ignore: /token|period$|\/leader$/ })
                 .catch((error) => stuck.push(error.message))
         return stuck
     }
