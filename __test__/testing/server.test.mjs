@@ -2,6 +2,7 @@
 import { after, test } from "node:test"
 import assert from "node:assert/strict"
 import { spawnSync } from "node:child_process"
+import { createRequire } from "node:module"
 import { setImmediate as turn } from "node:timers/promises"
 import { createServer } from "ipc-mutex/testing"
 import { main } from "../conformance/world.mjs"
@@ -69,4 +70,14 @@ test("the URL is invalid in another process, and after close()", async () => {
     assert.match(String(stderr), /ERR_INVALID_URL/)
     await server.close()
     assert.throws(() => new LockManager(server.url), { code: "ERR_INVALID_URL", message: /was closed/ })
+})
+
+test("a server works with a package that a test runner has loaded anew", async (t) => {
+    const { server } = served(t), require = createRequire(import.meta.url)
+    for (const file of Object.keys(require.cache).filter((each) => each.endsWith(".js")))
+        delete require.cache[file]
+    const locks = new (require(main).LockManager)(server.url)
+    t.after(() => locks.close())
+    let terms = 0
+    assert.equal(await locks.lead("clock", () => ++terms === 1 ? server.lose("clock") : terms), 2)
 })

@@ -2,7 +2,6 @@
 "use strict"
 
 const aborts = require("../core/aborts.js")
-const errors = require("../errors.js")
 const notify = require("../core/notify.js")
 const port = require("../addon/port.js")
 const realm = require("../host/realm.js")
@@ -25,8 +24,8 @@ const { clearTimeout, setTimeout } = require("../host/timing.js")
 /** The pause after a failed campaign, in milliseconds. It doubles from the first to the longest. */
 const FIRST_PAUSE = 1000, LONGEST_PAUSE = 30_000
 
-/** @param {unknown} error */
-const isLoss = (error) => errors.codeOf(error) === "ERR_LOCK_LOST"
+/** @param {any} error may come from another copy of the package, after a test runner has reset its modules */
+const isLoss = (error) => error?.code === "ERR_LOCK_LOST"
 
 /** One call of `lead()`. See index.d.ts. */
 class Candidate {
@@ -138,17 +137,17 @@ class Candidate {
 
     /**
      * Credentials that never worked are a mistake in the configuration. Those that stop working are probably being replaced.
-     * @param {unknown} error
+     * @param {any} error
      */
     #mayPass (error) {
-        const code = errors.codeOf(error)
+        const code = error?.code
         return code === "ERR_CONNECT" || code === "ERR_SERVER" || (code === "ERR_AUTH" || code === "ERR_TLS") && this.#election.hasConnected()
     }
 
     /** @param {any} error thrown by the leader's function */
     #isCausedByStop (error) {
         const { aborted, reason } = this.#stop.signal
-        return aborted && (error === reason || error?.name === "AbortError" || errors.codeOf(error) === "ERR_CLOSED")
+        return aborted && (error === reason || error?.name === "AbortError" || error?.code === "ERR_CLOSED")
     }
 
     /**
