@@ -202,27 +202,33 @@ test("a server that is out of memory keeps what is held and awaited", async (t) 
         await mutex.close()
 })
 
+const NEEDS_REDIS_7 = "Redis up to 6.2.6 does not apply min-replicas-to-write to scripts"
+
 for (const [ what, setting, bad, good, error ] of [
     [ "is out of memory", "maxmemory", 1, 0, "OOM" ],
     [ "lacks replicas", "min-replicas-to-write", 1, 0, "NOREPLICAS" ]
 ])
     test(`a waiter that asks again while the server ${what} goes on waiting`, async (t) => {
         const server = await redis(t)
+        if (error === "NOREPLICAS" && await server.admin.majorVersion() < 7)
+            return t.skip(NEEDS_REDIS_7)
         const [ holder, waiter ] = [ await opened(t, server.url("foo", { ttl: 60 })), await opened(t, server.url("foo", { ttl: 2 })) ]
         const lock = await holder.lock()
         const waiting = waiter.lock()
         await pending(holder, 1)
         await server.admin.command("CONFIG", "SET", setting, bad)
         await server.admin.command("CONFIG", "RESETSTAT")
-        const refused = waitFor(async () => (await server.admin.command("INFO", "errorstats")).includes(error), { what: "a refusal" })
+        const refused = waitFor(() => server.admin.hasRefusedScript(error), { what: "a refusal" })
         await Promise.race([ waiting, refused ])
         await server.admin.command("CONFIG", "SET", setting, good)
         await lock.release()
         await (await waiting).release()
     })
 
-test("a server that cannot write its disk", async (t) => {
+test("a server that lacks replicas to write to", async (t) => {
     const server = await redis(t)
+    if (await server.admin.majorVersion() < 7)
+        return t.skip(NEEDS_REDIS_7)
     await server.admin.command("CONFIG", "SET", "min-replicas-to-write", "1")
     await fails(server.url("foo"), "ERR_SERVER", server.port)
 })
@@ -314,8 +320,9 @@ for (const hasRoom of [ true, false ])
         if (hasRoom)
             await waitFor(async () => (await server.admin.clients()).length >= 5, { what: "the reader's connection for renewals" })
         await server.admin.command("CONFIG", "SET", "maxmemory", "1")
+        await server.admin.command("CONFIG", "RESETSTAT")
         // It asks again when the hold may be over.
-        await waitFor(async () => /errorstat_OOM/.test(await server.admin.command("INFO", "errorstats")), { what: "a refusal" })
+        await waitFor(() => server.admin.hasRefusedScript("OOM"), { what: "a refusal" })
         await lock.release()
         await (await waiting).release()
     })

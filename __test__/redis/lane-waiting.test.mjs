@@ -138,7 +138,7 @@ test("who waits in the lane goes on waiting elsewhere, though the server refuses
     await waits(server)
     await server.admin.command("CONFIG", "SET", "maxmemory", 1)
     await server.admin.command("CONFIG", "RESETSTAT")
-    await Promise.race([ waiting, waitFor(async () => (await server.admin.command("INFO", "errorstats")).includes("OOM"), { what: "a refusal" }) ])
+    await Promise.race([ waiting, waitFor(() => server.admin.hasRefusedScript("OOM"), { what: "a refusal" }) ])
     await server.admin.command("CONFIG", "SET", "maxmemory", 0)
     await near.release()
     await (await waiting).release()

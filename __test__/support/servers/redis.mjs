@@ -95,6 +95,17 @@ class RedisAdmin extends RespClient {
         return Object.fromEntries([ ...text.matchAll(/^cmdstat_([^:]+):calls=(\d+)/gm) ].map(([ , name, calls ]) => [ name, Number(calls) ]))
     }
 
+    /** Such as 7. Valkey reports the Redis that it is compatible with. */
+    async majorVersion () {
+        return Number((await this.command("INFO", "server")).match(/^redis_version:(\d+)/m)[1])
+    }
+
+    /** Whether a script has failed with this error since the start or `CONFIG RESETSTAT`. Redis 6.2 counts all errors of scripts as ERR. */
+    async hasRefusedScript (code) {
+        const counted = await this.majorVersion() < 7 ? "ERR" : code
+        return (await this.command("INFO", "errorstats")).includes(`errorstat_${counted}:`)
+    }
+
     /** All keys of all databases in use, as `{ db, key }`. */
     async keys () {
         const space = await this.command("INFO", "keyspace")
