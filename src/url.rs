@@ -17,6 +17,7 @@ mod sentinel;
 mod standard;
 mod target;
 mod typed;
+mod vocabulary;
 mod warning;
 
 pub use environment::Variables;

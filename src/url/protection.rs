@@ -1,6 +1,6 @@
 //! Parameters about TLS and authentication, as other clients spell them. A demand for protection is obeyed or refused, never ignored.
 
-use super::Scheme;
+use super::{Scheme, vocabulary};
 use crate::options::Tls;
 
 /// The values of `sslmode`, for messages.
@@ -49,6 +49,9 @@ pub(super) enum Verdict {
 
 /// Judges a parameter that is not ours, for a connection that is protected by `tls`.
 pub(super) fn judge(scheme: Scheme, name: &str, value: &str, tls: Tls) -> Verdict {
+    if !vocabulary::is_about_protection(name) {
+        return Verdict::Ignored;
+    }
     let name = name
         .to_ascii_lowercase()
         .replace(|char: char| !char.is_alphanumeric(), "");

@@ -4,8 +4,8 @@ mod connection_string;
 pub(super) mod postgres;
 pub(super) mod redis;
 
-use super::Scheme;
 use super::warning::Warning;
+use super::{Scheme, query};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 /// A manager's `rpm+` URL, and what was left out of it.
@@ -43,6 +43,17 @@ fn encode(text: &str) -> String {
         .remove(b'(')
         .remove(b')');
     utf8_percent_encode(text, ESCAPED).to_string()
+}
+
+/// The warning about an ignored parameter that seems to end with a lock's name, as `${DATABASE_URL}/job` makes it.
+fn appended_name(name: &str, value: &str) -> Option<Warning> {
+    const WITH_SLASHES: &str = "timezone options fallback_application_name connectionName client_name";
+    (value.contains('/') && !is_listed(WITH_SLASHES, name)).then(|| {
+        Warning::parameter(format!(
+            "what follows \"/\" in parameter \"{}\" is ignored: a lock has only the name that is passed apart from the URL",
+            query::shown(name)
+        ))
+    })
 }
 
 /// Whether `name` is among the space-separated `names`, in camel case or with underscores.

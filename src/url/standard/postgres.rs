@@ -1,7 +1,7 @@
 //! What a PostgreSQL connection string and the `PG*` variables mean for a lock. The model is node-postgres.
 
 use super::connection_string::{self, Settings, invalid};
-use super::{Dialect, Translation, encode, is_listed};
+use super::{Dialect, Translation, appended_name, encode, is_listed};
 use crate::error::Result;
 use crate::options::{Span, Tls};
 use crate::url::environment::Variables;
@@ -84,19 +84,20 @@ pub fn translate(text: &str, dialect: Dialect, variables: Variables) -> Result<T
     let mut warnings = Vec::new();
     for (name, value) in settings.rest() {
         let shown = query::shown(&name);
+        let ignored = || Warning::parameter(format!("parameter \"{shown}\" of a connection string is ignored"));
         match (name.as_str(), value.as_str()) {
             ("channel_binding", "prefer") => {}
             // The adapter lets a verified certificate stand in, so that logins without SCRAM work as with the original.
             ("channel_binding", "require") if dialect == Dialect::AdvisoryLock && tls == Tls::Verify => {}
+            // The adapter derives each lock's pair from its name.
+            ("pair", _) if dialect == Dialect::AdvisoryLock => warnings.push(ignored()),
             _ if query::is_known(Scheme::Pgsql, &name) => {
                 parameters.append_pair(&name, &value);
             }
-            _ if is_listed(IGNORED, &name) => {}
+            _ if is_listed(IGNORED, &name) => warnings.extend(appended_name(&name, &value)),
             _ => match protection::judge(Scheme::Pgsql, &name, &value, tls) {
                 Verdict::Met => {}
-                Verdict::Ignored => warnings.push(Warning::parameter(format!(
-                    "parameter \"{shown}\" of a connection string is ignored"
-                ))),
+                Verdict::Ignored => warnings.push(ignored()),
                 Verdict::Refused(advice) => {
                     let source = DEFAULTS
                         .iter()

@@ -1,7 +1,7 @@
 //! `redis[s]://[[<user>]:<password>@]<host>[:<port>][/<database>]`, as ioredis reads it.
 //! With `redis[s]+sentinel://`, the path is `/<service>[/<database>]`.
 
-use super::{Translation, encode, is_listed};
+use super::{Translation, appended_name, encode, is_listed};
 use crate::error::Result;
 use crate::url::parts::{Parts, split};
 use crate::url::warning::Warning;
@@ -60,7 +60,9 @@ pub fn translate(text: &str) -> Result<Translation> {
                     "tls=false contradicts the scheme of the URL: write redis:// for plain text",
                 ));
             }
-            name if !query::is_known(Scheme::Redis, name) && is_listed(IGNORED, name) => {}
+            name if !query::is_known(Scheme::Redis, name) && is_listed(IGNORED, name) => {
+                warnings.extend(appended_name(name, &value))
+            }
             name => {
                 lacks_tls &= name != "tls";
                 parameters.push(part.to_owned());
