@@ -243,12 +243,11 @@ class LockManager extends ObservedEmitter {
     }
 
     #sendNow (name, kind, given) {
-        const session = this.#sessionsFor(given.part).of(name)
-        const waiting = session.requests.size - session.tries
+        const waiting = this.#sessions.waiting(name) + (this.#parts.narrow?.waiting(name) ?? 0) + (this.#parts.wide?.waiting(name) ?? 0)
         // A thief does not wait, nor does a try.
         if (kind === "LOCK" && !given.steal && waiting >= this.#options.maxPending)
             throw errors.queueFull(name, waiting)
-        return session.ask(request[kind], given)
+        return this.#sessionsFor(given.part).of(name).ask(request[kind], given)
     }
 
     #sendLater (name, kind, given) {

@@ -4,6 +4,7 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import { readFile } from "node:fs/promises"
 import { join } from "node:path"
+import { atEnd } from "../support/ending.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { Mutex, freshId, opened } from "../conformance/world.mjs"
@@ -322,7 +323,7 @@ test("a call for many names needs far fewer statements than names, since each co
     const server = await postgres(t)
     const proxy = await startProxy(server, t)
     const [ manager, other ] = [ proxy.port, server.port ].map((port) => new Mutex.LockManager(server.url("", {}, port), { label: "batch" }))
-    t.after(() => Promise.all([ manager.close(), other.close() ]))
+    atEnd(t, () => Promise.all([ manager.close(), other.close() ]))
     await manager.withLock("first", () => {})
     const names = Array.from({ length: 1000 }, (_, number) => `record:${number}`)
     let statements = 0

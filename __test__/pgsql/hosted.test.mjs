@@ -6,6 +6,7 @@ import { once } from "node:events"
 import { readFile } from "node:fs/promises"
 import { connect, createServer } from "node:net"
 import { join } from "node:path"
+import { atEnd } from "../support/ending.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { Mutex, opened } from "../conformance/world.mjs"
@@ -38,7 +39,7 @@ test("a process that the server has refused gives connections back", async (t) =
     await server.admin.query("CREATE ROLE few LOGIN CONNECTION LIMIT 8")
     const set = await manager(t, server).lock(NAMES), calls = []
     const locks = new Mutex.LockManager(server.url("", {}, { user: "few" }))
-    t.after(() => locks.close())
+    atEnd(t, () => locks.close())
     for (const name of NAMES.slice(0, 6)) {
         calls.push(locks.withLock(name, () => {}))
         await waitFor(async () => await queueOf(server) === calls.length, { what: "the wait" })
@@ -55,7 +56,7 @@ test("settings that only improve something may be refused, as on Windows", async
     const relay = createServer((client) => {
         const behind = connect(server.port, "127.0.0.1")
         client.on("data", (bytes) => behind.write(bytes.toString("latin1").replace(optional, "$1?"), "latin1"))
-        behind.on("error", () => {}).pipe(client).on("error", () => {}).on("close", () => behind.destroy())
+        behind.on("error", () => client.destroy()).pipe(client).on("error", () => {}).on("close", () => behind.destroy())
     }).listen(0, "127.0.0.1")
     await once(relay, "listening")
     t.after(() => relay.close())

@@ -110,6 +110,14 @@ test("with both, a call for several names takes every key, in an order that suit
     }
 })
 
+test("with both, maxPending counts the calls for one name and for several together", async (t) => {
+    const locks = manager(t, server, { lock_key: "both" }, { maxPending: 1 })
+    const lock = await locks.lock("x"), waiting = locks.lock("x")
+    await assert.rejects(locks.lock([ "x", "y" ]), { code: "ERR_QUEUE_FULL" })
+    await lock.release()
+    await waiting
+})
+
 test("wrong values are refused with the right ones", () => {
     for (const [ option, message ] of [ [ "lock_key=16", /32, both or 64/ ], [ "pooler=true", /session or transaction/ ], [ "max_connections=1", /from 2 / ] ])
         assert.throws(() => new Mutex(`rpm+pgsql://localhost/foo?${option}`), { code: "ERR_INVALID_URL", message })

@@ -53,6 +53,12 @@ class Sessions {
         return this.#all.get(name)
     }
 
+    /** @returns {number} how many calls wait for a name */
+    waiting (name) {
+        const session = this.#all.get(name)
+        return session === undefined ? 0 : session.requests.size - session.tries
+    }
+
     [Symbol.iterator] () {
         return this.#all.values()
     }

@@ -83,6 +83,7 @@ impl Drop for Session {
 impl Session {
     /// Opens a session at the first host that lets us in, ready for what it is for.
     pub async fn open(group: &Rc<Group>, purpose: Purpose) -> Result<Rc<Self>> {
+        group.check_open()?;
         connect::to_any_host(&group.login, async |address, limit| {
             Self::open_at(group, purpose, address, limit).await
         })
@@ -148,9 +149,7 @@ impl Session {
     async fn settle(&self, logs_lock_waits: bool) -> Result<()> {
         let group = &self.group;
         self.configure(logs_lock_waits).await?;
-        if group.is_closed.get() {
-            return Err(Error::new(Kind::Closed, "the server's last mutex was closed"));
-        }
+        group.check_open()?;
         // Only now: the main session may have moved meanwhile.
         if self.purpose != Purpose::Main && group.home.get().is_some_and(|home| home != self.server) {
             let message = format!("the server at {} is not the one that keeps the other locks", self.peer);

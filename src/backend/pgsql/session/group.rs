@@ -2,7 +2,7 @@
 
 use crate::backend::pgsql::client::connect::{Instance, SessionId};
 use crate::backend::pgsql::client::login::Login;
-use crate::error::Error;
+use crate::error::{Error, Kind, Result};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 
@@ -52,6 +52,14 @@ impl Group {
             main: Cell::new(None),
             is_closed: Cell::new(false),
         })
+    }
+
+    /// Fails once no more sessions are wanted. Background work may outlast the last mutex.
+    pub fn check_open(&self) -> Result<()> {
+        match self.is_closed.get() {
+            true => Err(Error::new(Kind::Closed, "the server's last mutex was closed")),
+            false => Ok(()),
+        }
     }
 
     /// Tells of a session that stays open until somebody closes it.
