@@ -146,6 +146,17 @@ test("a pool without a session for the token is named as the cause, and acquire(
     await mutex.release()
 })
 
+test("locks that wait for their tokens do not clog a pool that is smaller than the fleet", async (t) => {
+    const small = await pgbouncer(t, server, { config: [ "default_pool_size = 4" ] })
+    const fleet = Array.from({ length: 6 }, () => manager(t, small, POOLED)), last = new Map()
+    await Promise.all(fleet.map((locks) => locks.open()))
+    await Promise.all(fleet.flatMap((locks, number) => Array.from({ length: 6 }, (_, call) => locks.withLock(`crowd:${(number * 6 + call) % 20}`, (lock) => {
+        assert.ok(lock.token > (last.get(lock.name) ?? 0n))
+        last.set(lock.name, lock.token)
+    }))))
+    assert.equal(last.size, 20)
+})
+
 test("steal, a pooler in statement mode and a replica are refused", async (t) => {
     await assert.rejects(pooled(t).lock("foo", { steal: true }), { code: "ERR_SERVER", message: /steal .*pooler=transaction/ })
     const statements = await pgbouncer(t, server, { mode: "statement" })

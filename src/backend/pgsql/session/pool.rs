@@ -71,6 +71,17 @@ impl Pool {
         self.seats.clone().acquire_owned().await.map_err(closed)
     }
 
+    /// For a caller that has a seat: the seat of short statements as well. Both have an open connection, so that two transactions
+    /// that begin now stand side by side in the pooler's queue.
+    pub async fn second_seat(&self) -> Result<Seat> {
+        let seat = self.service.clone().acquire_owned().await.map_err(closed)?;
+        self.close_unused();
+        while self.idle.borrow().len() < 2 {
+            self.give_back(self.connect().await?);
+        }
+        Ok(seat)
+    }
+
     /// Executes each statement in a transaction of its own, within `connect_timeout`.
     pub async fn run(self: &Rc<Self>, statements: &[impl AsRef<str>]) -> Result<Rows> {
         let begin = self.begin();

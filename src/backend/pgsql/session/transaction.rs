@@ -92,6 +92,11 @@ impl Transaction {
         }
     }
 
+    /// Executes `sql` and commits. The rollback that always follows finds an empty transaction.
+    pub async fn commit(self, pool: &Pool, sql: &str) -> Result<Rows> {
+        self.query(format!("{sql}; COMMIT; {}", pool.begin())).await
+    }
+
     /// Rolls back, behind the message that is under way.
     pub fn roll_back(&self) {
         self.statements.take();

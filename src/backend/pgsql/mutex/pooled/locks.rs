@@ -1,6 +1,10 @@
 //! How a request gets its lock behind a pooler.
+//!
+//! A lock with a token needs two sessions of the pool for a moment. If requests asked for one after the other, locks without a token would fill
+//! a crowded pool. So once the pool is slow, a request asks for both sessions at the same time.
 
 use super::hold::{Hold, Lock, Member, Origin, State, Try};
+use crate::backend::pgsql::client::connection::Rows;
 use crate::backend::pgsql::mutex::key::Keys;
 use crate::backend::pgsql::mutex::names::Names;
 use crate::backend::pgsql::mutex::poll::until_next_look;
@@ -12,20 +16,19 @@ use crate::backend::{AcquireError, Attempt, Grant, LockRequest, Owner};
 use crate::clock;
 use crate::core::time::Moment;
 use crate::error::{Error, Kind, Result};
-use futures_util::future::OptionFuture;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::HashMap;
 use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::sync::{Mutex, Notify};
-use tokio::time::{Instant, timeout};
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// An answer that takes longer probably waits for a session of the pool.
 const SLOW: Duration = Duration::from_millis(250);
-/// For so long after a token could not be drawn, requests take their locks one at a time.
-/// Otherwise locks without a token would fill a small pool again and again.
-const CAUTION: Duration = Duration::from_secs(60);
+/// A lock and its token that take longer together mean that the pool is crowded.
+const CROWDED_AFTER: Duration = Duration::from_millis(500);
+const CROWDED_FOR: Duration = Duration::from_secs(60);
 
 pub struct Locks {
     pub pool: Rc<Pool>,
@@ -39,8 +42,7 @@ pub struct Locks {
     /// The transactions that have not ended.
     holds: RefCell<Vec<Rc<Hold>>>,
     on_full: Notify,
-    token_failed: Cell<Option<Instant>>,
-    one_at_a_time: Mutex<()>,
+    crowded_at: Cell<Option<Instant>>,
 }
 
 impl Locks {
@@ -54,8 +56,7 @@ impl Locks {
             members: RefCell::default(),
             holds: RefCell::default(),
             on_full: Notify::new(),
-            token_failed: Cell::new(None),
-            one_at_a_time: Mutex::default(),
+            crowded_at: Cell::new(None),
         })
     }
 
@@ -122,6 +123,7 @@ impl Locks {
                 return Err(AcquireError::Busy);
             }
             member.request.queued();
+            member.explain(None);
             member.request.accepted();
             member.request.authorized();
             if poller.is_none() {
@@ -142,21 +144,15 @@ impl Locks {
         if known.is_some_and(|last| !last.was_free) {
             return Ok(None);
         }
-        let (sent, mut _alone) = (clock::now(), None);
+        let (sent, mut token) = (clock::now(), None);
         let hold = if let Some(readers) = lock.joinable(mode) {
             // Joined first, so that the transaction outlasts the question.
             member.join(&readers);
             (known.is_some() || !self.has_waiting_writer(&readers, lock).await?).then_some(readers)
         } else {
-            // A transaction that is being rolled back is not another process's hold.
-            let holds = lock.holds.borrow().clone();
-            for ending in holds.iter().filter(|hold| !hold.transaction.is_open()) {
-                let _ = self.through_pool(member, ending.transaction.ended()).await;
-            }
-            let seat = self.unless_full(member, self.pool.seat()).await??;
-            let is_cautious = member.request.fenced && self.token_failed.get().is_some_and(|at| at.elapsed() < CAUTION);
-            _alone = OptionFuture::from(is_cautious.then(|| self.one_at_a_time.lock())).await;
-            self.begin(member, seat).await?
+            let taken = self.take(member).await?;
+            token = taken.as_ref().and_then(|(_, token)| *token);
+            taken.map(|(hold, _)| hold)
         };
         let (sent, was_free) = (known.map_or(sent, |last| last.sent), hold.is_some());
         *last_try = Some(Try { sent, mode, was_free });
@@ -165,7 +161,7 @@ impl Locks {
             member.leave();
             return Ok(None);
         };
-        self.complete(member, hold).await.map(Some)
+        self.complete(member, hold, token).await.map(Some)
     }
 
     async fn has_waiting_writer(&self, readers: &Hold, lock: &Lock) -> Result<bool> {
@@ -173,8 +169,54 @@ impl Locks {
         self.pool.read(&rows, 0)
     }
 
-    /// Tries the lock in a new transaction.
-    async fn begin(self: &Rc<Self>, member: &Member, seat: Seat) -> Result<Option<Rc<Hold>>> {
+    /// Tries the lock in a new transaction, and draws the token if one is wanted.
+    async fn take(self: &Rc<Self>, member: &Member) -> Result<Option<(Rc<Hold>, Option<u64>)>> {
+        loop {
+            // A transaction that is being rolled back is not another process's hold.
+            let holds = member.lock.holds.borrow().clone();
+            for ending in holds.iter().filter(|hold| !hold.transaction.is_open()) {
+                let _ = self.through_pool(member, ending.transaction.ended()).await;
+            }
+            let seat = self.unless_full(member, self.pool.seat()).await??;
+            if member.request.fenced && self.crowded_at.get().is_some_and(|at| at.elapsed() < CROWDED_FOR) {
+                return self.through_pool(member, self.take_in_crowd(member, seat)).await;
+            }
+            let deadline = Instant::now() + CROWDED_AFTER;
+            let hold = match self.through_pool(member, self.begin(member, seat)).await? {
+                Some(hold) if member.request.fenced => hold,
+                other => return Ok(other.map(|hold| (hold, None))),
+            };
+            let token = self.tokens.next(member.lock.keys.first, hold.clone());
+            if let Ok(token) = timeout_at(deadline, self.through_pool(member, token)).await {
+                return Ok(Some((hold, Some(token?))));
+            }
+            self.crowded_at.set(Some(Instant::now()));
+            member.leave();
+        }
+    }
+
+    /// Begins the token's transaction together with the lock's. The token is still drawn after the grant.
+    async fn take_in_crowd(self: &Rc<Self>, member: &Member, seat: Seat) -> Result<Option<(Rc<Hold>, Option<u64>)>> {
+        let (pool, login) = (&self.pool, &self.pool.login);
+        let second = pool.second_seat().await?;
+        let tried = self.begin(member, seat);
+        let name = (login.options.application_name.clone()).unwrap_or_else(|| label::plain(&login.context.identity));
+        let (for_token, _) = Transaction::begin(pool, second, &name, "SELECT 1");
+        let both = async {
+            let Some(hold) = tried.await? else {
+                return Ok(None);
+            };
+            let rows = for_token.commit(pool, &sql::tokens(1).concat()).await?;
+            let token = read_tokens(pool, &rows, 1, &[&hold])?.pop();
+            Ok(Some((hold, token)))
+        };
+        timeout(login.options.patience(), both)
+            .await
+            .map_err(|_| pool.silence())?
+    }
+
+    /// Sends the try at once. Resolves with its transaction if the lock was free.
+    fn begin(self: &Rc<Self>, member: &Member, seat: Seat) -> impl Future<Output = Result<Option<Rc<Hold>>>> {
         let (request, keys, login) = (&member.request, member.lock.keys, &self.pool.login);
         let name = (login.options.application_name.clone())
             .or_else(|| label::noted(&login.context.identity, keys.first, request))
@@ -189,16 +231,18 @@ impl Locks {
         });
         member.join(&hold);
         self.watch(member.lock.clone(), hold.clone());
-        let rows = self.through_pool(member, answer).await?;
-        if !self.pool.read::<bool>(&rows, 0)? {
-            return Ok(None);
+        async move {
+            let rows = answer.await?;
+            if !self.pool.read::<bool>(&rows, 0)? {
+                return Ok(None);
+            }
+            let (pid, server) = (self.pool.read(&rows, 1)?, self.pool.read(&rows, 2)?);
+            hold.origin.get_or_init(|| Origin { pid, server });
+            if self.is_full() {
+                self.on_full.notify_waiters();
+            }
+            Ok(Some(hold))
         }
-        let (pid, server) = (self.pool.read(&rows, 1)?, self.pool.read(&rows, 2)?);
-        hold.origin.get_or_init(|| Origin { pid, server });
-        if self.is_full() {
-            self.on_full.notify_waiters();
-        }
-        Ok(Some(hold))
     }
 
     /// Lists a transaction until it ends, and reports the loss of its holders.
@@ -223,12 +267,11 @@ impl Locks {
     }
 
     /// Makes the server's grant a hold. The heartbeat shows that the lock was still held when the token was drawn, and dates a slow grant anew.
-    async fn complete(&self, member: &Member, hold: Rc<Hold>) -> Result<Grant> {
-        let mut token = None;
-        if member.request.fenced {
+    async fn complete(&self, member: &Member, hold: Rc<Hold>, mut token: Option<u64>) -> Result<Grant> {
+        // A reader that has joined others.
+        if member.request.fenced && token.is_none() {
             let drawn = self.tokens.next(member.lock.keys.first, hold.clone());
-            let drawn = self.through_pool(member, drawn).await;
-            token = Some(drawn.inspect_err(|_| self.token_failed.set(Some(Instant::now())))?);
+            token = Some(self.through_pool(member, drawn).await?);
         }
         if token.is_some() || clock::now().since(hold.transaction.confirmed()) > SLOW {
             hold.transaction.confirm().await?;
@@ -293,17 +336,22 @@ impl Source for Rc<Pool> {
 
     async fn draw(&self, count: usize, holders: &[&Rc<Hold>]) -> Result<Vec<u64>> {
         let rows = self.run(&sql::tokens(count)).await?;
-        let server: i64 = self.read(&rows, 2)?;
-        if holders
-            .iter()
-            .filter_map(|hold| hold.origin.get())
-            .any(|origin| origin.server != server)
-        {
-            let message = "the connection pooler leads to more than one PostgreSQL server";
-            return Err(Error::new(Kind::Connect, message));
-        }
-        (0..count)
-            .map(|at| self.read(rows.get(at..=at).unwrap_or_default(), 0))
-            .collect()
+        read_tokens(self, &rows, count, holders)
     }
+}
+
+/// Tokens of another server would say nothing about these locks.
+fn read_tokens(pool: &Pool, rows: &Rows, count: usize, holders: &[&Rc<Hold>]) -> Result<Vec<u64>> {
+    let server: i64 = pool.read(rows, 2)?;
+    if holders
+        .iter()
+        .filter_map(|hold| hold.origin.get())
+        .any(|origin| origin.server != server)
+    {
+        let message = "the connection pooler leads to more than one PostgreSQL server";
+        return Err(Error::new(Kind::Connect, message));
+    }
+    (0..count)
+        .map(|at| pool.read(rows.get(at..=at).unwrap_or_default(), 0))
+        .collect()
 }
