@@ -230,16 +230,23 @@ async fn introduce(
         if pushes.is_some() && role != Role::Sentinel {
             // The channel of lua/steal.lua is that of the process, whose name is all before the number.
             let process = name.rsplit_once('-').map_or(name.as_str(), |(process, _)| process);
-            let _ = listener.subscribe(format!("IPC-Mutex-rpm:{process}")).await;
+            listener.subscribe(format!("IPC-Mutex-rpm:{process}")).await?;
         }
+        redis::RedisResult::Ok(())
     };
-    let (answers, ()) = tokio::join!(connection.send_packed_commands(&pipeline, 0, count), subscribed);
+    let (answers, subscribed) = tokio::join!(connection.send_packed_commands(&pipeline, 0, count), subscribed);
     let mut answers = answers?.into_iter();
     // A server that runs a long script answers HELLO and nothing else: the connection would lack its name and its channel for good.
     if let Some(Value::ServerError(error)) = answers.next()
         && error.code() == "BUSY"
     {
         return Err(error.into());
+    }
+    // Valkey 9 accepts the name meanwhile, and refuses only the channel.
+    if let Err(error) = subscribed
+        && error.code() == Some("BUSY")
+    {
+        return Err(error);
     }
     let hello = match answers.next() {
         Some(Value::ServerError(error)) => return Err(error.into()),
