@@ -266,6 +266,14 @@ declare namespace Mutex {
         withLock<T> (names: string | readonly string[], options: WithLockOptions | undefined, fn: (lock: Lock | LockSet) => T | PromiseLike<T>): Promise<T>
 
         /**
+         * The semaphore with this name: up to `permits` holders at once. It is independent of the lock with the same name.
+         * The object has no state and needs no cleanup.
+         * @throws {RangeError} `ERR_OUT_OF_RANGE`: `permits` is not an integer from 1 to 1000
+         * @throws {TypeError} `ERR_INVALID_ARG_TYPE`: `name` is not a string, or `options` is not an object
+         */
+        semaphore (name: string, options: SemaphoreOptions): Semaphore
+
+        /**
          * `request()` of the Web Locks API (`navigator.locks`): acquires the lock, calls `callback`, releases the lock when the callback's promise has
          * settled, and resolves to its result. With `ifAvailable`, `callback` gets `null` if the lock is not free.
          *
@@ -351,6 +359,36 @@ declare namespace Mutex {
         maxPending?: number
     }
 
+    export interface SemaphoreOptions {
+        /** The limit, from 1 to 1000. If callers disagree, the total never exceeds the largest limit in use. */
+        permits: number
+    }
+
+    export interface PermitOptions extends Omit<AcquireOptions, "shared"> {
+        /** How many permits to take, from 1 to `permits`; otherwise the call rejects with `ERR_OUT_OF_RANGE`. Default 1. */
+        weight?: number
+    }
+
+    /**
+     * A counting semaphore, see {@link LockManager.semaphore}. First come, first served: a heavy waiter holds back lighter ones.
+     *
+     * A hold is a {@link Lock} with the mode `"shared"`. Its token is unique but does not fence, because holders with smaller tokens are still valid.
+     * Methods reject like those of the manager, and with `ERR_SERVER` on PostgreSQL with `pooler=transaction`.
+     */
+    export interface Semaphore {
+        readonly name: string
+        readonly permits: number
+        /** Waits for permits, like {@link Mutex.lock}. */
+        lock (options?: PermitOptions): Promise<Lock>
+        /** Takes permits if enough are free and nobody waits. Otherwise resolves to `null`. */
+        tryLock (options?: Pick<PermitOptions, "weight">): Promise<Lock | null>
+        /** Runs `fn` while holding permits, like {@link Mutex.withLock}. */
+        withLock<T> (fn: (lock: Lock) => T | PromiseLike<T>): Promise<T>
+        withLock<T> (options: PermitOptions & Pick<WithLockOptions, "rejectOnLoss"> | undefined, fn: (lock: Lock) => T | PromiseLike<T>): Promise<T>
+        /** Holders and waiters, with their `weight` and `permits`. */
+        query (): Promise<Snapshot>
+    }
+
     export interface CloseOptions {
         /**
          * Keep held locks until they are released, for this many milliseconds at most. Waiting and new calls reject with `ERR_CLOSED` at once,
@@ -422,6 +460,8 @@ declare namespace Mutex {
     /** A holder or a waiter of a lock of a {@link LockManager}. */
     export interface NamedLockInfo extends LockInfo {
         name: string
+        /** Set if `name` is that of a {@link Semaphore}. */
+        semaphore?: true
         /** The same for all requests of one thread. Contains host, process and thread, as far as known. */
         clientId: string
     }
@@ -470,6 +510,10 @@ declare namespace Mutex {
     /** A holder or a waiter. Properties that are not known are absent. */
     export interface LockInfo {
         mode: "exclusive" | "shared"
+        /** Semaphores only: how many permits the request takes. */
+        weight?: number
+        /** Semaphores only: the limit that the request was made with. */
+        permits?: number
         /** Holders only. */
         token?: bigint
         host?: string

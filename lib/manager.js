@@ -13,6 +13,8 @@ const debug = debuglog("ipc-mutex")
 
 /** Loaded with the first manager. */
 let Place
+/** Loaded with the first semaphore. */
+let Semaphore
 
 /* As in lib/mutex.js: loaded with the first call. */
 let drain, ordering, notify, request, runOnce, several, trace, webLocks, withLock, Candidate, Patience, Session, Sessions
@@ -46,7 +48,7 @@ const ANCHOR = "anchor"
  * and hundreds that stay are work for the garbage collector; only PostgreSQL has to be asked for locks by their names. A table that processes share has
  * room for 64 ids for each of its threads, and for as many texts, of which a name may need two.
  */
-const SPARE = Object.freeze({ spm: 0, mpm: 16, lpm: 16, rpm: 0 }), SPARE_PGSQL = 256
+const SPARE = Object.freeze({ spm: 0, mpm: 16, lpm: 16, rpm: 0 }), SPARE_PGSQL = 256, SPARE_SEMAPHORES = 16
 /** On a server, so many are closed together: a step of its own after each name costs 2 % of a pair on Redis. */
 const SLACK = 16
 
@@ -69,6 +71,8 @@ class LockManager extends ObservedEmitter {
     /** With `lock_key=both`, a call for several names takes each key by itself: the sessions for each part, see order.js. */
     #parts = {}
     #collisions
+    /** The sessions of semaphores, which have their own names. */
+    #semaphores
     /** Takes names without a session, where that is possible and nobody wants to hear of it. */
     #direct
 
@@ -154,8 +158,7 @@ class LockManager extends ObservedEmitter {
         this.#direct = undefined
     }
 
-    #session (name, idle) {
-        const { id, url } = this.#place.lockOf(name)
+    #session (name, idle, { id, url } = this.#place.lockOf(name)) {
         const target = { model: this.#place.model, id, createModel: this.#place.target.createModel }
         const session = new Session(this, url, target, this.#detector, this.#isObserved, { name, idle })
         session.model = createModel(session, this.#options)
@@ -172,12 +175,14 @@ class LockManager extends ObservedEmitter {
         return session
     }
 
-    #sessionsFor (part) {
+    #sessionsFor ({ part, permits }) {
+        if (permits !== undefined)
+            return this.#semaphores ??= new Sessions((name, idle) => this.#session(name, idle, this.#place.semaphoreOf(name)), SPARE_SEMAPHORES, 0)
         return part === undefined ? this.#sessions : this.#parts[part] ??= new Sessions((name, idle) => this.#partSession(name, idle, part), SPARE_PGSQL, SLACK)
     }
 
     get #allSessions () {
-        return [ this.#sessions, ...Object.values(this.#parts) ]
+        return [ this.#sessions, ...Object.values(this.#parts), this.#semaphores ].filter((some) => some !== undefined)
     }
 
     lock (name, options) {
@@ -243,11 +248,13 @@ class LockManager extends ObservedEmitter {
     }
 
     #sendNow (name, kind, given) {
-        const waiting = this.#sessions.waiting(name) + (this.#parts.narrow?.waiting(name) ?? 0) + (this.#parts.wide?.waiting(name) ?? 0)
+        const waiting = given.permits === undefined
+            ? this.#sessions.waiting(name) + (this.#parts.narrow?.waiting(name) ?? 0) + (this.#parts.wide?.waiting(name) ?? 0)
+            : this.#sessionsFor(given).waiting(name)
         // A thief does not wait, nor does a try.
         if (kind === "LOCK" && !given.steal && waiting >= this.#options.maxPending)
             throw errors.queueFull(name, waiting)
-        return this.#sessionsFor(given.part).of(name).ask(request[kind], given)
+        return this.#sessionsFor(given).of(name).ask(request[kind], given)
     }
 
     #sendLater (name, kind, given) {
@@ -295,6 +302,13 @@ class LockManager extends ObservedEmitter {
         return withLock(() => this.lock(name, given), fn, rejectOnLoss, Array.isArray(name) ? several.check : undefined)
     }
 
+    semaphore (name, options) {
+        settings.checkString(name)
+        const where = this.#place.semaphoreOf(name)
+        Semaphore ??= require("./manager/semaphore.js").Semaphore
+        return new Semaphore({ send: (kind, given) => this.#send(name, kind, given), query: () => this.#queryOne(name, where) }, name, options)
+    }
+
     request (...args) {
         try {
             load()
@@ -323,12 +337,16 @@ class LockManager extends ObservedEmitter {
 
     async leader (name) {
         settings.checkString(name)
+        return (await this.#queryOne(name)).held.find(({ mode }) => mode === "exclusive") ?? null
+    }
+
+    async #queryOne (name, where) {
         await this.open()
         // Unless it has been closed meanwhile.
         this.#ready()
-        const session = this.#session(name)
+        const session = this.#session(name, undefined, where)
         try {
-            return (await session.model.query()).held.find(({ mode }) => mode === "exclusive") ?? null
+            return await session.model.query()
         }
         finally {
             await session.close()
@@ -402,7 +420,7 @@ class LockManager extends ObservedEmitter {
         if (limit > 0 && this.#sessions !== undefined)
             await drain(this.#allSessions.flatMap((some) => [ ...some ]), limit)
         try {
-            await (this.#place.target.hasTwoKeys ? Promise.all(this.#allSessions.map((some) => some?.close())) : this.#sessions?.close())
+            await (this.#allSessions.length > 1 ? Promise.all(this.#allSessions.map((some) => some.close())) : this.#sessions?.close())
         }
         finally {
             if (this.#anchor !== undefined) {
@@ -425,7 +443,7 @@ class LockManager extends ObservedEmitter {
     [beforeListener] () {
         this.#isObserved = true
         this.#endDirect()
-        for (const session of [ ...this.#sessions ?? [], ...this.#parts.wide ?? [] ])
+        for (const session of [ ...this.#sessions ?? [], ...this.#parts.wide ?? [], ...this.#semaphores ?? [] ])
             session.observe()
     }
 }

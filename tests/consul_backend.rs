@@ -816,13 +816,13 @@ fn many_contenders_of_both_modes_that_give_up_now_and_then_never_meet_a_writer()
                         );
                         inside.set(match mode {
                             Mode::Exclusive => (1, 0),
-                            Mode::Shared => (0, readers + 1),
+                            Mode::Shared | Mode::Permits(_) => (0, readers + 1),
                         });
                         tokio::time::sleep(Duration::from_micros(dice % 2_000)).await;
                         let (writers, readers) = inside.get();
                         inside.set(match mode {
                             Mode::Exclusive => (writers - 1, 0),
-                            Mode::Shared => (0, readers - 1),
+                            Mode::Shared | Mode::Permits(_) => (0, readers - 1),
                         });
                         assert_eq!(free(&one, &ask).await, Released::Freed, "{ask:?}");
                     }

@@ -261,7 +261,7 @@ fn check(history: &[Held]) {
     for held in history {
         let until = match held.mode {
             Mode::Exclusive => anybody_until,
-            Mode::Shared => exclusive_until,
+            Mode::Shared | Mode::Permits(_) => exclusive_until,
         };
         assert!(until < Some(held.from), "{held:?} overlaps");
         if held.mode == Mode::Exclusive {

@@ -2,11 +2,12 @@
 
 use ipc_mutex::core::attempt::Attempt;
 use ipc_mutex::core::ids::{LockKey, OwnerId, Ticket, Token};
-use ipc_mutex::core::mode::Mode;
+use ipc_mutex::core::mode::{Mode, Permits};
 use ipc_mutex::core::table::{Cancelled, Grant, NotHeld, Outcome, Seen, State, Table};
 use proptest::prelude::*;
 
-const IDS: [&str; 3] = ["a", "b", "c"];
+const IDS: [&str; 4] = ["a", "b", "c", "%permits%a"];
+const SEMAPHORE: usize = 3;
 const OWNERS: u32 = 4;
 const SEED: u64 = 1_000;
 
@@ -44,7 +45,11 @@ fn step() -> impl Strategy<Value = Step> {
     let attempt = prop_oneof![3 => Just(Attempt::Wait), 1 => Just(Attempt::Try)];
     let stranger = prop::bool::weighted(0.1);
     prop_oneof![
-        8 => (0..IDS.len(), 0..OWNERS, mode, attempt, any::<bool>())
+        5 => (0..OWNERS, 1..=3_u32, 4..=6_u32, attempt.clone(), any::<bool>()).prop_map(|(owner, weight, limit, attempt, pinned)| {
+            let mode = Mode::Permits(Permits::new(weight, limit).unwrap());
+            Step::Request { id: SEMAPHORE, owner, mode, attempt, pinned }
+        }),
+        8 => (0..SEMAPHORE, 0..OWNERS, mode, attempt, any::<bool>())
             .prop_map(|(id, owner, mode, attempt, pinned)| Step::Request { id, owner, mode, attempt, pinned }),
         8 => (any::<usize>(), stranger).prop_map(|(which, stranger)| Step::Release { which, stranger }),
         4 => (any::<usize>(), stranger).prop_map(|(which, stranger)| Step::Cancel { which, stranger }),
@@ -93,6 +98,10 @@ impl Model {
     }
 
     fn permits(&self, id: usize, mode: Mode) -> bool {
+        if let Mode::Permits(wanted) = mode {
+            let held: u32 = self.holders(id).iter().map(|held| held.mode.weight()).sum();
+            return held + wanted.weight() <= wanted.limit();
+        }
         self.holders(id)
             .iter()
             .all(|held| held.mode == Mode::Shared && mode == Mode::Shared)

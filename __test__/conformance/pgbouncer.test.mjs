@@ -13,6 +13,7 @@ conformance({
     name: "pgbouncer",
     model: "rpm",
     processes: true,
+    semaphores: false,
     url: (id, params) => pooler.url(id, { ...PATIENT, pooler: "transaction", ...params }),
     // The pooler keeps its sessions.
     clean: (timeout) => noLeftovers(server, { timeout, connections: false })

@@ -16,9 +16,12 @@ import { deadlocks } from "./deadlocks.mjs"
 import { loss } from "./loss.mjs"
 import { lifecycle } from "./lifecycle.mjs"
 import { contention } from "./contention.mjs"
+import { permits } from "./permits.mjs"
 import { patience } from "./world.mjs"
 
-const SUBJECTS = { contract, early, handles, cancel, signals, closing, shared, tokens, query, events, listeners, deadlocks, loss, lifecycle, contention }
+const SUBJECTS = {
+    contract, early, handles, cancel, signals, closing, shared, tokens, query, events, listeners, deadlocks, loss, lifecycle, contention, permits
+}
 
 /**
  * Declares the tests of every subject for one model.

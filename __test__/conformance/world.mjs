@@ -19,6 +19,8 @@ let count = 0
  * @property {"spm" | "mpm" | "lpm" | "rpm"} model
  * @property {(id: string, params?: object) => string} url
  * @property {boolean} [processes] whether other processes reach the same locks
+ * @property {boolean} [semaphores] false where they are refused
+ * @property {boolean} [isolated] whether other threads cannot reach its locks
  * @property {string[]} [unknown] what `query()` cannot know of a holder: names of members of LockInfo
  * @property {(timeout: number) => Promise<void>} [clean] fails if anything is left so many milliseconds after all mutexes are closed
  */

@@ -10,13 +10,18 @@ watchLeaks()
 /** Bytes that may come and go: pages of the heap, compiled code. 100,000 names that stayed would be more than 50 MB. */
 const NOISE = 12_000_000
 
-const program = (url, names) => new URL(`data:text/javascript,${encodeURIComponent(`
+const USES = {
+    names: `locks.withLock("order:" + ++last, () => {})`,
+    semaphores: `locks.semaphore("customer:" + ++last, { permits: 5 }).withLock(() => {})`
+}
+
+const program = (url, names, kind) => new URL(`data:text/javascript,${encodeURIComponent(`
     import { LockManager } from ${JSON.stringify(new URL("../../index.mjs", import.meta.url).href)}
     const locks = new LockManager(${JSON.stringify(url)})
     let last = 0
     async function use (names) {
         for (let done = 0; done < names; done += 100)
-            await Promise.all(Array.from({ length: 100 }, () => locks.withLock("order:" + ++last, () => {})))
+            await Promise.all(Array.from({ length: 100 }, () => ${USES[kind]}))
         for (let times = 0; times < 3; times++) {
             gc()
             await new Promise(setImmediate)
@@ -34,9 +39,10 @@ const program = (url, names) => new URL(`data:text/javascript,${encodeURICompone
 const server = await redis(after, { params: { ttl: 600, connect_timeout: 120 } })
 const lpm = `lpm:?dir=${encodeURIComponent(lockFolder())}`
 
-for (const [ url, names ] of [ [ "spm:", 100_000 ], [ "mpm:", 20_000 ], [ lpm, 20_000 ], [ server.url(""), 20_000 ] ])
-    test(`${url.split(":")[0]}: ${names} names that are used once leave memory flat`, async (t) => {
-        const child = await startChild(t, program(url, names), [], { execArgv: [ "--expose-gc" ] })
+const runs = [ [ "spm:", 100_000 ], [ "mpm:", 20_000 ], [ lpm, 20_000 ], [ server.url(""), 20_000 ], [ "spm:", 100_000, "semaphores" ] ]
+for (const [ url, names, kind = "names" ] of runs)
+    test(`${url.split(":")[0]}: ${names} ${kind} that are used once leave memory flat`, async (t) => {
+        const child = await startChild(t, program(url, names, kind), [], { execArgv: [ "--expose-gc" ] })
         const { heap, rss } = await child.message("used", { timeout: 300_000 })
         assert.ok(heap < NOISE, `the heap has grown by ${heap} bytes`)
         assert.ok(rss < 4 * NOISE, `the process has grown by ${rss} bytes`)

@@ -7,6 +7,7 @@ const FOREVER = 2n ** 63n - 1n
  * Fails with an AssertionError that shows the events around each fault, if the histories together show
  *
  * - an exclusive hold that overlaps another hold of the same id (a hold lasts from `grant` to `release`, `lost` or `gone`);
+ * - holds of a semaphore that weigh more than `permits` together or, with `filled: true`, never as much;
  * - a request that was never granted nor cancelled (`pending: true` allows those of a run that was cut short);
  * - a grant to somebody who had not asked, or had given up;
  * - with `order: "strict"`: a grant that overtook another request made more than `slack` milliseconds before. Shared
@@ -21,15 +22,19 @@ const FOREVER = 2n ** 63n - 1n
  * @param {boolean} [options.tokens] false by default
  * @param {boolean} [options.pending] false by default
  * @param {boolean} [options.exclusion] true by default; false only counts the overlaps
+ * @param {number} [options.permits] the limit of all semaphores; adds `weight` to the result, the most that was held at one time
+ * @param {boolean} [options.filled] false by default
  * @returns {{ ids: number, asks: number, grants: number, cancelled: number, lost: number, gone: number, tokens: number,
  *   readers: number }} what was judged; `readers` is the largest number of shared holds at one time
  */
-export function check (histories, { order = "strict", slack = 0, tokens = false, pending = false, exclusion = true } = {}) {
+export function check (histories, { order = "strict", slack = 0, tokens = false, pending = false, exclusion = true, permits, filled = false } = {}) {
     const judge = new Judge(histories, check)
     const nanoseconds = BigInt(Math.round(slack * 1e6))
     for (const lock of judge.locks.values()) {
         judge.follow(lock, pending)
         judge.exclusion(lock, exclusion)
+        if (permits !== undefined)
+            judge.weights(lock, exclusion ? permits : Infinity)
         if (order === "strict")
             judge.order(lock, nanoseconds)
         else if (order !== "none")
@@ -39,6 +44,8 @@ export function check (histories, { order = "strict", slack = 0, tokens = false,
     }
     if (tokens && judge.counts.tokens === 0 && judge.counts.grants > 0)
         judge.fault("tokens", "no grant has a token", undefined, 0)
+    if (filled && (judge.counts.weight ?? 0) < permits)
+        judge.fault("unfilled", `the limit of ${permits} permits was never reached`, undefined, 0)
     judge.verdict()
     return judge.counts
 }
@@ -84,7 +91,8 @@ class Judge {
                 case "ask":
                     if (request !== undefined)
                         this.fault("ask", `${owner} asks again before its former request has ended: give each flow its own owner`, lock, index)
-                    current.set(owner, { owner, mode: event.mode, attempt: event.attempt, asked: at, index, granted: undefined, ended: undefined })
+                    current.set(owner, { owner, mode: event.mode, attempt: event.attempt, weight: event.weight, asked: at, index,
+                        granted: undefined, ended: undefined })
                     lock.requests.push(current.get(owner))
                     this.counts.asks++
                     break
@@ -147,6 +155,17 @@ class Judge {
                 readers.push(hold)
                 this.counts.readers = Math.max(this.counts.readers, readers.length)
             }
+        }
+    }
+
+    weights (lock, permits) {
+        let inside = []
+        for (const hold of lock.holds.filter(({ weight }) => weight !== undefined)) {
+            inside = [ ...inside.filter(({ ended = FOREVER }) => ended > hold.granted), hold ]
+            const weight = inside.reduce((sum, each) => sum + each.weight, 0)
+            this.counts.weight = Math.max(this.counts.weight ?? 0, weight)
+            if (weight > permits)
+                this.fault("weight", `${inside.map(({ owner }) => owner).join(", ")} held ${weight} of ${permits} permits`, lock, hold.index)
         }
     }
 

@@ -16,7 +16,7 @@ const MODES = [ "exclusive", "shared" ]
 const NO_TOKEN = -1n
 
 /**
- * Events `{ id, owner, kind, mode, attempt, token, at }` in columns.
+ * Events `{ id, owner, kind, mode, attempt, weight, token, at }` in columns.
  *
  * An owner has at most one request or hold of one id at a time; give each asynchronous flow an owner of its own.
  * Owners of different histories are different when their names are, so put the process id into the name.
@@ -45,9 +45,9 @@ export class History {
 
     /**
      * A request begins. `attempt: "try"` marks one that does not queue when the lock is taken (then record `cancel`).
-     * `at` (of `now()`) stands in for the present, in all methods.
+     * `at` (of `now()`) stands in for the present, in all methods. A request for permits is shared, and has a `weight` up to 7.
      */
-    ask (id, owner, { mode = "exclusive", attempt = "wait", at = now() } = {}) { this.#add("ask", id, owner, at, { mode, attempt }) }
+    ask (id, owner, { mode = "exclusive", attempt = "wait", weight, at = now() } = {}) { this.#add("ask", id, owner, at, { mode, attempt, weight }) }
 
     /** A request was granted, with a fencing token if there is one. */
     grant (id, owner, { token, at = now() } = {}) { this.#add("grant", id, owner, at, { token }) }
@@ -77,6 +77,7 @@ export class History {
             kind: KINDS[code & 7],
             mode: MODES[code >> 3 & 1],
             attempt: code >> 4 & 1 ? "try" : "wait",
+            ...code >> 5 > 0 && { weight: code >> 5 },
             id: this.#names[this.#name[2 * index]],
             owner: this.#names[this.#name[2 * index + 1]],
             token: token === NO_TOKEN ? undefined : token,
@@ -109,8 +110,8 @@ export class History {
         const lines = readFileSync(file, "utf8").split("\n")
         lines.pop() // the empty text behind the last line, or a line that was cut short
         for (const line of lines) {
-            const [ kind, id, owner, at, mode, attempt, token ] = JSON.parse(line)
-            history.#add(kind, id, owner, BigInt(at), { mode, attempt, token: token === null ? undefined : BigInt(token) })
+            const [ kind, id, owner, at, mode, attempt, token, weight ] = JSON.parse(line)
+            history.#add(kind, id, owner, BigInt(at), { mode, attempt, weight, token: token === null ? undefined : BigInt(token) })
         }
         return history
     }
@@ -122,20 +123,20 @@ export class History {
         this.#file = undefined
     }
 
-    #add (kind, id, owner, at, { mode = "exclusive", attempt = "wait", token } = {}) {
+    #add (kind, id, owner, at, { mode = "exclusive", attempt = "wait", weight = 0, token } = {}) {
         if (!MODES.includes(mode))
             throw new TypeError(`unknown mode ${mode}`)
         const index = this.#length
         if (index === this.#code.length)
             this.#reserve(2 * index)
-        this.#code[index] = KINDS.indexOf(kind) | MODES.indexOf(mode) << 3 | (attempt === "try" ? 1 : 0) << 4
+        this.#code[index] = KINDS.indexOf(kind) | MODES.indexOf(mode) << 3 | (attempt === "try" ? 1 : 0) << 4 | weight << 5
         this.#name[2 * index] = this.#number(id)
         this.#name[2 * index + 1] = this.#number(String(owner))
         this.#token[index] = token === undefined ? NO_TOKEN : BigInt(token)
         this.#at[index] = at
         this.#length++
         if (this.#file !== undefined)
-            writeSync(this.#file, `${JSON.stringify([ kind, id, String(owner), String(at), mode, attempt, token === undefined ? null : String(token) ])}\n`)
+            writeSync(this.#file, `${JSON.stringify([ kind, id, String(owner), String(at), mode, attempt, token?.toString() ?? null, weight ])}\n`)
     }
 
     #number (name) {

@@ -261,3 +261,15 @@ test("a history in a file survives the SIGKILL of its process, and a line cut sh
     assert.ok(before < events[0].at && events[1].at < killed, "the clock is one for both processes")
     assert.equal(check(history, { tokens: true }).gone, 1)
 })
+
+test("the weights inside a semaphore must reach its limit, and not pass it", () => {
+    const history = new History()
+    for (const [ owner, weight, from, to ] of [ [ "a", 2, 1n, 5n ], [ "b", 3, 2n, 3n ], [ "c", 3, 4n, 6n ] ]) {
+        history.ask("s", owner, { mode: "shared", weight, at: from })
+        history.grant("s", owner, { at: from })
+        history.release("s", owner, { at: to })
+    }
+    assert.equal(check(History.from(history.toJSON()), { permits: 5, filled: true }).weight, 5)
+    assert.throws(() => check(history, { permits: 4 }), { kinds: [ "weight" ] })
+    assert.throws(() => check(history, { permits: 6, filled: true }), { kinds: [ "unfilled" ] })
+})

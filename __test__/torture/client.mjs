@@ -11,6 +11,7 @@ import { History, now } from "../support/history.mjs"
 import { randomness } from "../model/reference.mjs"
 import { Register, Use } from "./guarded.mjs"
 import { Named } from "./named.mjs"
+import { PERMITS, PERMIT_FLOWS, Permits } from "./permits.mjs"
 import { standStill } from "../support/waiting.mjs"
 
 const settings = isMainThread ? JSON.parse(process.argv[2]) : workerData
@@ -67,6 +68,7 @@ class Flow {
         this.number = number
         this.owner = `${name}.${number}`
         this.grants = 0
+        this.takesPermits = number >= settings.flows + settings.held
         const draw = randomness(settings.seed + 7919 * number + (isMainThread ? 0 : 104_729))
         this.random = () => draw(1_000_000) / 1_000_000
         this.mutexes = new Map()
@@ -134,7 +136,7 @@ class Flow {
         let mutex = this.mutexes.get(url)
         if (mutex === undefined) {
             // Every other flow knows its locks by name.
-            mutex = new (this.number % 2 === 1 ? Named : Mutex)(url, { label: this.owner })
+            mutex = new (this.takesPermits ? Permits : this.number % 2 === 1 ? Named : Mutex)(url, { label: this.owner })
             mutex.on("error", () => {})
             await this.timed("open", 30_000, mutex.open())
             this.mutexes.set(url, mutex)
@@ -161,10 +163,12 @@ class Flow {
     }
 
     async step (mutex) {
-        const shared = this.random() < 0.3, mode = shared ? "shared" : "exclusive"
+        if (this.takesPermits)
+            mutex.weight = this.pick([ 1, 1, 2, 3, PERMITS ])
+        const shared = this.takesPermits || this.random() < 0.3, mode = shared ? "shared" : "exclusive"
         const kind = this.random()
         const attempt = kind < 0.15 ? "try" : "wait"
-        history.ask(mutex.id, this.owner, { mode, attempt })
+        history.ask(mutex.id, this.owner, { mode, attempt, weight: mutex.weight })
         let lock
         try {
             if (attempt === "try")
@@ -291,8 +295,9 @@ else
     parentPort.on("message", onmessage)
 
 const ended = worker === undefined ? undefined : new Promise((resolve) => worker.once("exit", resolve))
-const flows = Array.from({ length: settings.flows + settings.held }, (_, number) => new Flow(number))
-await Promise.all([ flows[0].tick(), ...flows.map((flow) => flow.number < settings.flows ? flow.run() : flow.keep()) ])
+const permitFlows = settings.urls[0].includes("pooler=transaction") ? 0 : PERMIT_FLOWS
+const flows = Array.from({ length: settings.flows + settings.held + permitFlows }, (_, number) => new Flow(number))
+await Promise.all([ flows[0].tick(), ...flows.map((flow) => flow.number < settings.flows || flow.takesPermits ? flow.run() : flow.keep()) ])
 await ended
 register.close()
 history.close()

@@ -2,6 +2,7 @@
 import { History, check, now } from "../support/history.mjs"
 import { isAboutOthers, judgeRegister } from "./guarded.mjs"
 import { endsExclusion, endsFencing, isHarmless } from "./faults.mjs"
+import { PERMITS } from "./permits.mjs"
 
 /** What clients write about the time that something took. */
 const TIMES = new Set([ "slow", "lost" ])
@@ -54,7 +55,7 @@ export function judge ({ histories, lines, accesses, calls, schedule, ttl, targe
     const events = merged(histories)
     let counts = {}
     try {
-        counts = check([ ...histories, revoked(events, schedule) ], { order: "none", tokens: fencing, pending: true, exclusion })
+        counts = check([ ...histories, revoked(events, schedule) ], { order: "none", tokens: fencing, pending: true, exclusion, permits: PERMITS })
     }
     catch (error) {
         violations.push(error.message)

@@ -3,7 +3,7 @@ import { LockManager } from "../../index.mjs"
 import { term } from "./term.mjs"
 
 /** The URL of a mutex: what is before the id, the id, and the query. */
-const PARTS = /^([^?]*[:/])([^:/?]+)(\?.*)?$/
+export const PARTS = /^([^?]*[:/])([^:/?]+)(\?.*)?$/
 
 export class Named {
     #locks

@@ -18,6 +18,7 @@ describe("clients under faults", { concurrency: true }, () => {
                     t.diagnostic(`${target}: ${JSON.stringify(counts)}; ${[ ...faults ].map(([ name, count ]) => `${count} x ${name}`).join(", ")}`)
                     assert.deepEqual(violations, [])
                     assert.ok(counts.grants > 0, "nobody was granted anything")
+                    assert.ok(counts.weight > 0 || target === "pgbouncer", "nobody was granted a permit")
                 })
         })
 })

@@ -83,6 +83,11 @@ await (await locks.tryLock(either))?.release()
 await locks.withLock(either, { rejectOnLoss: true }, (held) => held.signal)
 // @ts-expect-error: only a function can still be running
 await locks.lock("a", { rejectOnLoss: true })
+const uploads = locks.semaphore("uploads", { permits: 5 })
+const weight: number | undefined = await uploads.withLock({ weight: 2, timeout: 1, rejectOnLoss: true }, async () => (await uploads.query()).held[0]?.weight)
+await (await uploads.tryLock({ weight: weight ?? uploads.permits }))?.release()
+// @ts-expect-error: permits cannot be stolen
+await uploads.lock({ steal: true })
 const requested: string = await locks.request("a", (held) => held.name)
 const available: string | undefined = await locks.request("a", { ifAvailable: true }, (held) => held?.name)
 const shared: string = await locks.request("a", { mode: "shared", signal }, (held) => held.mode)

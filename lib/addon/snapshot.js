@@ -18,6 +18,8 @@ const parseAll = (text) => JSON.parse(text).map(([ id, { held, pending } ]) => [
 
 function info (raw) {
     const known = { mode: raw.mode }
+    if (raw.permits !== undefined)
+        Object.assign(known, { weight: raw.weight, permits: raw.permits })
     if (raw.token !== null)
         known.token = BigInt(raw.token)
     for (const name of [ "host", "pid", "thread", "label" ])

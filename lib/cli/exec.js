@@ -3,11 +3,14 @@
 const args = require("./arguments.js")
 const { usage } = require("./exit.js")
 const help = require("./help.js")
+const { readPermits } = require("./permits.js")
 
 const OPTIONS = {
     name: { type: "string" },
     shared: { type: "boolean", short: "s" },
     exclusive: { type: "boolean", short: "x" },
+    permits: { type: "string" },
+    weight: { type: "string" },
     nonblock: { type: "boolean", short: "n" },
     timeout: { type: "string", short: "w" },
     "once-every": { type: "string" },
@@ -48,6 +51,7 @@ function job (values, positionals, command) {
         throw usage("give --nonblock or --timeout, not both")
     return {
         ...lockOf(values, positionals),
+        ...readPermits(values),
         command,
         shared: values.shared ?? false,
         nonblock: values.nonblock,

@@ -28,6 +28,9 @@ Usage: ipc-mutex exec [options] <url> -- <command> [args...]
                         lock: lpm:, redis://..., postgres://...
   -x, --exclusive       take the exclusive lock (default)
   -s, --shared          take a shared lock
+      --permits <n>     let up to n commands run at once: take a permit of the
+                        semaphore that --name names
+      --weight <w>      take w of those permits (default: 1)
   -n, --nonblock        do not wait: if the lock is held, exit with 1
   -w, --timeout <s>     wait at most this many seconds, then exit with 1
       --once-every <s>  run at most once in each period of this many seconds.
@@ -67,6 +70,7 @@ as lpm: or redis://db.example, shows all locks there. PostgreSQL needs --name.
 Usage: ipc-mutex status [options] <url>
 
       --name <n>  the name of the lock, as for exec
+      --semaphore show the semaphore with that name, see exec --permits
       --json      one line of JSON: { "id", "held": [...], "pending": [...] }
       --watch     keep running. On a terminal, update every second; otherwise,
                   print again whenever something changes

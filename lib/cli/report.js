@@ -7,16 +7,17 @@ const { escaped, oneLine } = require("./say.js")
  * Holders and waiters of a lock as one line of JSON, tokens as texts of digits and times in ISO 8601. What is not known is
  * absent.
  * @param {string} id
- * @param {{ held: object[], pending: object[] }} snapshot
+ * @param {{ held: object[], pending: object[], semaphore?: true }} snapshot
  */
-function json (id, { held, pending }) {
+function json (id, { held, pending, semaphore }) {
     const plain = (key, value) => typeof value === "bigint" ? String(value) : value
-    return `${escaped(JSON.stringify({ id, held, pending }, plain))}\n`
+    return `${escaped(JSON.stringify({ id, semaphore, held, pending }, plain))}\n`
 }
 
 const COLUMNS = [
     [ "", ({ role }) => role ],
     [ "MODE", ({ mode }) => mode ],
+    [ "PERMITS", ({ weight, permits }) => permits && `${weight} of ${permits}` ],
     [ "FOR", ({ since }) => since && ago(since) ],
     [ "HOST", ({ host }) => host ],
     [ "PID", ({ pid }) => pid ],
@@ -26,8 +27,9 @@ const COLUMNS = [
 ]
 
 /** The same for people; columns of which nothing is known are left out. */
-function table (id, { held, pending }) {
-    const title = `lock "${oneLine(id)}" is ${held.length === 0 ? "free" : "held"}${pending.length === 0 ? "" : `, ${pending.length} waiting`}\n`
+function table (id, { held, pending, semaphore }) {
+    const kind = semaphore ? "semaphore" : "lock"
+    const title = `${kind} "${oneLine(id)}" is ${held.length === 0 ? "free" : "held"}${pending.length === 0 ? "" : `, ${pending.length} waiting`}\n`
     const people = [
         ...held.map((info) => ({ role: "holder", ...info })),
         ...pending.map((info, index) => ({ role: `waiter ${index + 1}`, ...info }))

@@ -6,6 +6,7 @@ const { inspectUrl } = require("../url.js")
 const { EXIT, Exit, usage } = require("./exit.js")
 const { Signals } = require("./signals.js")
 const { runCommand } = require("./command.js")
+const { semaphoreOf } = require("./permits.js")
 const { showWait } = require("./wait-display.js")
 const { inTheWay, nameOf, span } = require("./words.js")
 
@@ -23,6 +24,8 @@ const LONGEST_FILE_NAME = 255
  * @property {string} [name] of the lock, if the URL is a manager's
  * @property {string[]} command the program and its arguments
  * @property {boolean} [shared]
+ * @property {number} [permits] the limit, if the lock is a semaphore
+ * @property {number} [weight]
  * @property {boolean} [nonblock] whether a lock that is taken is a conflict at once
  * @property {number} [timeout] after how many milliseconds it is one
  * @property {number} [conflict] the exit code then
@@ -43,13 +46,14 @@ async function runLocked (job, speaker) {
     const note = job.verbose ? (text) => speaker.say(text) : () => {}
     const signals = new Signals()
     const { label, ttl } = prepare(job)
-    const mutex = new Mutex(job.url, { name: job.name, label })
+    const mutex = job.permits === undefined ? new Mutex(job.url, { name: job.name, label }) : semaphoreOf(job, label)
     await signals.orEnd(mutex.open())
     const begun = performance.now()
     const lock = await take(mutex, job, signals, speaker)
     if (lock === null)
         return conflict(mutex, job, signals, speaker)
-    note(`got the ${shared ? "shared" : "exclusive"} lock "${lock.name}" after ${span(performance.now() - begun)}, token ${lock.token}`)
+    const what = job.permits === undefined ? `the ${shared ? "shared" : "exclusive"} lock` : `${job.weight} of ${job.permits} permits of`
+    note(`got ${what} "${lock.name}" after ${span(performance.now() - begun)}, token ${lock.token}`)
     let end
     try {
         end = await runCommand({ command, ttl, lock, grace, close, signals, speaker })
@@ -63,11 +67,11 @@ async function runLocked (job, speaker) {
 }
 
 /** A command in another process can only be kept apart by a lock that reaches there. @param {Job} job */
-function prepare ({ url, name, command: [ file ] }) {
+function prepare ({ url, name, permits, command: [ file ] }) {
     // Elsewhere, this program would not hear of the command's end, and leave at once with 0.
     if (process.versions.bun ?? process.versions.deno)
         throw usage("running a command needs Node.js; with Bun or Deno, use withLock() in a program")
-    const { model, ttl } = inspectUrl(url, name === undefined ? "lock" : "namespace").target
+    const { model, ttl } = inspectUrl(url, name !== undefined ? "namespace" : permits === undefined ? "lock" : "either").target
     if (model === "spm" || model === "mpm")
         throw usage(`${model}: locks do not reach other processes: use lpm: or rpm+<server>: instead`)
     return { label: path.basename(nameOf(file)).slice(0, LONGEST_FILE_NAME), ttl }

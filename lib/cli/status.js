@@ -5,6 +5,7 @@ const args = require("./arguments.js")
 const { EXIT, Exit, unwritten, usage, verdict } = require("./exit.js")
 const { Signals } = require("./signals.js")
 const { lockOf } = require("./exec.js")
+const { semaphoreOf } = require("./permits.js")
 const { json, table } = require("./report.js")
 const help = require("./help.js")
 
@@ -12,13 +13,15 @@ const help = require("./help.js")
 const PERIOD = 1000
 const CLEAR_SCREEN = "\x1b[H\x1b[2J"
 
-/** `ipc-mutex status <url> [--name <name>] [--json] [--watch]` */
+const OPTIONS = { name: { type: "string" }, semaphore: { type: "boolean" }, json: { type: "boolean" }, watch: { type: "boolean" } }
+
+/** `ipc-mutex status <url> [--name <name>] [--semaphore] [--json] [--watch]` */
 const status = {
     name: "ipc-mutex",
     help: help.STATUS,
     read (given, speaker) {
         const { before, command } = args.atDashes(given)
-        const { values, positionals } = args.parse(before, { name: { type: "string" }, json: { type: "boolean" }, watch: { type: "boolean" } })
+        const { values, positionals } = args.parse(before, OPTIONS)
         return {
             values,
             run: async () => {
@@ -30,7 +33,7 @@ const status = {
     }
 }
 
-async function show ({ url, name }, { json: asJson = false, watch = false }, speaker) {
+async function show ({ url, name }, { json: asJson = false, watch = false, semaphore }, speaker) {
     const Mutex = require("../../index.js")
     const meaning = require("../url.js").inspectUrl(url, name === undefined ? "either" : "namespace")
     const { model, isPgsql } = meaning.target
@@ -40,8 +43,8 @@ async function show ({ url, name }, { json: asJson = false, watch = false }, spe
     // An empty list would say that no lock is held.
     if (isPgsql && !isOne)
         throw usage("PostgreSQL stores no names of locks, so they cannot be listed: give --name")
-    const seen = isOne ? new Mutex(url, { name }) : new Mutex.LockManager(url)
-    const look = async () => isOne ? [ [ name ?? seen.id, await seen.query() ] ] : byName(await seen.query())
+    const seen = semaphore ? semaphoreOf({ url, name }) : isOne ? new Mutex(url, { name }) : new Mutex.LockManager(url)
+    const look = async () => isOne ? [ [ name ?? seen.id, { ...await seen.query(), semaphore } ] ] : byName(await seen.query())
     const render = (locks, as = asJson ? json : table) => locks.map((lock) => as(...lock)).join("") || (asJson ? "" : "no lock is held\n")
     const signals = new Signals()
     const write = writer()
@@ -56,15 +59,16 @@ async function show ({ url, name }, { json: asJson = false, watch = false }, spe
 
 /** What a LockManager shows, as pairs of an id and what `query()` of its Mutex would show. */
 function byName (snapshot) {
-    const locks = new Map()
+    const ofLocks = new Map(), ofSemaphores = new Map()
     for (const list of [ "held", "pending" ])
-        for (const { name, ...info } of snapshot[list]) {
+        for (const { name, semaphore, ...info } of snapshot[list]) {
+            const locks = semaphore ? ofSemaphores : ofLocks
             delete info.clientId
             if (!locks.has(name))
-                locks.set(name, { held: [], pending: [] })
+                locks.set(name, { held: [], pending: [], semaphore })
             locks.get(name)[list].push(info)
         }
-    return [ ...locks ].sort(([ a ], [ b ]) => a < b ? -1 : 1)
+    return [ ...ofLocks, ...ofSemaphores ].sort(([ a ], [ b ]) => a < b ? -1 : 1)
 }
 
 /** Shows the locks again and again, until a signal comes: on a terminal all the time, elsewhere when something has changed. */

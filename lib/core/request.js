@@ -70,12 +70,14 @@ class Request extends Member {
     /**
      * @param {import("./session.js").Session} session
      * @param {{ wait: boolean, handle: boolean }} kind one of the above
-     * @param {{ shared: boolean, timeout?: number, total?: number, signal?: AbortSignal }} given
+     * @param {{ shared: boolean, permits?: number, timeout?: number, total?: number, signal?: AbortSignal }} given
      */
     constructor (session, kind, given) {
         super()
         this.session  = session
         this.shared   = given.shared
+        /** See `encodePermits`. */
+        this.permits  = given.permits ?? 0
         this.steal    = given.steal === true
         /**
          * Whether its answer must not overtake those of earlier such requests of its manager. Not with a signal, which may be a deadline: in a backlog,

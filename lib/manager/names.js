@@ -13,6 +13,8 @@ const SPECIAL = /[^!$&'()*+,\-.0-9:;=@A-Z[\\\]_a-z|~]/gu
 const DOTS = /^\.\.?$/
 /** The id of the empty name: no escape, so no other name's. */
 const EMPTY = "%"
+/** What precedes the id of a semaphore's name: no escape either. */
+const SEMAPHORE = "%permits%"
 
 const escaped = (byte) => `%${byte.toString(16).toUpperCase().padStart(2, "0")}`
 
@@ -76,4 +78,4 @@ function surrogates (bytes) {
     return text
 }
 
-module.exports = { idOf, nameOf }
+module.exports = { SEMAPHORE, idOf, nameOf }

@@ -3,7 +3,7 @@
 
 const { checkName } = require("../limits.js")
 const { readUrl } = require("../url.js")
-const { idOf } = require("./names.js")
+const { SEMAPHORE, idOf } = require("./names.js")
 
 /** Where a manager's locks are: a URL without an id. */
 class Place {
@@ -25,16 +25,22 @@ class Place {
 
     /**
      * @param {string} name
+     * @param {string} [prefix] of the id
      * @returns {{ id: string, url: string }} of the lock with this name
      * @throws {import("../errors.js").MutexError} ERR_INVALID_URL
      */
-    lockOf (name) {
+    lockOf (name, prefix = "") {
         // Before it is escaped, too: that makes up to nine bytes of a character.
         checkName(name)
-        const id = idOf(name)
+        const id = prefix + idOf(name)
         const url = this.#before + id + this.#after
         checkName(url)
         return { id, url }
+    }
+
+    /** @param {string} name */
+    semaphoreOf (name) {
+        return this.lockOf(name, SEMAPHORE)
     }
 
     /**

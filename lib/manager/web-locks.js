@@ -8,7 +8,7 @@
 const aborts = require("../core/aborts.js")
 const settings = require("../settings.js")
 const { untilLost } = require("../core/with-lock.js")
-const { nameOf } = require("./names.js")
+const { SEMAPHORE, nameOf } = require("./names.js")
 const { wholeId } = require("./order.js")
 
 const MODES = [ "exclusive", "shared" ]
@@ -110,10 +110,10 @@ function unlessAborted (held, signal) {
 function snapshot (locks) {
     const all = { held: [], pending: [] }
     for (const [ id, seen ] of locks) {
-        const name = nameOf(wholeId(id))
+        const named = id.startsWith(SEMAPHORE) ? { name: nameOf(id.slice(SEMAPHORE.length)), semaphore: true } : { name: nameOf(wholeId(id)) }
         for (const list of [ "held", "pending" ])
             for (const info of seen[list])
-                all[list].push({ name, mode: info.mode, clientId: clientOf(info), ...info })
+                all[list].push({ ...named, mode: info.mode, clientId: clientOf(info), ...info })
     }
     return all
 }

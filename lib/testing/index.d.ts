@@ -16,7 +16,7 @@ export interface TestServer extends AsyncDisposable {
     readonly url: string
     /** Acquires the lock as another process would, and waits if it is held. Works while the server is disconnected. */
     hold (name: string): Promise<Mutex.Lock>
-    /** Ends all holds of the lock with `ERR_LOCK_LOST`, and lets the next waiter in. Rejects with `ERR_NOT_ACQUIRED` if nobody holds the lock. */
+    /** Ends all holds of the lock or semaphore with `ERR_LOCK_LOST`, and lets the next waiter in. Rejects with `ERR_NOT_ACQUIRED` if nobody holds it. */
     lose (name: string): Promise<void>
     /**
      * Cuts the connection: mutexes and managers emit `disconnect`. Opening, tries, queries and releases reject with `ERR_CONNECT`.

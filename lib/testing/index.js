@@ -6,7 +6,7 @@ const notify = require("../core/notify.js")
 const { MutexError } = require("../errors.js")
 const { asyncDispose } = require("../lock.js")
 const { LockManager } = require("../manager.js")
-const { idOf } = require("../manager/names.js")
+const { SEMAPHORE, idOf } = require("../manager/names.js")
 const { Link } = require("../models/testing/link.js")
 const { checkString } = require("../settings.js")
 const { publish } = require("./urls.js")
@@ -39,9 +39,9 @@ class TestServer {
     /** @param {string} name */
     async lose (name) {
         checkString(name)
-        const id = idOf(name)
+        const ids = [ idOf(name), SEMAPHORE + idOf(name) ]
         // Listed first, because each loss may let a waiter in.
-        const held = [ ...this.#store.models ].flatMap((model) => model.session.id === id ? model.session.holds.map((hold) => ({ model, hold })) : [])
+        const held = [ ...this.#store.models ].flatMap((model) => ids.includes(model.session.id) ? model.session.holds.map((hold) => ({ model, hold })) : [])
         if (held.length === 0)
             throw new MutexError("ERR_NOT_ACQUIRED", `nobody holds lock ${JSON.stringify(name)}: wait for the grant before you call lose()`)
         const freed = held.map(({ model, hold }) => model.lose(hold))

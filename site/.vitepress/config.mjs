@@ -37,6 +37,7 @@ export default defineConfig({
                 page("Common questions", "/docs/"),
                 page("Guide", "/docs/guide"),
                 page("LockManager", "/docs/lock-manager"),
+                page("Semaphores", "/docs/semaphores"),
                 page("Leaders and jobs", "/docs/leaders"),
                 page("Testing your code", "/docs/testing"),
                 page("Recipes", "/docs/recipes"),

@@ -18,6 +18,7 @@ pub mod etcd;
 pub mod express;
 #[cfg(test)]
 mod interleavings;
+mod mode_fields;
 pub mod net;
 pub mod pgsql;
 pub mod redis;
@@ -94,7 +95,7 @@ pub enum Released {
 /// nothing of itself, such as 1.1.2.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Info {
-    #[serde(with = "ModeName", default)]
+    #[serde(flatten, with = "mode_fields")]
     pub mode: Mode,
     /// The server's own matter.
     #[serde(skip)]
@@ -105,13 +106,6 @@ pub struct Info {
     pub label: Option<String>,
     /// Milliseconds since 1970.
     pub since: Option<u64>,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(remote = "Mode", rename_all = "lowercase")]
-enum ModeName {
-    Exclusive,
-    Shared,
 }
 
 impl Info {

@@ -5,7 +5,7 @@
 use super::task::latch::Latch;
 use crate::core::attempt::Attempt;
 use crate::core::lease::{Lease, LeaseConfig};
-use crate::core::mode::Mode;
+use crate::core::mode::{Mode, SEMAPHORE};
 use crate::core::time::Moment;
 use crate::error::Error;
 use crate::url;
@@ -93,7 +93,7 @@ impl LockRequest {
 
     /// The lock's name for people.
     pub fn name(&self) -> &str {
-        url::shown(&self.id)
+        self.id.strip_prefix(SEMAPHORE).unwrap_or_else(|| url::shown(&self.id))
     }
 
     /// A message that may take the lock, or a place in its queue, has left for the server. A store with its own record need not report this.

@@ -2,7 +2,7 @@
 
 use super::raw::{Function, entry};
 use crate::core::attempt::Attempt;
-use crate::core::mode::Mode;
+use crate::core::mode::{Mode, Permits};
 
 pub const FUNCTIONS: &[Function] = &[("codes", codes)];
 
@@ -66,6 +66,8 @@ groups! {
         WAIT = 2,
         STEAL = 4,
         FENCED = 8,
+        /// The factor of `Permits::to_bits`.
+        PERMITS = 16,
     }
 }
 
@@ -82,7 +84,9 @@ impl RequestFlags {
     pub fn decode(flags: u32) -> Self {
         let has = |bit: u32| flags & bit != 0;
         Self {
-            mode: if has(request::SHARED) {
+            mode: if let Some(permits) = Permits::from_bits(flags / request::PERMITS) {
+                Mode::Permits(permits)
+            } else if has(request::SHARED) {
                 Mode::Shared
             } else {
                 Mode::Exclusive

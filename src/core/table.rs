@@ -382,6 +382,12 @@ impl<T> Storage for Stored<'_, T> {
         Ok(self.first(|lock| lock.holders).map(|(_, mode)| mode))
     }
 
+    fn weight_held(&self) -> Result<u32, Infallible> {
+        let first = self.lock.and_then(|lock| self.requests.get(lock.holders.first()?));
+        let holders = std::iter::successors(first, |holder| self.requests.get(holder.in_lock.next()?));
+        Ok(holders.map(|holder| holder.mode.weight()).fold(0, u32::saturating_add))
+    }
+
     fn first_waiter(&self) -> Result<Option<(Index, Mode)>, Infallible> {
         Ok(self.first(|lock| lock.waiters))
     }

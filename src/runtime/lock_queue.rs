@@ -55,6 +55,10 @@ impl Storage for LockQueue {
         Ok(self.admitted.borrow().values().next().map(|first| first.spec().mode))
     }
 
+    fn weight_held(&self) -> Result<u32, Infallible> {
+        Ok(self.weight_up_to(Phase::Done))
+    }
+
     fn first_waiter(&self) -> Result<Option<(Rc<Request>, Mode)>, Infallible> {
         Ok(self.next_waiter().map(|next| (next.clone(), next.spec().mode)))
     }
@@ -66,7 +70,7 @@ impl LockQueue {
         match request.attempt() {
             Attempt::Steal => _ = self.thieves.borrow_mut().insert(request.serial(), request.clone()),
             Attempt::Wait | Attempt::Try if is_free => self.admit(request),
-            Attempt::Try if self.tally.has(Phase::Held) => return Admission::Busy,
+            Attempt::Try if self.tally.has(Phase::Held) && !self.has_room_soon(request) => return Admission::Busy,
             // A try waits too, while nobody knows who has the lock.
             Attempt::Wait | Attempt::Try => {
                 self.waiting.borrow_mut().insert(request.serial(), request.clone());
@@ -74,6 +78,44 @@ impl LockQueue {
             }
         }
         Admission::Admitted
+    }
+
+    /// The weight of the admitted requests that are not past this phase.
+    fn weight_up_to(&self, latest: Phase) -> u32 {
+        let admitted = self.admitted.borrow();
+        let counted = admitted.values().filter(|each| each.phase() <= latest);
+        counted
+            .map(|each| each.spec().mode.weight())
+            .fold(0, u32::saturating_add)
+    }
+
+    /// Whether only releases that are under way keep a try from its permits.
+    fn has_room_soon(&self, request: &Request) -> bool {
+        request.spec().mode.permits().is_some_and(|wanted| {
+            let waiting = self.waiting.borrow();
+            rules::has_room(self.weight_up_to(Phase::Held), wanted)
+                && waiting
+                    .range(..request.serial())
+                    .all(|(_, earlier)| earlier.attempt() == Attempt::Try)
+        })
+    }
+
+    /// Resolves when the server has answered all earlier requests. Side by side, requests for permits would overtake each other.
+    pub async fn turn_to_ask(&self, request: &Request) {
+        let unanswered = || {
+            let admitted = self.admitted.borrow();
+            let mut earlier = admitted.range(..request.serial()).map(|(_, each)| each);
+            earlier
+                .rfind(|each| each.phase() < Phase::Held && !each.spec().is_answered())
+                .cloned()
+        };
+        while let Some(earlier) = unanswered() {
+            tokio::select! {
+                biased;
+                () = earlier.spec().first_answer() => {}
+                () = earlier.finished() => {}
+            }
+        }
     }
 
     fn admit(&self, request: &Rc<Request>) {
@@ -135,7 +177,7 @@ impl LockQueue {
     /// behind a cleanup: it may only be waiting for that.
     pub async fn try_decided(&self, request: &Request) {
         let is_busy = || self.tally.has(Phase::Held) || (self.tally.has(Phase::Acquiring) && self.is_clean());
-        while request.phase() == Phase::Queued && !is_busy() {
+        while request.phase() == Phase::Queued && (!is_busy() || self.has_room_soon(request)) {
             self.wake_tries.notified().await;
         }
     }
@@ -219,10 +261,14 @@ impl LockQueue {
 /// Whether both wait for the same, and a query would show the same of them. Readers acquire side by side, and need no successor.
 fn are_alike(one: &LockRequest, other: &LockRequest) -> bool {
     let waits_alone = |spec: &LockRequest| match spec.mode {
-        Mode::Exclusive => spec.attempt == Attempt::Wait,
+        Mode::Exclusive | Mode::Permits(_) => spec.attempt == Attempt::Wait,
         Mode::Shared => false,
     };
-    waits_alone(one) && waits_alone(other) && one.fenced == other.fenced && one.label == other.label
+    waits_alone(one)
+        && waits_alone(other)
+        && one.mode == other.mode
+        && one.fenced == other.fenced
+        && one.label == other.label
 }
 
 /// The queues of one server's locks. A lock has a record only while it has a request or a pending cleanup.

@@ -104,6 +104,9 @@ pub const STOLEN: u32 = 3;
 
 pub const SHARED: u32 = 1;
 pub const EXCLUSIVE: u32 = 2;
+/// A request for permits is stored as `EXCLUSIVE`: a release without semaphores then grants it only when nobody holds, which every limit allows.
+/// The first word of its `REQUEST_SINCE` has seconds, and the second this number plus `Permits::to_bits`. No clock reaches that, and it is still a valid date.
+pub const PERMITS: u32 = 1 << 19;
 
 /// One per open mutex.
 pub const HANDLES: usize = REQUESTS + REQUEST_COUNT as usize * REQUEST_WORDS;

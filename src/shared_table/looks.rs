@@ -6,7 +6,7 @@ use super::memory::{Fault, Result};
 use super::table::{Process, Table, holders, number, requests_of, slot_at, waiters};
 use super::words::Handle;
 use crate::core::ids::{Ticket, Token};
-use crate::core::mode::Mode;
+use crate::core::mode::{Mode, Permits};
 
 /// How many processes a waiter watches: those that are directly before it. Those who are before them are watched by them.
 const WATCHED: usize = 64;
@@ -26,6 +26,14 @@ pub struct Seen {
 
 /// The holders and the waiters of a lock, in order.
 pub type Crowd = (Vec<Seen>, Vec<Seen>);
+
+/// The value of `REQUEST_SINCE`, see [`PERMITS`].
+pub(super) fn stamp(since: u64, mode: Mode) -> u64 {
+    match mode.permits() {
+        Some(permits) => u64::from(PERMITS + permits.to_bits()) << 32 | u64::from((since / 1000) as u32),
+        None => since,
+    }
+}
 
 impl Table {
     /// The slots in use, with the epochs of their processes.
@@ -64,7 +72,7 @@ impl Table {
                 let at = self.memory.record(REQUEST, request)?;
                 let process = self.process_of(self.memory.load(at + REQUEST_SLOT)?)?;
                 let is_own_wait = process.epoch == own && self.memory.load(at + REQUEST_STATE)? == WAITING;
-                if processes.len() == WATCHED || is_own_wait {
+                if is_own_wait || processes.len() >= WATCHED && !self.holds_permits(at)? {
                     return Ok(processes);
                 }
                 if !processes.contains(&process) {
@@ -74,6 +82,16 @@ impl Table {
             }
         }
         Ok(processes)
+    }
+
+    /// The death of any such holder may let a waiter in, so all are watched.
+    fn holds_permits(&self, at: usize) -> Result<bool> {
+        Ok(self.memory.load(at + REQUEST_STATE)? != WAITING && self.permits(at)?.is_some())
+    }
+
+    fn permits(&self, at: usize) -> Result<Option<Permits>> {
+        let bits = self.memory.load(at + REQUEST_SINCE + 1)?.checked_sub(PERMITS);
+        Ok(bits.and_then(Permits::from_bits))
     }
 
     fn last_holder(&self, lock: usize) -> Result<u32> {
@@ -167,6 +185,10 @@ impl Table {
             0 => None,
             text => Some(memory.load_text(memory.record(TEXT, text)?, TEXT_BYTES)?),
         };
+        let since = match self.permits(at)? {
+            Some(_) => u64::from(memory.load(at + REQUEST_SINCE)?) * 1000,
+            None => memory.load_long(at + REQUEST_SINCE)?,
+        };
         Ok(Seen {
             mode: self.mode(at)?,
             token: self.token(at)?,
@@ -174,14 +196,14 @@ impl Table {
             pid: memory.load(slot + SLOT_PID)?,
             thread: memory.load(slot + SLOT_THREAD)?,
             label,
-            since: Some(memory.load_long(at + REQUEST_SINCE)?).filter(|since| *since != 0),
+            since: Some(since).filter(|since| *since != 0),
         })
     }
 
     pub(super) fn mode(&self, at: usize) -> Result<Mode> {
         match self.memory.load(at + REQUEST_MODE)? {
             SHARED => Ok(Mode::Shared),
-            EXCLUSIVE => Ok(Mode::Exclusive),
+            EXCLUSIVE => Ok(self.permits(at)?.map_or(Mode::Exclusive, Mode::Permits)),
             _ => Err(Fault::Damaged),
         }
     }

@@ -2,6 +2,7 @@
 
 use super::layout::*;
 use super::lists::{HANDLE, List, PLACE, REQUEST, Reserve};
+use super::looks::stamp;
 use super::memory::{Fault, Memory, Result};
 use super::words::Handle;
 use crate::clock;
@@ -120,13 +121,13 @@ impl Table {
         memory.store(at + REQUEST_HANDLE, handle)?;
         let stored_mode = match mode {
             Mode::Shared => SHARED,
-            Mode::Exclusive => EXCLUSIVE,
+            Mode::Exclusive | Mode::Permits(_) => EXCLUSIVE,
         };
         memory.store(at + REQUEST_MODE, stored_mode)?;
         memory.store(at + REQUEST_STATE, WAITING)?;
         memory.store(at + REQUEST_PLACE, place)?;
         // 0 means that it is not known.
-        memory.store_long(at + REQUEST_SINCE, since.unwrap_or_default())?;
+        memory.store_long(at + REQUEST_SINCE, stamp(since.unwrap_or_default(), mode))?;
         let lock = memory.record(PLACE, place)?;
         memory.push_back(if is_held { holders(lock) } else { waiters(lock) }, request)?;
         memory.push_back(requests_of(slot_at(slot)?), request)?;
@@ -272,6 +273,12 @@ impl Storage for Stored<'_> {
 
     fn held(&self) -> Result<Option<Mode>> {
         Ok(self.first(holders(self.lock))?.map(|(_, mode)| mode))
+    }
+
+    fn weight_held(&self) -> Result<u32> {
+        let memory = &self.table.memory;
+        let weight = |holder| Ok(self.table.mode(memory.record(REQUEST, holder)?)?.weight());
+        memory.members(holders(self.lock))?.into_iter().map(weight).sum()
     }
 
     fn first_waiter(&self) -> Result<Option<(u32, Mode)>> {

@@ -37,7 +37,7 @@ const ASK = Object.freeze({
 /** What is answered. */
 const ANSWER = Object.freeze({
     READY:     0,  // unasked and to nobody in particular: whoever said HELLO in vain may say it again
-    WELCOME:   1,  // version; folder of the lock table that the asker shares, which answers nothing else then, or 0
+    WELCOME:   1,  // version; folder of the lock table that the asker shares, which answers nothing else then, or else HAS_SEMAPHORES or 0
     OPENED:    2,  // mutex
     GRANTED:   3,  // request
     FENCED:    4,  // request, token: granted to a request that wants a fencing token, in decimal digits
@@ -53,8 +53,11 @@ const ANSWER = Object.freeze({
     ENDED:     14  // never travels to a worker: the channel is cut
 })
 
-/** The flags of a request. */
-const SHARED = 1, WAIT = 2, STEAL = 4
+/** The flags of a request. `PERMITS` is the factor of `encodePermits`. */
+const SHARED = 1, WAIT = 2, STEAL = 4, PERMITS = 16
+
+/** A primary that does not say this would ignore the limit. */
+const HAS_SEMAPHORES = 1
 
 /** The numbers of requests that want a fencing token are odd, so that the table's side need not remember it. */
 const isFenced = (request) => (request & 1) === 1
@@ -106,4 +109,4 @@ function decode ({ cmd, s }) {
     return words
 }
 
-module.exports = { VERSION, ASK, ANSWER, SHARED, WAIT, STEAL, isFenced, encode, decode, isFrame }
+module.exports = { VERSION, ASK, ANSWER, SHARED, WAIT, STEAL, PERMITS, HAS_SEMAPHORES, isFenced, encode, decode, isFrame }

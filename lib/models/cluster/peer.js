@@ -3,7 +3,7 @@
 const native = require("../../addon/native.js")
 const { TABLE, encodeRequest } = require("../../addon/codes.js")
 const port = require("../../addon/port.js")
-const { VERSION, ASK, ANSWER, SHARED, WAIT, STEAL, isFenced } = require("./frames.js")
+const { VERSION, ASK, ANSWER, SHARED, WAIT, STEAL, PERMITS, HAS_SEMAPHORES, isFenced } = require("./frames.js")
 
 const { UNKNOWN, GRANTED_ALREADY } = TABLE
 
@@ -53,7 +53,7 @@ class Peer {
                 case ASK.CLOSE:   this.#close(frame[at + 1], frame[at + 2]); at += 3; break
                 case ASK.QUERY:   this.#query(frame[at + 1], frame[at + 2]); at += 3; break
                 case ASK.HELLO:
-                    this.#answer([ ANSWER.WELCOME, VERSION, 0 ])
+                    this.#answer([ ANSWER.WELCOME, VERSION, HAS_SEMAPHORES ])
                     if (frame[at + 1] !== VERSION)
                         return
                     at += 2
@@ -114,8 +114,8 @@ class Peer {
 
     #request (mutex, request, flags) {
         const handle = this.#handleOf(mutex)
-        const shared = (flags & SHARED) !== 0, wait = (flags & WAIT) !== 0
-        const ticket = (flags & STEAL) !== 0 ? this.#steal(handle, request) : native.clusterRequest(handle, encodeRequest({ shared, wait }), request)
+        const shared = (flags & SHARED) !== 0, wait = (flags & WAIT) !== 0, permits = Math.floor(flags / PERMITS)
+        const ticket = (flags & STEAL) !== 0 ? this.#steal(handle, request) : native.clusterRequest(handle, encodeRequest({ shared, wait, permits }), request)
         if (ticket === 0)
             return this.#answer([ wait ? ANSWER.FULL : ANSWER.BUSY, request ])
         this.#tickets.set(request, Math.abs(ticket))

@@ -45,7 +45,8 @@ class LpmModel extends MachineLock {
         const granted = (ticket) => request.granted(ticket, request.fenced ? this.token(ticket) : undefined)
         let ticket
         try {
-            ticket = request.steal ? this.steal() : this.request({ granted, failed: (error) => request.failed(error) }, request.shared, request.wait)
+            const { steal, shared, wait, permits } = request
+            ticket = steal ? this.steal() : this.request({ granted, failed: (error) => request.failed(error) }, shared, wait, permits)
         }
         catch (error) {
             return request.failed(error)

@@ -244,8 +244,8 @@ class MachineLock {
      * @returns {number} the ticket if it is granted, minus the ticket if it waits, 0 if neither
      * @throws {MutexError}
      */
-    request (waiter, shared, wait) {
-        const answer = this.#call((table, handle) => native.machineRequest(table, handle, encodeRequest({ shared, wait })))
+    request (waiter, shared, wait, permits = 0) {
+        const answer = this.#call((table, handle) => native.machineRequest(table, handle, encodeRequest({ shared, wait, permits })))
         if (answer < 0)
             this.#table.waiters.set(-answer, waiter)
         return answer

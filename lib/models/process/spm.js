@@ -192,12 +192,12 @@ class SpmModel {
             return this.#queue(request)
         if (request.steal)
             return this.#steal(request)
-        this.#askTable(request, request.shared, request.wait)
+        this.#askTable(request, request.shared, request.wait, request.permits)
     }
 
-    #askTable (request, shared, wait) {
+    #askTable (request, shared, wait, permits = 0) {
         const cookie = freeCookie()
-        const answer = native.localRequest(this.handle, encodeRequest({ shared, wait }), cookie)
+        const answer = native.localRequest(this.handle, encodeRequest({ shared, wait, permits }), cookie)
         if (answer < 0) {
             request.key    = cookie
             request.ticket = -answer

@@ -10,7 +10,7 @@ mod world;
 
 use crate::backend::{Attempt, Backend, Context};
 use crate::clock;
-use crate::core::mode::Mode;
+use crate::core::mode::{Mode, Permits};
 use crate::options::RemoteOptions;
 pub use client::Phase;
 use client::Script;
@@ -96,6 +96,8 @@ pub const NONE: Faults = Faults {
 pub const WRITE: (Mode, Attempt) = (Mode::Exclusive, Attempt::Wait);
 pub const READ: (Mode, Attempt) = (Mode::Shared, Attempt::Wait);
 pub const TRY: (Mode, Attempt) = (Mode::Exclusive, Attempt::Try);
+pub const ONE_OF_TWO: (Mode, Attempt) = (Mode::Permits(Permits::new(1, 2).unwrap()), Attempt::Wait);
+pub const TWO_OF_TWO: (Mode, Attempt) = (Mode::Permits(Permits::new(2, 2).unwrap()), Attempt::Wait);
 pub const STEAL: (Mode, Attempt) = (Mode::Exclusive, Attempt::Steal);
 
 /// Tries every order of events, for processes that do what these scripts say with these times to live (in seconds); returns how many states there are.
@@ -147,11 +149,24 @@ const PAUSE: Duration = Duration::from_secs(2);
 /// The tests that every server has to pass.
 macro_rules! in_every_order {
     ($server:ty) => {
-        use crate::backend::interleavings::{Faults, NONE, READ, STEAL, TRY, WRITE, explore, try_all};
+        use crate::backend::interleavings::{
+            Faults, NONE, ONE_OF_TWO, READ, STEAL, TRY, TWO_OF_TWO, WRITE, explore, try_all,
+        };
 
         #[test]
         fn two_exclude_each_other_in_every_order() {
             try_all::<$server>(&[WRITE, READ, STEAL], &[WRITE, READ, TRY], NONE);
+        }
+
+        #[test]
+        fn permits_stay_within_their_limit_in_every_order() {
+            try_all::<$server>(&[ONE_OF_TWO, TWO_OF_TWO], &[ONE_OF_TWO], NONE);
+        }
+
+        #[test]
+        fn permits_return_after_a_death_or_a_lost_answer() {
+            try_all::<$server>(&[ONE_OF_TWO], &[TWO_OF_TWO], Faults { deaths: 1, ..NONE });
+            try_all::<$server>(&[ONE_OF_TWO], &[TWO_OF_TWO], Faults { losses: 1, ..NONE });
         }
 
         #[test]

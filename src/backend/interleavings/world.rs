@@ -266,10 +266,13 @@ impl<'a, S: Server> World<'a, S> {
             .collect();
         let writers = inside.iter().filter(|(mode, _)| *mode == Mode::Exclusive).count();
         self.expect(writers == 0 || inside.len() == 1);
+        let permits = inside.iter().filter_map(|(mode, _)| mode.permits());
+        let limit = permits.clone().map(|each| each.limit()).max().unwrap_or(0);
+        self.expect(permits.map(|each| each.weight()).sum::<u32>() <= limit);
         self.expect(self.server.is_sound());
         for (mode, token) in inside {
             let (writer, anybody) = self.tokens;
-            self.expect(token >= writer && (mode == Mode::Shared || token >= anybody));
+            self.expect(token >= writer && (mode != Mode::Exclusive || token >= anybody));
             self.tokens = (if mode == Mode::Exclusive { token } else { writer }, anybody.max(token));
         }
     }

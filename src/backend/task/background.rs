@@ -41,27 +41,26 @@ impl Drop for Background {
 }
 
 /// Work that is done by whoever waits for it, which costs no task, and goes on in one of its own when nobody waits any more.
-pub struct Detached(Option<LocalBoxFuture<'static, ()>>);
+pub struct Detached<T: 'static = ()>(Option<LocalBoxFuture<'static, T>>);
 
-impl Detached {
-    pub fn new(work: impl Future<Output = ()> + 'static) -> Self {
+impl<T> Detached<T> {
+    pub fn new(work: impl Future<Output = T> + 'static) -> Self {
         Self(Some(Box::pin(work)))
     }
 }
 
-impl Future for Detached {
-    type Output = ();
+impl<T> Future for Detached<T> {
+    type Output = T;
 
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
-        if let Some(work) = &mut self.0 {
-            ready!(work.as_mut().poll(context));
-        }
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<T> {
+        let Some(work) = &mut self.0 else { return Poll::Pending };
+        let outcome = ready!(work.as_mut().poll(context));
         self.0 = None;
-        Poll::Ready(())
+        Poll::Ready(outcome)
     }
 }
 
-impl Drop for Detached {
+impl<T> Drop for Detached<T> {
     fn drop(&mut self) {
         if let Some(work) = self.0.take() {
             spawn_local(work);

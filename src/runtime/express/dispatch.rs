@@ -70,7 +70,7 @@ impl Express {
             let lane = state.lanes.get(&key.lane).map(|lane| (lane.patience(), lane.terms));
             let fits_lane = match mode {
                 // A thief has to end what the runtime has of the lock.
-                Mode::Exclusive => attempt != Attempt::Steal,
+                Mode::Exclusive | Mode::Permits(_) => attempt != Attempt::Steal,
                 Mode::Shared => false,
             };
             let number = line.unwrap_or_default();

@@ -1,6 +1,7 @@
 //! What processes do at a table, as values: done at random, and compared.
 
 use super::*;
+use crate::core::mode::Permits;
 
 pub const SEED: u64 = 1000;
 pub const SLOTS_USED: u32 = 4;
@@ -185,7 +186,11 @@ pub fn choose(random: &mut Random, known: &[(Ticket, u32)]) -> Step {
             } else {
                 Attempt::Wait
             };
-            Step::Request(random.below(IDS as usize) as u32, slot, mode, attempt)
+            let id = random.below(IDS as usize) as u32;
+            // The last id is a semaphore.
+            let permits =
+                Permits::new(1 + random.below(3) as u32, 4 + random.below(2) as u32).filter(|_| id == IDS - 1);
+            Step::Request(id, slot, permits.map_or(mode, Mode::Permits), attempt)
         }
         9..=15 => Step::Release(ticket, owner),
         _ => Step::Cancel(ticket, owner),

@@ -81,8 +81,9 @@ async fn run(mutexes: &Mutexes, request: &Rc<LockRequest>) -> Result<Grant, Acqu
     let is_new = !mutexes.records.borrow().contains_key(&record_key(request));
     let reads = mutexes.shared_reads.of(&request.id, &mutexes.link);
     let remembered = mutexes.unlocked.borrow_mut().take(&request.id).filter(|_| is_new);
-    // A thief has to know whom it dismisses.
-    let may_guess = remembered.is_none() && request.attempt != Attempt::Steal && !mutexes.has_records(&request.id);
+    // A thief has to know whom it dismisses, and a request for permits how many are held.
+    let must_read = request.attempt == Attempt::Steal || request.mode.permits().is_some();
+    let may_guess = remembered.is_none() && !must_read && !mutexes.has_records(&request.id);
     let guessed = (may_guess && mutexes.expects_unused.get()).then(View::default);
     let mut acquiring = Acquiring {
         mutexes,
@@ -225,7 +226,7 @@ impl<'a> Acquiring<'a> {
         };
         let goes_in = matches!(step, Step::Take | Step::Join);
         let needs_turn = match request.mode {
-            Mode::Exclusive => false,
+            Mode::Exclusive | Mode::Permits(_) => false,
             Mode::Shared => goes_in && request.attempt == Attempt::Wait,
         };
         let turn = needs_turn.then(|| turn.or_else(|| reads.turns.try_acquire().ok()));

@@ -47,7 +47,7 @@ impl Entry {
     /// A reader whose time to live is shorter than this waits for it.
     fn rank(&self) -> Duration {
         match self.record.info.mode {
-            Mode::Exclusive => Duration::MAX,
+            Mode::Exclusive | Mode::Permits(_) => Duration::MAX,
             Mode::Shared => Duration::from_millis(self.record.ttl.unwrap_or(0)),
         }
     }

@@ -39,12 +39,16 @@ pub async fn plan_to_enter(
     let mut session = sessions.locking(request.mode);
     let group = match request.mode {
         Mode::Exclusive => None,
-        Mode::Shared => view.group(),
+        Mode::Shared | Mode::Permits(_) => view.group(),
     };
     let lasts = |reader: &Entry| reader.record.lasts(sessions.ttl);
     if let Some(group) = group.filter(|group| *group == session || view.readers.iter().any(lasts)) {
         session = group;
         ops.push(Op::CheckSession(keys::leader(&request.id), session.to_owned()));
+        if let (Mode::Permits(_), Some(leader)) = (request.mode, &view.leader) {
+            // Each entry writes the leader key, so nobody has entered since the weights were counted.
+            ops.push(Op::CheckIndex(keys::leader(&request.id), leader.index));
+        }
     } else {
         // Nobody with a longer time to live came meanwhile.
         ops.extend(view.unlock(&request.id, b""));
@@ -130,7 +134,7 @@ pub fn look_after<'a>(
         let ttl = Duration::from_millis(other.ttl?);
         let leads = match other.info.mode {
             Mode::Exclusive => other.session.as_deref(),
-            Mode::Shared => None,
+            Mode::Shared | Mode::Permits(_) => None,
         };
         Some(mutexes.suspects.suspect(&other.process, ttl, leads, place < 2))
     };

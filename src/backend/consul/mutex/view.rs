@@ -6,6 +6,7 @@ use crate::backend::consul::client::txn::{self, Op, Pair};
 use crate::backend::slots::Slot;
 use crate::backend::{Attempt, Info, LockRequest, Owner, Snapshot};
 use crate::core::mode::Mode;
+use crate::core::rules;
 use std::collections::BTreeMap;
 
 /// How many waiters before it, and how many holders, a reader looks after.
@@ -215,7 +216,12 @@ impl View {
             (None | Some(Occupant::Readers { .. }), Mode::Exclusive) if !self.readers.is_empty() => {
                 Step::Await(keys::readers(&request.id))
             }
-            (Some(Occupant::Readers { .. }), Mode::Shared) => Step::Join,
+            (None | Some(Occupant::Readers { .. }), Mode::Permits(wanted))
+                if !rules::has_room(self.weight_held(), wanted) =>
+            {
+                Step::Await(keys::readers(&request.id))
+            }
+            (Some(Occupant::Readers { .. }), Mode::Shared | Mode::Permits(_)) => Step::Join,
             (None | Some(Occupant::Readers { .. }), _) => Step::Take,
             _ => Step::Await(keys::leader(&request.id)),
         };
@@ -225,12 +231,17 @@ impl View {
         }
     }
 
+    fn weight_held(&self) -> u32 {
+        let weights = self.readers.iter().map(|reader| reader.record.info.mode.weight());
+        weights.fold(0, u32::saturating_add)
+    }
+
     /// The nearest waiter that a lock request at `place`, or a newcomer, has to let go first. Readers do not wait for each other, but for one with a longer
     /// time to live: it may have to move the leader key, for which that must stand still.
     pub fn before(&self, request: &LockRequest, place: Option<usize>) -> Option<&Entry> {
         let end = place.unwrap_or(self.queue.len());
         let before = match request.mode {
-            Mode::Exclusive => end.checked_sub(1),
+            Mode::Exclusive | Mode::Permits(_) => end.checked_sub(1),
             Mode::Shared => self.queue.last_above(request.lease.terms.ttl, end),
         };
         self.queue.get(before?)
@@ -264,7 +275,7 @@ impl View {
                 };
                 vec![lock(leader, session, keys::to_bytes(&record))]
             }
-            Mode::Shared => vec![
+            Mode::Shared | Mode::Permits(_) => vec![
                 lock(leader, session, self.readers_value(&record.owner, unbroken)),
                 lock(reader, own, keys::to_bytes(record)),
             ],
@@ -280,7 +291,7 @@ impl View {
     /// gets only the nearest.
     pub fn ahead_of(&self, mode: Mode, place: usize) -> impl Iterator<Item = &Record> {
         let most = match mode {
-            Mode::Exclusive => usize::MAX,
+            Mode::Exclusive | Mode::Permits(_) => usize::MAX,
             Mode::Shared => NEAREST,
         };
         let before = self.queue.iter().take(place).rev().map(|before| &before.record);

@@ -105,7 +105,7 @@ impl Sessions {
     pub fn locking(&self, mode: Mode) -> &str {
         match mode {
             Mode::Exclusive => &self.leads,
-            Mode::Shared => {
+            Mode::Shared | Mode::Permits(_) => {
                 self.is_shared.set(true);
                 &self.readers
             }

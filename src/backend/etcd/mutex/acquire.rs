@@ -155,7 +155,7 @@ impl Acquiring<'_> {
         let owner = &request.owner;
         let is_shared = match request.mode {
             Mode::Exclusive => false,
-            Mode::Shared => true,
+            Mode::Shared | Mode::Permits(_) => true,
         };
         let mut conditions = vec![
             absent(keys.tombstone(owner)),
@@ -166,6 +166,7 @@ impl Acquiring<'_> {
         ];
         // A request that begins anew may have a place without having seen it, and that of a reader is in nobody's way here.
         conditions.extend((is_shared && seen.place.is_none()).then(|| absent(keys.place(slot, request.mode))));
+        conditions.extend(request.mode.permits().map(|_| seen.room.condition(keys)));
         let mut operations = Vec::new();
         // That of the main key.
         let mut lease = session.lease;
@@ -197,9 +198,12 @@ impl Acquiring<'_> {
         }
         operations.extend(is_shared.then(|| put(keys.reader(slot), value, session.lease)));
         operations.extend(seen.place.as_ref().map(|place| delete(&*place.key)));
+        // A request for permits that loses a race takes a place, or it might lose them all.
+        let races = request.mode.permits().is_some() && seen.revision > 0;
         // A reader that has seen nobody may find others that it can join.
-        let queues =
-            request.attempt == Attempt::Wait && seen.place.is_none() && (!is_shared || who.obstacle(seen).is_some());
+        let queues = request.attempt == Attempt::Wait
+            && seen.place.is_none()
+            && (!is_shared || races || who.obstacle(seen).is_some());
         let is_short = std::mem::take(&mut self.is_hopeful);
         let otherwise = queues.then(|| self.queue()).into_iter().chain(who.reads(None));
         let otherwise: Vec<_> = otherwise.filter(|_| !is_short).collect();

@@ -53,7 +53,7 @@ pub fn granted(mutexes: &Mutexes, who: &Contender<'_>, revision: i64, lease: i64
 pub fn stands(request: &LockRequest, identity: &Identity, main: Option<&KeyValue>, reader: Option<&KeyValue>) -> bool {
     main.is_some_and(|main| match request.mode {
         Mode::Exclusive => main.value() == value_of(request, identity),
-        Mode::Shared => main.value() == SHARED && reader.is_some(),
+        Mode::Shared | Mode::Permits(_) => main.value() == SHARED && reader.is_some(),
     })
 }
 
@@ -69,7 +69,7 @@ async fn watch_over(mutexes: Weak<Mutexes>, request: Rc<LockRequest>, slot: Slot
     // In a busy queue most holds are over before a watch of them would pay; one look finds the next waiter.
     let seeks_successor = match watching.request.mode {
         Mode::Exclusive => is_contended,
-        Mode::Shared => false,
+        Mode::Shared | Mode::Permits(_) => false,
     };
     if !seeks_successor || matches!(watching.look().await, Ok((_, true))) {
         clock::sleep(SHORT).await;
@@ -104,7 +104,7 @@ impl Watching {
         let owner = &self.request.owner;
         let own = match self.request.mode {
             Mode::Exclusive => self.keys.first_waiter(),
-            Mode::Shared => TxnOp::get(self.keys.reader(&self.slot), None),
+            Mode::Shared | Mode::Permits(_) => TxnOp::get(self.keys.reader(&self.slot), None),
         };
         let txn = Txn::new().and_then([TxnOp::get(&*self.keys.main, None), own]);
         let answer = mutexes.cluster.read(txn).await?;
@@ -122,7 +122,7 @@ impl Watching {
         }
         let first = match self.request.mode {
             Mode::Exclusive => pair(&answers, 1).map(Pair::from),
-            Mode::Shared => None,
+            Mode::Shared | Mode::Permits(_) => None,
         };
         let has_successor = first.is_some();
         let lease = pair(&answers, 0).map_or(0, KeyValue::lease);
@@ -142,7 +142,7 @@ impl Watching {
         let mutexes = self.mutexes()?;
         let other = match self.request.mode {
             Mode::Exclusive => self.keys.queue.clone(),
-            Mode::Shared => self.keys.reader(&self.slot),
+            Mode::Shared | Mode::Permits(_) => self.keys.reader(&self.slot),
         };
         let main = mutexes
             .cluster
@@ -163,7 +163,7 @@ impl Watching {
         let (mut main, other) = watches?;
         let is_shared = match self.request.mode {
             Mode::Exclusive => false,
-            Mode::Shared => true,
+            Mode::Shared | Mode::Permits(_) => true,
         };
         let mut other = Some(other).filter(|_| is_shared || !has_successor);
         loop {

@@ -44,7 +44,7 @@ impl Keys {
 
     pub fn place(&self, slot: &Slot, mode: Mode) -> String {
         let mark = match mode {
-            Mode::Exclusive => "",
+            Mode::Exclusive | Mode::Permits(_) => "",
             Mode::Shared => SHARES,
         };
         format!("{}{mark}{}", self.queue, slot.0)
@@ -54,7 +54,7 @@ impl Keys {
     fn end_of_places(&self, mode: Mode) -> String {
         match mode {
             Mode::Shared => format!("{}{SHARES}", self.queue),
-            Mode::Exclusive => end_of(&self.queue),
+            Mode::Exclusive | Mode::Permits(_) => end_of(&self.queue),
         }
     }
 

@@ -4,6 +4,7 @@ pub mod acquire;
 mod hold;
 pub mod keys;
 pub mod legacy;
+mod permits;
 pub mod query;
 pub mod release;
 pub mod renewal;

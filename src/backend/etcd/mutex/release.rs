@@ -73,6 +73,10 @@ pub async fn give_back(mutexes: &Mutexes, request: &Rc<LockRequest>) -> Result<R
     let value = value_of(request, &mutexes.context.identity);
     let mut leaving = Leaving::of(request, &slot, &value, is_crowded);
     let mut heir = successor.map_or(Heir::Nobody, Heir::Waiter);
+    if request.mode.permits().is_some() {
+        // Waiters take their permits themselves, and 1.1.2 needs no gap.
+        (heir, held) = (Heir::Anybody, None);
+    }
     let mut in_vain = 0;
     let (mut has_left, full, latest) = loop {
         if let Some(held) = &mut held
@@ -171,7 +175,7 @@ pub async fn give_back(mutexes: &Mutexes, request: &Rc<LockRequest>) -> Result<R
         let has_deleted = matches!(cleared.first(), Some(TxnOpResponse::Delete(gone)) if gone.deleted() > 0);
         let has_left = match request.mode {
             Mode::Exclusive => false,
-            Mode::Shared => has_deleted,
+            Mode::Shared | Mode::Permits(_) => has_deleted,
         };
         break (has_left, full, answer.revision());
     };
@@ -216,7 +220,7 @@ async fn was_taken_away(
     let keys = Keys::new(&request.id);
     let own = match request.mode {
         Mode::Exclusive => keys.main.clone(),
-        Mode::Shared => keys.reader(slot),
+        Mode::Shared | Mode::Permits(_) => keys.reader(slot),
     };
     let read = async |key: &str, revision| {
         let then = TxnOp::get(key, Some(GetOptions::new().with_revision(revision)));
@@ -284,7 +288,7 @@ async fn outstay(me: Weak<Mutexes>, request: Rc<LockRequest>, other: String, rev
 fn takes_over(waiter: &Pair) -> bool {
     match mode_of(&waiter.value) {
         Some(Mode::Exclusive) => waiter.lease != 0,
-        Some(Mode::Shared) | None => false,
+        Some(Mode::Shared | Mode::Permits(_)) | None => false,
     }
 }
 
@@ -313,7 +317,7 @@ impl<'a> Leaving<'a> {
         let keys = Keys::new(&request.id);
         let (held, last_here) = match request.mode {
             Mode::Exclusive => (vec![keys.main_is(value)], None),
-            Mode::Shared => {
+            Mode::Shared | Mode::Permits(_) => {
                 let is_in = vec![keys.main_is(SHARED), present(keys.reader(slot))];
                 let last_here = [is_in.clone(), keys.nobody_else_reads_here(slot, is_crowded)].concat();
                 (
@@ -342,7 +346,7 @@ impl<'a> Leaving<'a> {
         } = self;
         let reader = match request.mode {
             Mode::Exclusive => None,
-            Mode::Shared => Some(delete(keys.reader(slot))),
+            Mode::Shared | Mode::Permits(_) => Some(delete(keys.reader(slot))),
         };
         let tombstone = match harmful {
             Some(_) if matches!(heir, Heir::Whoever(_)) => None,

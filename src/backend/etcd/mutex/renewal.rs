@@ -143,7 +143,7 @@ fn prove(
         let main = pair(&answers, index);
         let reader = match request.mode {
             Mode::Exclusive => None,
-            Mode::Shared => Some(pair(&answers, index + 1)),
+            Mode::Shared | Mode::Permits(_) => Some(pair(&answers, index + 1)),
         };
         index += 1 + usize::from(reader.is_some());
         let lease = main.map_or(0, etcd_client::KeyValue::lease);
@@ -194,7 +194,7 @@ async fn read_keys(mutexes: &Mutexes, link: &Link, any: &str, some: &[Rc<LockReq
         reads.push(TxnOp::get(&*keys.main, None));
         match request.mode {
             Mode::Exclusive => {}
-            Mode::Shared => {
+            Mode::Shared | Mode::Permits(_) => {
                 // For one that has left meanwhile, a key that is never there.
                 let own = mutexes.slots.of(&request.owner).map(|slot| keys.reader(&slot));
                 reads.push(TxnOp::get(own.unwrap_or(keys.readers), None));

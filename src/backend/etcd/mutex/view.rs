@@ -1,6 +1,7 @@
 //! What one read of a lock shows to a request, and what follows from it. Nothing here asks the server.
 
 use super::keys::{Keys, SHARED};
+use super::permits::Room;
 use crate::backend::etcd::client::bundle::Answer;
 use crate::backend::etcd::client::kv::{Pair, pair, pairs};
 use crate::backend::slots::Slot;
@@ -28,6 +29,8 @@ pub struct View {
     pub gap: Option<Pair>,
     /// Any shared hold, for a writer.
     pub any_reader: Option<Pair>,
+    /// For a request for permits.
+    pub room: Room,
 }
 
 /// What follows from a view.
@@ -62,12 +65,12 @@ impl Contender<'_> {
                 let (since, lease) = (main.changed, main.lease);
                 return Next::Hold { since, lease };
             }
-            (Mode::Shared, Some(main), Some(reader)) if main.value == SHARED => {
+            (Mode::Shared | Mode::Permits(_), Some(main), Some(reader)) if main.value == SHARED => {
                 let (since, lease) = (reader.created, main.lease);
                 return Next::Hold { since, lease };
             }
             // The main key does not cover it any more.
-            (Mode::Shared, _, Some(reader)) => return Next::Delete(reader, vec![reader.stands()]),
+            (Mode::Shared | Mode::Permits(_), _, Some(reader)) => return Next::Delete(reader, vec![reader.stands()]),
             _ => {}
         }
         match (self.obstacle(view), &view.place, self.request.attempt) {
@@ -87,7 +90,10 @@ impl Contender<'_> {
         let (main, readers) = match self.request.mode {
             // Readers count also when their main key has ended: their holds may still be valid.
             Mode::Exclusive => (view.main.as_ref(), view.any_reader.as_ref()),
-            Mode::Shared => (view.main.as_ref().filter(|main| main.value != SHARED), None),
+            Mode::Shared | Mode::Permits(_) => (
+                view.main.as_ref().filter(|main| main.value != SHARED),
+                view.room.obstacle(),
+            ),
         };
         // Where nobody waits, a try does not wait for 1.1.2: it is not there a moment later to be let in.
         let gap = view
@@ -106,6 +112,7 @@ impl Contender<'_> {
         let any = match request.mode {
             Mode::Exclusive => Some(GetOptions::new().with_prefix().with_limit(1).with_keys_only()),
             Mode::Shared => None,
+            Mode::Permits(_) => Some(GetOptions::new().with_prefix()),
         };
         [
             TxnOp::get(&*keys.main, None),
@@ -130,6 +137,7 @@ impl Contender<'_> {
         if own.is_some() && !is_shown {
             return Err(since);
         }
+        let room = |wanted| Room::new(wanted, &self.keys, pairs(answers, 5));
         Ok(View {
             revision: answer.revision(),
             header: answer.header.clone(),
@@ -139,6 +147,7 @@ impl Contender<'_> {
             before: before.map(Pair::from),
             gap: found(4),
             any_reader: found(5),
+            room: self.request.mode.permits().map(room).unwrap_or_default(),
         })
     }
 }

@@ -115,7 +115,7 @@ impl Inside {
     fn enter(&self, ask: &LockRequest, token: u64) {
         let crowd = match ask.mode {
             Mode::Exclusive => &self.writers,
-            Mode::Shared => &self.readers,
+            Mode::Shared | Mode::Permits(_) => &self.readers,
         };
         crowd.set(crowd.get() + 1);
         let (writers, readers) = (self.writers.get(), self.readers.get());
@@ -132,7 +132,7 @@ impl Inside {
     fn leave(&self, mode: Mode) {
         let crowd = match mode {
             Mode::Exclusive => &self.writers,
-            Mode::Shared => &self.readers,
+            Mode::Shared | Mode::Permits(_) => &self.readers,
         };
         crowd.set(crowd.get() - 1);
     }

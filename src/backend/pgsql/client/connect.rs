@@ -318,14 +318,21 @@ async fn log_in(
     let peer = address.to_string();
     let limit = deadline - Instant::now();
     let came = wire.came.clone();
+    let notifications = login.notifications.clone();
     let handshake = async move {
         let Some(tls) = tls else {
             config.ssl_mode(SslMode::Disable);
             let (client, pump) = config.connect_raw(wire, NoTls).await?;
-            return Ok((client, Box::pin(pump.inspect(|_| drop(permit))) as Pump));
+            return Ok((
+                client,
+                Box::pin(notifications.pump(pump).inspect(|_| drop(permit))) as Pump,
+            ));
         };
         let (client, pump) = config.connect_raw(wire, tls).await?;
-        Ok((client, Box::pin(pump.inspect(|_| drop(permit))) as Pump))
+        Ok((
+            client,
+            Box::pin(notifications.pump(pump).inspect(|_| drop(permit))) as Pump,
+        ))
     };
     let outcome = match pooled {
         // It may need a session to look up the password.

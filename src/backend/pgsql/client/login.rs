@@ -2,6 +2,7 @@
 
 use super::abandoned::Attempts;
 use super::budget::Budget;
+use super::notifications::Notifications;
 use crate::backend::Context;
 use crate::backend::net::endpoints::Endpoints;
 use crate::backend::net::tls;
@@ -34,6 +35,7 @@ pub struct Login {
     pub budget: Budget,
     /// Whether the server has ever let us in: what was once fit for locks will be so again.
     pub was_in: Cell<bool>,
+    pub notifications: Notifications,
     /// Whether a statement has ever found itself in a session that was not its own.
     pub is_shared: Cell<bool>,
     credentials: Credentials,
@@ -75,6 +77,7 @@ impl Login {
             attempts: Attempts::default(),
             budget: Budget::new(server.options.connection_limit()),
             was_in: Cell::new(false),
+            notifications: Notifications::default(),
             is_shared: Cell::new(false),
             credentials: server.credentials.clone(),
         }

@@ -7,4 +7,5 @@ pub mod connection;
 pub mod fault;
 mod key_data;
 pub mod login;
+pub mod notifications;
 mod wire;

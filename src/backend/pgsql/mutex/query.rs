@@ -2,8 +2,9 @@
 
 use super::key::{Key, Keys, Locator};
 use super::label;
+use super::permit_keys::PermitKeys;
 use crate::backend::{Identity, Info, LockRequest, Snapshot, Snapshots};
-use crate::core::mode::Mode;
+use crate::core::mode::{Mode, SEMAPHORE};
 use crate::options::LockKey;
 use crate::url::PAIR;
 use std::collections::HashMap;
@@ -75,7 +76,7 @@ impl Wanted {
     /// The key, if there is only one.
     pub fn only_key(&self) -> Option<Key> {
         match self.0[..] {
-            [(_, Keys { first, second: None })] => Some(first),
+            [(ref id, Keys { first, second: None })] if !id.starts_with(SEMAPHORE) => Some(first),
             _ => None,
         }
     }
@@ -107,11 +108,32 @@ impl<'a> LockTable<'a> {
     }
 
     pub fn snapshots(&self, wanted: Wanted) -> Snapshots {
-        let snapshot = |Keys { first, second }| match second {
+        let snapshot = |id: &str, Keys { first, second }| match second {
+            _ if id.starts_with(SEMAPHORE) => self.semaphore(PermitKeys::of(id)),
             Some(second) => merged(self.snapshot(first), self.snapshot(second)),
             None => self.snapshot(first),
         };
-        wanted.0.into_iter().map(|(id, keys)| (id, snapshot(keys))).collect()
+        wanted
+            .0
+            .into_iter()
+            .map(|(id, keys)| (id.clone(), snapshot(&id, keys)))
+            .collect()
+    }
+
+    /// The server does not know the weights of waiters.
+    fn semaphore(&self, keys: PermitKeys) -> Snapshot {
+        let mut held = Vec::new();
+        for (badge, permits) in self.rows.keys().filter_map(|locator| keys.read_badge(*locator)) {
+            let mode = Mode::Permits(permits);
+            held.extend(self.snapshot(badge).held.into_iter().map(|info| Info { mode, ..info }));
+        }
+        held.sort_by_key(|info| (info.token, info.pid));
+        let turnstile = self.snapshot(keys.turnstile());
+        let mut pending = [turnstile.held, turnstile.pending].concat();
+        for info in &mut pending {
+            info.mode = info.mode.permits().map_or(Mode::Shared, Mode::Permits);
+        }
+        Snapshot { held, pending }
     }
 
     fn snapshot(&self, key: Key) -> Snapshot {

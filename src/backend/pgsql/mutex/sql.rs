@@ -61,7 +61,11 @@ impl Call {
 
 impl Prepared for Call {
     fn id(&self) -> [u8; 3] {
-        [self.verb as u8, self.mode as u8, self.shape as u8]
+        [
+            self.verb as u8,
+            u8::from(self.mode != Mode::Exclusive),
+            self.shape as u8,
+        ]
     }
 
     fn select(&self) -> String {
@@ -126,7 +130,7 @@ pub fn has_waiting_writer(keys: Keys) -> String {
 fn suffix(mode: Mode) -> &'static str {
     match mode {
         Mode::Exclusive => "",
-        Mode::Shared => "_shared",
+        Mode::Shared | Mode::Permits(_) => "_shared",
     }
 }
 
@@ -159,7 +163,7 @@ pub fn wait(mode: Mode, key: Key, steals: bool, again: bool, guard: &str) -> Str
     let interrupted = "EXCEPTION WHEN lock_not_available OR deadlock_detected OR query_canceled THEN";
     let aside = match mode {
         Mode::Exclusive => String::new(),
-        Mode::Shared => {
+        Mode::Shared | Mode::Permits(_) => {
             format!("BEGIN PERFORM pg_catalog.pg_advisory_xact_lock_shared{RESTART:?}; {interrupted} END; COMMIT; ")
         }
     };

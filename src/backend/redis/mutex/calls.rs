@@ -54,7 +54,7 @@ impl Calls {
         self.insist(&scripts::STEAL, ask)
     }
 
-    /// A call that takes the lock exclusively and at once.
+    /// A call that takes the lock at once.
     fn insist(&self, script: &'static LockScript, ask: &LockRequest) -> Call {
         let info = info::write(ask, &self.identity);
         script.call(&ask.id, self.is_cluster, &[&ask.owner.0, fenced(ask), &self.ttl, &info])
@@ -62,12 +62,18 @@ impl Calls {
 
     /// Takes the lock if that is the simplest case, else does nothing.
     pub fn acquire_simply(&self, ask: &LockRequest) -> Call {
-        self.insist(&scripts::EXPRESS_ACQUIRE, ask)
+        match ask.mode.permits() {
+            None => self.insist(&scripts::EXPRESS_ACQUIRE, ask),
+            Some(_) => self.insist(&scripts::EXPRESS_TAKE_PERMITS, ask),
+        }
     }
 
     /// Releases the lock if that is the simplest case, else does nothing.
     pub fn release_simply(&self, ask: &LockRequest) -> Call {
-        scripts::EXPRESS_RELEASE.call(&ask.id, self.is_cluster, &[&held_by(ask)])
+        match ask.mode.permits() {
+            None => scripts::EXPRESS_RELEASE.call(&ask.id, self.is_cluster, &[&held_by(ask)]),
+            Some(_) => scripts::EXPRESS_FREE_PERMITS.call(&ask.id, self.is_cluster, &[&ask.owner.0]),
+        }
     }
 
     pub fn release(&self, ask: &LockRequest) -> Call {

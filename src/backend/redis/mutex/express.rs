@@ -18,12 +18,17 @@ pub fn express(server: &Server, identity: &Arc<Identity>) -> Box<dyn Wire> {
     Box::new(Express::new(server, identity))
 }
 
+/// Locks and semaphores have different scripts.
+fn kind_of(ask: &LockRequest) -> usize {
+    ask.mode.permits().is_some().into()
+}
+
 struct Express {
     server: Server,
     calls: Calls,
-    /// Which of its own scripts are to be sent whole, with the next call: the server does not have them.
-    lacks_acquire: bool,
-    lacks_release: bool,
+    /// Which of its own scripts are to be sent whole, with the next call: the server does not have them. By [`kind_of`].
+    lacks_acquire: [bool; 2],
+    lacks_release: [bool; 2],
     /// Answers to the greeting that are still to come; the last is to the subscription.
     greetings: usize,
     /// Whether grants for this connection's waiters come here.
@@ -41,8 +46,8 @@ impl Express {
         Self {
             server: server.clone(),
             calls: Calls::new(server, identity.clone()),
-            lacks_acquire: true,
-            lacks_release: true,
+            lacks_acquire: [true; 2],
+            lacks_release: [true; 2],
             greetings: 0,
             listens: false,
             channel: String::new(),
@@ -126,14 +131,18 @@ impl Wire for Express {
         } else if ask.attempt == Attempt::Try {
             (self.calls.acquire(ask, None), false)
         } else {
-            (self.calls.acquire_simply(ask), take(&mut self.lacks_acquire))
+            (
+                self.calls.acquire_simply(ask),
+                take(&mut self.lacks_acquire[kind_of(ask)]),
+            )
         };
         call.command(whole).write_packed_command(out);
     }
 
     fn release(&mut self, ask: &LockRequest, out: &mut Vec<u8>) {
         let call = self.calls.release_simply(ask);
-        call.command(take(&mut self.lacks_release)).write_packed_command(out);
+        call.command(take(&mut self.lacks_release[kind_of(ask)]))
+            .write_packed_command(out);
     }
 
     fn hand_over(&mut self, ask: &LockRequest, out: &mut Vec<u8>) {
@@ -171,7 +180,7 @@ impl Wire for Express {
                 return Answer::Unclear;
             };
             // The server may have forgotten the scripts.
-            (self.lacks_acquire, self.lacks_release) = (true, true);
+            (self.lacks_acquire, self.lacks_release) = ([true; 2], [true; 2]);
             match fault::retry(&error.into()) {
                 Some(Retry::Reconnect) => Answer::Elsewhere,
                 _ => Answer::Unclear,

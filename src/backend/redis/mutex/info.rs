@@ -10,11 +10,11 @@ use redis::Value;
 pub(super) fn letter(mode: Mode) -> &'static str {
     match mode {
         Mode::Exclusive => "x",
-        Mode::Shared => "s",
+        Mode::Shared | Mode::Permits(_) => "s",
     }
 }
 
-/// The JSON text that tells who asks: read by whoever wants to know, never used to decide anything.
+/// The JSON text that tells who asks: scripts read only the weight and the limit of a request for permits.
 pub(super) fn write(ask: &LockRequest, identity: &Identity) -> String {
     // Text and numbers are always JSON; an empty text would only mean that less is shown.
     serde_json::to_string(&Info::of(ask, identity)).unwrap_or_default()
@@ -59,6 +59,7 @@ fn exclusive(main: &str) -> Option<Info> {
 }
 
 fn info(mode: Mode, token: Option<u64>, about: &str) -> Info {
-    let about = serde_json::from_str(about).unwrap_or_default();
+    let about: Info = serde_json::from_str(about).unwrap_or_default();
+    let mode = about.mode.permits().map_or(mode, Mode::Permits);
     Info { mode, token, ..about }
 }

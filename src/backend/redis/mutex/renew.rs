@@ -84,7 +84,7 @@ async fn renew_on(locks: &Locks, node: &Rc<Node>, requests: Requests, gone: &mut
     });
     let (simple, mut rest): (Requests, Requests) = requests.into_iter().partition(|request| match request.mode {
         Mode::Exclusive => is_held(request),
-        Mode::Shared => false,
+        Mode::Shared | Mode::Permits(_) => false,
     });
     let mut migrated = Groups::new();
     rest.extend(renew_exclusive(locks, node, &simple, &mut migrated).await?);

@@ -14,7 +14,7 @@ pub(super) struct LockScript {
 
 macro_rules! script {
     ($name:literal) => {
-        script!(&BESIDE, "words.lua", "state.lua", "legacy.lua", "queue.lua", $name)
+        script!(&BESIDE, "words.lua", "state.lua", "legacy.lua", "permits.lua", "queue.lua", $name)
     };
     ($beside:expr, $($part:literal),+) => {
         LazyLock::new(|| LockScript::new($beside, concat!($(include_str!(concat!("lua/", $part)), "\n"),+)))
@@ -30,6 +30,10 @@ pub(super) static QUERY: LazyLock<LockScript> = script!(&BESIDE, "words.lua", "s
 pub(super) static EXPRESS_ACQUIRE: LazyLock<LockScript> =
     script!(&["queue", "token"], "words.lua", "express_acquire.lua");
 pub(super) static EXPRESS_RELEASE: LazyLock<LockScript> = script!(&["queue", "turns"], "express_release.lua");
+pub(super) static EXPRESS_TAKE_PERMITS: LazyLock<LockScript> =
+    script!(&BESIDE, "words.lua", "express_take_permits.lua");
+pub(super) static EXPRESS_FREE_PERMITS: LazyLock<LockScript> =
+    script!(&["queue", "readers", "info"], "express_free_permits.lua");
 pub(super) static EXPRESS_RENEW: LazyLock<LockScript> = script!(&[], "express_renew.lua");
 
 impl LockScript {

@@ -25,10 +25,13 @@ mod allowance;
 mod batch;
 mod calls;
 mod locks;
+mod permits;
 mod request;
+mod slots;
 mod waiting;
 
 use self::locks::Locks;
+use self::permits::Semaphores;
 use self::request::{Claim, Phase, Request, State};
 use super::key::{Key, Keys};
 use super::names::Names;
@@ -63,12 +66,14 @@ pub async fn connect(server: &Server, login: Login) -> Result<Rc<dyn Backend>> {
     Ok(Rc::new(Direct {
         locks,
         names: Names::default(),
+        semaphores: Semaphores::default(),
     }))
 }
 
 struct Direct {
     locks: Rc<Locks>,
     names: Names,
+    semaphores: Semaphores,
 }
 
 impl Direct {
@@ -127,6 +132,32 @@ impl Direct {
         }
     }
 
+    async fn release_keys(&self, ask: &LockRequest) -> Result<Released> {
+        let mut parts = self.locks.parts(&ask.owner).rev();
+        let Some(last) = parts.next() else {
+            return self.clear(ask).await;
+        };
+        let mut released = self.release_key(&last).await;
+        // Whatever has become of the second key.
+        if let Some(first) = parts.next()
+            && self.release_key(&first).await? == Released::NotHeld
+        {
+            released = released.map(|_| Released::NotHeld);
+        }
+        released.inspect(|_| self.locks.forget(&ask.owner))
+    }
+
+    fn abandon_keys(&self, ask: &LockRequest) -> bool {
+        let is_over = self
+            .locks
+            .parts(&ask.owner)
+            .all(|part| matches!(part.phase(), Phase::Lost | Phase::Refused(_) | Phase::Over(_)));
+        if is_over {
+            self.locks.forget(&ask.owner);
+        }
+        is_over
+    }
+
     async fn release_key(&self, request: &Rc<Request>) -> Result<Released> {
         let mut freeing = false;
         loop {
@@ -173,7 +204,7 @@ impl Direct {
         let rows = calls::who(&locks.control, wanted.only_key()).await;
         // The server may have been replaced, and only a request would find that out.
         let rows = rows.inspect_err(|_| locks.leave_if_unused())?;
-        let own = locks
+        let mut own = locks
             .requests
             .borrow()
             .values()
@@ -181,6 +212,7 @@ impl Direct {
             .flatten()
             .filter_map(|request| request.shown())
             .collect();
+        self.semaphores.show_waiters(&mut own);
         let table = LockTable::new(rows, own, &locks.group.login.context.identity);
         Ok(table.snapshots(wanted))
     }
@@ -215,6 +247,9 @@ impl Backend for Direct {
     }
 
     async fn acquire(&self, ask: Rc<LockRequest>) -> Result<Grant, AcquireError> {
+        if let Some(wanted) = ask.mode.permits() {
+            return Box::pin(permits::acquire(self, &ask, wanted)).await;
+        }
         let limit = self.locks.group.login.options.connect_timeout;
         let (keys, collision) = self.names.look_up(&ask.id, &self.locks.group.login);
         ask.explain(collision);
@@ -227,30 +262,18 @@ impl Backend for Direct {
     }
 
     async fn release(&self, ask: Rc<LockRequest>) -> Result<Released> {
-        let mut parts = self.locks.parts(&ask.owner).rev();
-        let Some(last) = parts.next() else {
-            return self.clear(&ask).await;
-        };
-        let mut released = self.release_key(&last).await;
-        // Whatever has become of the second key.
-        if let Some(first) = parts.next()
-            && self.release_key(&first).await? == Released::NotHeld
-        {
-            released = released.map(|_| Released::NotHeld);
+        match ask.mode.permits() {
+            None => self.release_keys(&ask).await,
+            Some(_) => Box::pin(permits::release(self, &ask)).await,
         }
-        released.inspect(|_| self.locks.forget(&ask.owner))
     }
 
     /// Sessions that were left behind are on a list of their own, which every renewal and every ask that finds a lock taken sees to.
     fn abandon(&self, ask: &LockRequest) -> bool {
-        let is_over = self
-            .locks
-            .parts(&ask.owner)
-            .all(|part| matches!(part.phase(), Phase::Lost | Phase::Refused(_) | Phase::Over(_)));
-        if is_over {
-            self.locks.forget(&ask.owner);
+        match ask.mode.permits() {
+            None => self.abandon_keys(ask),
+            Some(_) => permits::abandon(self, ask),
         }
-        is_over
     }
 
     async fn renew(&self, asks: Vec<Rc<LockRequest>>) -> Result<Vec<Owner>> {

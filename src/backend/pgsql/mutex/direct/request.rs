@@ -158,7 +158,7 @@ pub fn withdrawn() -> Error {
 pub fn is_joinable(mode: Mode) -> bool {
     match mode {
         Mode::Shared => true,
-        Mode::Exclusive => false,
+        Mode::Exclusive | Mode::Permits(_) => false,
     }
 }
 
@@ -200,7 +200,8 @@ impl Claim {
     fn new(first: &Rc<Request>) -> Rc<Self> {
         let claim = Rc::new(Self {
             key: first.key,
-            mode: first.ask.mode,
+            // The key of a request for permits is its badge, which excludes nobody.
+            mode: first.ask.mode.permits().map_or(first.ask.mode, |_| Mode::Shared),
             steals: first.ask.attempt == Attempt::Steal,
             counted: Cell::new(None),
             contended: Cell::new(None),

@@ -50,7 +50,7 @@ impl Lock {
                 .iter()
                 .find(|hold| hold.mode == mode && hold.is_held())
                 .cloned(),
-            Mode::Exclusive => None,
+            Mode::Exclusive | Mode::Permits(_) => None,
         }
     }
 }

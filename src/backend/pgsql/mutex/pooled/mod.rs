@@ -75,6 +75,13 @@ impl Backend for Pooled {
     }
 
     async fn acquire(&self, request: Rc<LockRequest>) -> Result<Grant, AcquireError> {
+        if request.mode.permits().is_some() {
+            let message = format!(
+                "semaphore \"{}\" needs a session: semaphores do not work with pooler=transaction",
+                request.name()
+            );
+            return Err(Error::new(Kind::Server, message).into());
+        }
         let member = self.0.register(request.clone());
         // A grant that came too late is taken anew: there is no place in a queue to keep.
         member.leave();

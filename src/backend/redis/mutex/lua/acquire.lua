@@ -28,7 +28,7 @@ local may_enter = settle()
 -- A place that was overdue is gone now.
 queued = queued and call('ZSCORE', QUEUE, owner)
 local answer = extend(owner, ttl)
-if not answer and not queued and may_enter and (state == 'free' or mode == 's') then
+if not answer and not queued and may_enter and (state == 'free' or mode == 's' and reserve(info)) then
     answer = take(owner, mint(fenced), mode, fenced, ttl, channel, info)
 end
 if not answer and attempt == 'try' then

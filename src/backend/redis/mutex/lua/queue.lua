@@ -1,4 +1,4 @@
--- Who waits, and who is next. Put behind state.lua and legacy.lua.
+-- Who waits, and who is next. Put behind state.lua, legacy.lua and permits.lua.
 
 local function is_dead (owner)
     return tonumber(call('ZSCORE', BEATS, owner) or '0') <= now
@@ -46,7 +46,7 @@ local function settle ()
             return false
         elseif is_dead(owner) then
             forget_waiter(owner)
-        elseif state == 'shared' and mode == 'x' then
+        elseif state == 'shared' and (mode == 'x' or not reserve(info)) then
             return false
         else
             local minted = mint(fenced)
@@ -79,5 +79,9 @@ end
 local function place (owner)
     -- One to whom nothing can be published while the lock is free asks again and again, but not all the time.
     local left = state == 'free' and math.max(turns() - now, 20) or call('PTTL', MAIN)
+    if is_semaphore and state == 'shared' then
+        -- The end of any hold may make room.
+        left = call('ZRANGE', READERS, 0, 0, 'WITHSCORES')[2] - now
+    end
     return { 'queued', rank_of(owner), state == 'foreign' and 1 or 0, left }
 end

@@ -27,7 +27,7 @@ end
 if call('EXISTS', QUEUE) == 0 then
     call('DEL', TURNS)
 else
-    if state == 'free' and freed == 1 then
+    if state == 'free' and freed == 1 and not is_semaphore then
         make_room()
     end
     settle()

@@ -1,0 +1,58 @@
+// @ts-check
+"use strict"
+
+// A semaphore in the place of a command's lock.
+
+const { usage } = require("./exit.js")
+
+const MAX_PERMITS = 1000
+
+/**
+ * @param {string} text
+ * @param {string} option
+ * @param {number} most
+ */
+function countOf (text, option, most) {
+    if (!/^[1-9]\d*$/.test(text) || Number(text) > most)
+        throw usage(`${option} takes a whole number from 1 to ${most}`)
+    return Number(text)
+}
+
+/**
+ * @param {{ permits?: string, weight?: string }} values all options of the command
+ * @returns {{ permits?: number, weight?: number }}
+ */
+function readPermits (values) {
+    if (values.permits === undefined) {
+        if (values.weight !== undefined)
+            throw usage("--weight needs --permits")
+        return {}
+    }
+    const other = [ "shared", "exclusive", "once-every" ].find((option) => option in values)
+    if (other !== undefined)
+        throw usage(`give --permits or --${other}, not both`)
+    const permits = countOf(values.permits, "--permits", MAX_PERMITS)
+    return { permits, weight: countOf(values.weight ?? "1", "--weight", permits) }
+}
+
+/**
+ * What the commands use of a `Mutex`.
+ * @param {{ url: string, name?: string, permits?: number, weight?: number }} job
+ * @param {string} [label]
+ */
+function semaphoreOf ({ url, name, permits = 1, weight }, label) {
+    if (name === undefined)
+        throw usage("a semaphore needs --name, and a URL that names no lock, such as lpm: or redis://db.example")
+    const { LockManager } = require("../../index.js")
+    const locks = new LockManager(url, { label }), semaphore = locks.semaphore(name, { permits })
+    return {
+        open: () => locks.open(),
+        /** @param {{ timeout?: number, signal?: AbortSignal }} limits */
+        lock: ({ timeout, signal }) => semaphore.lock({ weight, timeout, signal }),
+        tryLock: () => semaphore.tryLock({ weight }),
+        query: () => semaphore.query(),
+        close: () => locks.close()
+    }
+}
+
+module.exports = { readPermits, semaphoreOf }

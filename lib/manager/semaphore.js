@@ -1,0 +1,108 @@
+// @ts-check
+"use strict"
+
+const { encodePermits } = require("../addon/codes.js")
+const { withLock } = require("../core/with-lock.js")
+const { outOfRange } = require("../limits.js")
+const settings = require("../settings.js")
+
+/** As in src/core/mode.rs. On PostgreSQL, each permit that is held takes an entry of the server's lock table. */
+const MAX_PERMITS = 1000
+
+const TRY = [ "weight" ], LOCK = [ ...TRY, "timeout", "signal" ], WITH_LOCK = [ ...LOCK, "rejectOnLoss" ]
+
+/** @typedef {{ shared: true, permits: number, timeout?: number, signal?: AbortSignal }} Given */
+
+/**
+ * What a semaphore needs of its manager.
+ * @typedef {object} Host
+ * @property {(kind: "LOCK" | "TRY_LOCK", given: Given) => Promise<any>} send may throw
+ * @property {() => Promise<object>} query
+ */
+
+/**
+ * @param {string} option
+ * @param {unknown} value
+ * @param {number} most
+ */
+function countOf (option, value, most) {
+    if (typeof value === "number" && Number.isInteger(value) && value >= 1 && value <= most)
+        return value
+    const shown = typeof value === "number" || value === undefined || value === null ? value : `of type ${typeof value}`
+    throw outOfRange(`"options.${option}" must be an integer from 1 to ${most}, not ${shown}`)
+}
+
+/** A name and a limit; all state is the manager's. See index.d.ts. */
+class Semaphore {
+    #host
+    #name
+    #permits
+
+    /**
+     * @param {Host} host
+     * @param {string} name
+     * @param {any} options
+     */
+    constructor (host, name, options = {}) {
+        if (options === null || typeof options !== "object")
+            throw settings.wrongType("options", "an object such as { permits: 5 }", options)
+        settings.checkNames(options, [ "permits" ])
+        this.#host    = host
+        this.#name    = name
+        this.#permits = countOf("permits", options.permits, MAX_PERMITS)
+    }
+
+    get name () {
+        return this.#name
+    }
+
+    get permits () {
+        return this.#permits
+    }
+
+    /** @param {unknown} [options] */
+    lock (options) {
+        return this.#ask("LOCK", options, LOCK)
+    }
+
+    /** @param {unknown} [options] */
+    tryLock (options) {
+        return this.#ask("TRY_LOCK", options, TRY)
+    }
+
+    /**
+     * @param {any} options
+     * @param {any} [fn]
+     */
+    withLock (options, fn) {
+        try {
+            const [ given, call, rejectOnLoss ] = settings.withFunction(options, fn, WITH_LOCK)
+            return withLock(() => this.#ask("LOCK", given && options, WITH_LOCK), /** @type {any} */ (call), rejectOnLoss)
+        }
+        catch (error) {
+            return Promise.reject(error)
+        }
+    }
+
+    query () {
+        return this.#host.query()
+    }
+
+    /**
+     * @param {"LOCK" | "TRY_LOCK"} kind
+     * @param {any} options
+     * @param {string[]} known
+     */
+    #ask (kind, options, known) {
+        try {
+            const { timeout, signal } = settings.acquireOptions(options, known)
+            const weight = options?.weight === undefined ? 1 : countOf("weight", options.weight, this.#permits)
+            return this.#host.send(kind, { shared: true, permits: encodePermits(weight, this.#permits), timeout, signal })
+        }
+        catch (error) {
+            return Promise.reject(error)
+        }
+    }
+}
+
+module.exports = { Semaphore }
