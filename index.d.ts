@@ -162,6 +162,7 @@ declare namespace Mutex {
         /**
          * The name of the lock: any text. The URL is then that of a {@link LockManager}, such as `redis://cache.example` or `lpm:`, and the lock is
          * the one that such a manager has under this name. Default: the URL names the lock.
+         * Beside a URL with an id, the option is ignored with a process warning.
          */
         name?: string
         /** Text of up to 4096 bytes that {@link Mutex.query} shows for holds and waits of this object. Default: none. */
