@@ -83,6 +83,8 @@ declare class Mutex extends EventEmitter implements AsyncDisposable {
      * With `drain`, running work keeps its locks; see {@link Mutex.CloseOptions}.
      */
     close (options?: Mutex.CloseOptions): Promise<void>
+    /** Lets you pass a bound `close` as a callback. */
+    close (): Promise<void>
 
     /**
      * Acquires the lock. This object holds it until {@link Mutex.release}.
@@ -331,6 +333,8 @@ declare namespace Mutex {
          * With `drain`, running work keeps its locks; see {@link CloseOptions}.
          */
         close (options?: CloseOptions): Promise<void>
+        /** Lets you pass a bound `close` as a callback. */
+        close (): Promise<void>
 
         /** The same as `close()`. */
         [Symbol.asyncDispose] (): Promise<void>

@@ -112,3 +112,8 @@ const told: number | "done" | "running" = outcome.ran ? outcome.value : outcome.
 await locks.once("report", { every: 1000, at: new Date() }, () => {})
 await Promise.all([ locks.close({ drain: 1000 }), mutex.close({ drain: 1000 }) ])
 void [ lastToken, leader, told ]
+// As a callback, close() ignores what it is passed.
+await Promise.resolve("done").then(locks.close.bind(locks))
+await Promise.resolve(0).then(mutex.close.bind(mutex))
+// @ts-expect-error: the time is an option
+await locks.close(1000)
