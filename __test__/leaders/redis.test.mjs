@@ -1,7 +1,7 @@
 // time limit: 600 s
 import { after, test } from "node:test"
 import assert from "node:assert/strict"
-import { manager } from "../manager/world.mjs"
+import { deferred, manager } from "../manager/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { redis, redisCluster, redisSentinel } from "../support/servers.mjs"
 import { suite, urlOf } from "./suite.mjs"
@@ -23,4 +23,14 @@ test("the mark has its documented key and no expiry, and a refusal says what to 
 test("lead() rejects a password that has never worked", async (t) => {
     const locks = manager(t, { url: () => `redis://:wrong@${server.host}:${server.port}?connect_timeout=30` })
     await assert.rejects(locks.lead("clock", { onError: assert.fail }, assert.fail), { code: "ERR_AUTH" })
+})
+
+test("lead() outlives a refusal after the manager has connected", async (t) => {
+    const own = await redis(t), locks = manager(t, { url: urlOf(own) }), refusal = deferred()
+    await locks.open()
+    await own.admin.command("ACL", "SETUSER", "default", "-eval", "-evalsha")
+    const leading = locks.lead("clock", { onError: refusal.resolve }, () => "elected")
+    assert.equal((await Promise.race([ refusal.promise, leading ])).code, "ERR_AUTH")
+    await own.admin.command("ACL", "SETUSER", "default", "+eval", "+evalsha")
+    assert.equal(await leading, "elected")
 })
