@@ -215,7 +215,7 @@ function leadOptions (options = {}, fn) {
  * @returns {number} for how many milliseconds `close()` drains
  */
 function drainOption (options) {
-    if (options === null || typeof options !== "object")
+    if (options === null || typeof options !== "object" || typeof options.drain === "function")
         return 0
     if (options.constructor?.name === "Object")
         checkNames(options, [ "drain" ])

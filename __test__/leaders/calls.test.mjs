@@ -42,7 +42,7 @@ test("bad arguments are named, and close nothing", async (t) => {
     ])
         await assert.rejects(call(), { code, message })
     await locks.open()
-    await Promise.all([ locks.close("SIGTERM"), mutex.close(0) ])
+    await Promise.all([ locks.close("SIGTERM"), mutex.close(0), locks.close(new class Queue { drain () {} }()) ])
     await assert.rejects(locks.lead("a", assert.fail), { code: "ERR_CLOSED" })
 })
 
