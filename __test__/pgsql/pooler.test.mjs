@@ -115,7 +115,10 @@ test("a statement that fails inside the transaction costs no hold", async (t) =>
     await lock.release()
 })
 
-test("beyond max_connections, requests wait, and tries and larger sets reject", async (t) => {
+test("beyond max_connections, requests wait with one warning, and tries and larger sets reject", async (t) => {
+    const warnings = [], note = ({ code }) => warnings.push(code)
+    process.on("warning", note)
+    t.after(() => process.off("warning", note))
     const proxy = await startProxy(pooler, t)
     const locks = pooled(t, {}, { port: proxy.port })
     await assert.rejects(locks.lock([ "a", "b", "c", "d" ]), { code: "ERR_SERVER", message: /max_connections=5/ })
@@ -124,6 +127,7 @@ test("beyond max_connections, requests wait, and tries and larger sets reject", 
     await timesOutFor(locks, "d", /max_connections/)
     const fourth = locks.lock("d")
     await polling(locks)
+    assert.deepEqual(warnings, [ "IPC_MUTEX_MAX_CONNECTIONS" ])
     assert.ok(proxy.connections() <= 4)
     await set.release()
     await fourth

@@ -324,6 +324,8 @@ impl Locks {
             return Err(error);
         }
         member.request.queued();
+        // Tasks that nest locks can wait here forever, and without a timeout nothing else would say why.
+        self.pool.login.context.warn("MAX_CONNECTIONS", error.message.clone());
         member.explain(Some(error));
         let turn = turn.await;
         member.explain(None);
