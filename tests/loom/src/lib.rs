@@ -7,6 +7,8 @@
 
 #[path = "../../../src/core/mod.rs"]
 mod core;
+#[path = "../../../src/error.rs"]
+mod error;
 #[path = "../../../src/local/mod.rs"]
 mod local;
 
