@@ -9,7 +9,7 @@
 //                                      threads, and of their other threads by name. Linux only; for mpm, redis, pgsql, etcd and consul.
 // Prints a table and writes benches/results/<time>.json. A run of everything also writes the figures of docs/performance.md and README.md.
 // Fails if a lock let two in at once.
-import { mkdirSync, writeFileSync } from "node:fs"
+import { existsSync, mkdirSync, writeFileSync } from "node:fs"
 import { basename, join, resolve } from "node:path"
 import { parseArgs } from "node:util"
 import { root } from "./cargo.mjs"
@@ -51,8 +51,9 @@ function contenders (all) {
         return hasPeers ? all : all.filter(({ role }) => role !== "peer")
     const clone = resolve(options.against)
     const ours = all.filter(({ role }) => role === "ours")
-    // Only a contender with a file can be loaded from another clone.
-    const clones = ours.filter(({ file }) => file !== undefined).map((each) => ({ ...each, role: "clone", label: basename(clone), clone }))
+    // Only a contender with a file can be loaded from another clone, and an older clone may lack the file.
+    const isInClone = ({ file }) => file !== undefined && existsSync(join(clone, `benches/contenders/${file}.mjs`))
+    const clones = ours.filter(isInClone).map((each) => ({ ...each, role: "clone", label: basename(clone), clone }))
     return [ ...hasPeers ? all : ours, ...clones ]
 }
 
