@@ -1,7 +1,7 @@
 // Child programs of tests: started with a script and arguments, awaited by what they say, never left behind.
 import { fork } from "node:child_process"
 import { AssertionError } from "node:assert"
-import { alive, freeze, signal, state } from "./processes.mjs"
+import { killWithDescendants, signal, state } from "./processes.mjs"
 import { guardProcess, unguard } from "./reaper.mjs"
 import { runtime } from "./runtime.mjs"
 import { waitFor } from "./waiting.mjs"
@@ -186,10 +186,7 @@ class Child {
     /** Ends it and its own children by force; nothing happens when it has ended. */
     async end () {
         if (this.result === undefined) {
-            const all = await freeze(this.pid)
-            for (const pid of all)
-                signal(pid, "SIGKILL")
-            await waitFor(() => all.every((pid) => !alive(pid)), { what: "child processes to end" })
+            await killWithDescendants(this.pid)
             await this.exited
         }
     }

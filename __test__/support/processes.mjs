@@ -1,8 +1,10 @@
 // What the operating system says of processes: whether one lives, when it began, and who its descendants are.
+// The source is /proc on Linux and ps on macOS. Windows only says whether a process lives.
 import { existsSync, readdirSync, readFileSync } from "node:fs"
-import { execFileSync } from "node:child_process"
+import { spawnSync } from "node:child_process"
 import { waitFor } from "./waiting.mjs"
 
+const isWindows = () => process.platform === "win32"
 const hasProc = existsSync("/proc/self/stat")
 
 /** Whether process `pid` exists and is not a zombie. */
@@ -16,21 +18,20 @@ export function alive (pid) {
         if (error.code !== "EPERM")
             throw error
     }
-    const entry = hasProc ? statistics(pid) : undefined
-    return !hasProc || (entry !== undefined && entry.state !== "Z" && entry.state !== "X")
+    return isWindows() || ![ "Z", "X", undefined ].includes(state(pid))
 }
 
-/** The state letter of process `pid` ("T" is stopped, "S" sleeping), or undefined if it does not exist. Linux only. */
+/** The state letter of process `pid` ("T" is stopped, "S" sleeping), or undefined if it does not exist. Not on Windows. */
 export function state (pid) {
     return statistics(pid)?.state
 }
 
 /** Something that tells process `pid` from a later one of the same number, or undefined if it does not exist. */
 export function birth (pid) {
-    return hasProc ? statistics(pid)?.start : (alive(pid) ? "alive" : undefined)
+    return isWindows() ? (alive(pid) ? "alive" : undefined) : statistics(pid)?.start
 }
 
-/** All descendants of process `pid`, without itself. */
+/** All descendants of process `pid`, without itself. On Windows, none are known. */
 export function descendants (pid) {
     const children = new Map()
     for (const { pid: child, parent } of table()) {
@@ -53,6 +54,8 @@ export function descendants (pid) {
  * a moment after the signal, and may have a further child in it.
  */
 export async function freeze (pid) {
+    if (isWindows())
+        throw new Error("Windows cannot stop a process")
     const all = [ pid ]
     for (let further = all; further.length > 0; all.push(...further)) {
         // again each time, should somebody else let them go on
@@ -61,6 +64,14 @@ export async function freeze (pid) {
         further = descendants(pid).filter((each) => !all.includes(each))
     }
     return all
+}
+
+/** Kills process `pid` and its descendants, and resolves when they have ended. On Windows, the children of Node.js end with their parent. */
+export async function killWithDescendants (pid) {
+    const all = isWindows() ? [ pid ] : await freeze(pid)
+    for (const each of all)
+        signal(each, "SIGKILL")
+    await waitFor(() => !all.some(alive), { what: `process ${pid} and its descendants to end` })
 }
 
 /** Whether a process does nothing any more. */
@@ -82,14 +93,27 @@ export function signal (pid, name) {
 }
 
 function table () {
+    if (isWindows())
+        return []
     if (!hasProc)
-        return execFileSync("ps", [ "-A", "-o", "pid=,ppid=" ], { encoding: "utf8" }).trim().split("\n")
-            .map((line) => line.trim().split(/\s+/).map(Number)).map(([ pid, parent ]) => ({ pid, parent }))
+        return askPs("-A")
     return readdirSync("/proc").filter((name) => /^\d+$/.test(name)).map(Number)
         .map((pid) => ({ pid, ...statistics(pid) })).filter((entry) => entry.parent !== undefined)
 }
 
+function askPs (...selection) {
+    const columns = [ "pid=", "ppid=", "state=", "lstart=" ].flatMap((column) => [ "-o", column ])
+    const { error, stdout, pid: own } = spawnSync("ps", [ ...selection, ...columns ], { encoding: "utf8" })
+    if (error)
+        throw error
+    return [ ...stdout.matchAll(/^ *(\d+) +(\d+) +(\S)\S* +(.*)$/gm) ]
+        .map(([ , pid, parent, letter, start ]) => ({ pid: Number(pid), parent: Number(parent), state: letter, start }))
+        .filter(({ pid }) => pid !== own)
+}
+
 function statistics (pid) {
+    if (!hasProc)
+        return askPs("-p", String(pid))[0]
     let line
     try {
         line = readFileSync(`/proc/${pid}/stat`, "latin1")

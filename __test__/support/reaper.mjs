@@ -5,7 +5,7 @@ import { spawn } from "node:child_process"
 import { createInterface } from "node:readline"
 import { rmSync } from "node:fs"
 import { fileURLToPath } from "node:url"
-import { alive, birth, freeze, signal } from "./processes.mjs"
+import { alive, birth, killWithDescendants, signal } from "./processes.mjs"
 import { waitFor } from "./waiting.mjs"
 
 const self = fileURLToPath(import.meta.url)
@@ -66,13 +66,9 @@ async function reap () {
         signal(entry.process, "SIGCONT")
     }
     await gone(gentle.map((entry) => entry.process), 2000)
-    for (const entry of own()) {
-        const all = await freeze(entry.process).catch(() => [ entry.process ])
-        for (const pid of all)
-            signal(pid, "SIGKILL")
-        // One that still ends could write into a folder that is being removed.
-        await gone(all, 10_000)
-    }
+    // One that still ends could write into a folder that is being removed.
+    for (const entry of own())
+        await killWithDescendants(entry.process).catch(() => signal(entry.process, "SIGKILL"))
     for (const path of paths)
         rmSync(path, { recursive: true, force: true, maxRetries: 5 })
 }

@@ -2,9 +2,8 @@
 import { spawn } from "node:child_process"
 import { once } from "node:events"
 import { closeSync, openSync, readFileSync } from "node:fs"
-import { alive, descendants, freeze, signal } from "../processes.mjs"
+import { descendants, freeze, killWithDescendants, signal } from "../processes.mjs"
 import { guardProcess, unguard } from "../reaper.mjs"
-import { waitFor } from "../waiting.mjs"
 
 export class Daemon {
     #child
@@ -77,11 +76,8 @@ export class Daemon {
     async kill () {
         if (!this.running)
             return
-        const all = await freeze(this.#child.pid)
-        for (const each of all)
-            signal(each, "SIGKILL")
+        await killWithDescendants(this.#child.pid)
         await this.#ended()
-        await waitFor(() => all.every((each) => !alive(each)), { what: "killed processes to be gone" })
     }
 
     /** Stops it and its children with SIGSTOP: connections stay, nothing answers. */
