@@ -12,6 +12,8 @@ export type AcquireOptions = Mutex.AcquireOptions
 export type LockManagerOptions = Mutex.LockManagerOptions
 export type LockOptions = Mutex.LockOptions
 export type WithLockOptions = Mutex.WithLockOptions
+export type TokenOption = Mutex.TokenOption
+export type Unfenced<Handle = Lock> = Mutex.Unfenced<Handle>
 export type RequestOptions = Mutex.RequestOptions
 export type NamedLockInfo = Mutex.NamedLockInfo
 export type LockManagerSnapshot = Mutex.LockManagerSnapshot

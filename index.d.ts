@@ -115,6 +115,9 @@ declare class Mutex extends EventEmitter implements AsyncDisposable {
      */
     release (): Promise<void>
 
+    /** With the option `token`, see {@link Mutex.TokenOption}. */
+    lock (options: Mutex.LockOptions & { token: true }): Promise<Mutex.Lock>
+    lock (options: Mutex.LockOptions & Mutex.TokenOption): Promise<Mutex.Unfenced<Mutex.Lock>>
     /**
      * Acquires the lock like {@link Mutex.acquire}, and resolves to a handle with a fencing token and a signal. A handle is independent
      * of other handles, and of `acquire()` and `release()`.
@@ -125,9 +128,15 @@ declare class Mutex extends EventEmitter implements AsyncDisposable {
      */
     lock (options?: Mutex.LockOptions): Promise<Mutex.Lock>
 
+    /** With the option `token`, see {@link Mutex.TokenOption}. */
+    tryLock (options: Mutex.TryOptions & { token: true }): Promise<Mutex.Lock | null>
+    tryLock (options: Mutex.TryOptions & Mutex.TokenOption): Promise<Mutex.Unfenced<Mutex.Lock> | null>
     /** Acquires the lock if it is free, like {@link Mutex.lock}. Resolves to `null` if the lock is held, or another request is ahead. */
     tryLock (options?: Mutex.TryOptions): Promise<Mutex.Lock | null>
 
+    /** With the option `token`, see {@link Mutex.TokenOption}. */
+    withLock<T> (options: Mutex.WithLockOptions & { token: true }, fn: (lock: Mutex.Lock) => T | PromiseLike<T>): Promise<T>
+    withLock<T> (options: Mutex.WithLockOptions & Mutex.TokenOption, fn: (lock: Mutex.Unfenced<Mutex.Lock>) => T | PromiseLike<T>): Promise<T>
     /**
      * Acquires the lock, calls `fn`, and releases the lock, whether `fn` returns or throws. Resolves to the result of `fn`.
      *
@@ -242,6 +251,12 @@ declare namespace Mutex {
         /** Connects now instead of at the first call. Rejects like {@link Mutex.open}. Does nothing if the manager is open. */
         open (): Promise<void>
 
+        /** With the option `token`, see {@link TokenOption}. */
+        lock (name: string, options: LockOptions & { token: true }): Promise<Lock>
+        lock (name: string, options: LockOptions & TokenOption): Promise<Unfenced<Lock>>
+        lock (names: readonly string[], options: LockOptions & { token: true }): Promise<LockSet>
+        lock (names: readonly string[], options: LockOptions & TokenOption): Promise<Unfenced<LockSet>>
+        lock (names: string | readonly string[], options: LockOptions & TokenOption): Promise<Unfenced<Lock | LockSet>>
         /** Acquires the lock with this name, like {@link Mutex.lock}. */
         lock (name: string, options?: LockOptions): Promise<Lock>
         /**
@@ -251,12 +266,24 @@ declare namespace Mutex {
         lock (names: readonly string[], options?: LockOptions): Promise<LockSet>
         lock (names: string | readonly string[], options?: LockOptions): Promise<Lock | LockSet>
 
+        /** With the option `token`, see {@link TokenOption}. */
+        tryLock (name: string, options: TryOptions & { token: true }): Promise<Lock | null>
+        tryLock (name: string, options: TryOptions & TokenOption): Promise<Unfenced<Lock> | null>
+        tryLock (names: readonly string[], options: TryOptions & { token: true }): Promise<LockSet | null>
+        tryLock (names: readonly string[], options: TryOptions & TokenOption): Promise<Unfenced<LockSet> | null>
+        tryLock (names: string | readonly string[], options: TryOptions & TokenOption): Promise<Unfenced<Lock | LockSet> | null>
         /** Acquires the lock with this name if it is free, like {@link Mutex.tryLock}. */
         tryLock (name: string, options?: TryOptions): Promise<Lock | null>
         /** Acquires the locks with these names if all are free. Otherwise it holds none, and resolves to `null`. */
         tryLock (names: readonly string[], options?: TryOptions): Promise<LockSet | null>
         tryLock (names: string | readonly string[], options?: TryOptions): Promise<Lock | LockSet | null>
 
+        /** With the option `token`, see {@link TokenOption}. */
+        withLock<T> (name: string, options: WithLockOptions & { token: true }, fn: (lock: Lock) => T | PromiseLike<T>): Promise<T>
+        withLock<T> (name: string, options: WithLockOptions & TokenOption, fn: (lock: Unfenced<Lock>) => T | PromiseLike<T>): Promise<T>
+        withLock<T> (names: readonly string[], options: WithLockOptions & { token: true }, fn: (lock: LockSet) => T | PromiseLike<T>): Promise<T>
+        withLock<T> (names: readonly string[], options: WithLockOptions & TokenOption, fn: (lock: Unfenced<LockSet>) => T | PromiseLike<T>): Promise<T>
+        withLock<T> (names: string | readonly string[], options: WithLockOptions & TokenOption, fn: (lock: Unfenced<Lock | LockSet>) => T | PromiseLike<T>): Promise<T>
         /**
          * Runs `fn` while holding the named lock or locks. Releases them when `fn` returns or throws. Resolves to
          * the result of `fn`. Rejects like {@link Mutex.withLock}.
@@ -383,10 +410,19 @@ declare namespace Mutex {
     export interface Semaphore {
         readonly name: string
         readonly permits: number
+        /** With the option `token`, see {@link TokenOption}. */
+        lock (options: PermitOptions & { token: true }): Promise<Lock>
+        lock (options: PermitOptions & TokenOption): Promise<Unfenced<Lock>>
         /** Waits for permits, like {@link Mutex.lock}. */
         lock (options?: PermitOptions): Promise<Lock>
+        /** With the option `token`, see {@link TokenOption}. */
+        tryLock (options: Pick<PermitOptions, "weight"> & { token: true }): Promise<Lock | null>
+        tryLock (options: Pick<PermitOptions, "weight"> & TokenOption): Promise<Unfenced<Lock> | null>
         /** Takes permits if enough are free and nobody waits. Otherwise resolves to `null`. */
         tryLock (options?: Pick<PermitOptions, "weight">): Promise<Lock | null>
+        /** With the option `token`, see {@link TokenOption}. */
+        withLock<T> (options: PermitOptions & Pick<WithLockOptions, "rejectOnLoss"> & { token: true }, fn: (lock: Lock) => T | PromiseLike<T>): Promise<T>
+        withLock<T> (options: PermitOptions & Pick<WithLockOptions, "rejectOnLoss"> & TokenOption, fn: (lock: Unfenced<Lock>) => T | PromiseLike<T>): Promise<T>
         /** Runs `fn` while holding permits, like {@link Mutex.withLock}. */
         withLock<T> (fn: (lock: Lock) => T | PromiseLike<T>): Promise<T>
         withLock<T> (options: PermitOptions & Pick<WithLockOptions, "rejectOnLoss"> | undefined, fn: (lock: Lock) => T | PromiseLike<T>): Promise<T>
@@ -449,6 +485,18 @@ declare namespace Mutex {
          */
         rejectOnLoss?: boolean
     }
+
+    /** An option of `lock()`, `tryLock()` and `withLock()`. */
+    export interface TokenOption {
+        /**
+         * Whether to fetch a fencing token. With `false`, the handle has no `token`, and a {@link LockSet} no `tokens`. On PostgreSQL, that saves a
+         * flush of the log. Default `true`.
+         */
+        token: boolean
+    }
+
+    /** A handle that was acquired with `token: false`. */
+    export type Unfenced<Handle = Lock> = Handle extends unknown ? Omit<Handle, "token" | "tokens"> : never
 
     /** The options of {@link LockManager.request}, as defined by the Web Locks API. */
     export interface RequestOptions {

@@ -190,7 +190,7 @@ class LockManager extends ObservedEmitter {
     }
 
     tryLock (name, options) {
-        return this.#ask(name, "TRY_LOCK", settings.tryOptions, options)
+        return this.#ask(name, "TRY_LOCK", settings.tryLockOptions, options)
     }
 
     #ask (name, kind, read, options) {
@@ -290,7 +290,7 @@ class LockManager extends ObservedEmitter {
         const isPlain = given === undefined || !given.shared && given.steal === false && given.signal === undefined && !rejectOnLoss
         // A subclass's lock() may change the name.
         const isDirect = isPlain && this.lock === ownLock && this.#direct !== undefined && typeof name === "string" && !trace.active()
-        const hold = isDirect ? this.#direct.take(name) : undefined
+        const hold = isDirect ? this.#direct.take(name, given?.token !== false) : undefined
         if (hold !== undefined)
             return withLock(() => hold.handle, fn)
         try {

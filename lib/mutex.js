@@ -173,7 +173,7 @@ class Mutex extends ObservedEmitter {
     }
 
     tryLock (options) {
-        return this.#ask("TRY_LOCK", settings.tryOptions, options)
+        return this.#ask("TRY_LOCK", settings.tryLockOptions, options)
     }
 
     #ask (kind, read, options) {

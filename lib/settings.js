@@ -52,7 +52,7 @@ function checkNames (options, known) {
             continue
         if (known === MANAGER || known === MUTEX && PROTECTION.test(name) && options[name])
             throw unknownOption(name, known)
-        warnOnce(known === TRY && ACQUIRE.includes(name)
+        warnOnce((known === TRY || known === TRY_LOCK) && ACQUIRE.includes(name)
             ? `option "${name}" does not make tryLock() or tryAcquire() wait for the lock; use lock() or acquire() to wait`
             : `unknown option ${quotedOption(name)} is ignored, expected ${known.join(", ")}`)
     }
@@ -60,7 +60,8 @@ function checkNames (options, known) {
 
 /* The options that there are. */
 const BOTH = [ "label", "detectDeadlocks", "credentials" ], MUTEX = [ ...BOTH, "name" ], MANAGER = [ ...BOTH, "maxPending" ]
-const TRY = [ "shared" ], ACQUIRE = [ ...TRY, "timeout", "signal" ], LOCK = [ ...ACQUIRE, "steal" ], WITH_LOCK = [ ...LOCK, "rejectOnLoss" ]
+const TRY = [ "shared" ], ACQUIRE = [ ...TRY, "timeout", "signal" ]
+const TRY_LOCK = [ ...TRY, "token" ], LOCK = [ ...ACQUIRE, "steal", "token" ], WITH_LOCK = [ ...LOCK, "rejectOnLoss" ]
 const NONE = Object.freeze({ label: undefined, detectDeadlocks: false, credentials: undefined })
 
 /** @returns {{ name?: unknown, label?: string, detectDeadlocks: boolean, credentials?: Function }} */
@@ -116,16 +117,31 @@ function checkCredentials ({ credentials }, model) {
         throw wrongType("options.credentials", "undefined for a lock without a server", credentials)
 }
 
-const DEFAULTS = Object.freeze({ shared: false, timeout: undefined, signal: undefined, steal: false })
+const DEFAULTS = Object.freeze({ shared: false, timeout: undefined, signal: undefined, steal: false, token: undefined })
 
 /** @returns {{ shared: boolean }} what a call that does not wait is given */
 const tryOptions = (options) => acquireOptions(options, TRY)
+
+/** @returns {{ shared: boolean, token?: boolean }} what `tryLock()` is given */
+const tryLockOptions = (options) => acquireOptions(options, TRY_LOCK)
+
+/**
+ * A wrong type only warns: programs for earlier releases pass objects with a `token` of their own, such as an outer lock for its `signal`.
+ * @returns {boolean | undefined}
+ */
+function tokenOption ({ token }, known) {
+    if (token === undefined || typeof token === "boolean")
+        return token
+    if (known.includes("token"))
+        warnOnce(`option "token" is ignored: it must be a boolean, not ${token === null ? "null" : typeof token}`)
+    return undefined
+}
 
 /** By its shape, as a test's environment and polyfills have signals of their own. */
 const isSignal = (value) => typeof value === "object" && value !== null && "aborted" in value &&
     typeof value.addEventListener === "function" && typeof value.removeEventListener === "function"
 
-/** @returns {{ shared: boolean, timeout?: number, signal?: AbortSignal, steal: boolean }} what `lock()` is given */
+/** @returns {{ shared: boolean, timeout?: number, signal?: AbortSignal, steal: boolean, token?: boolean }} what `lock()` is given */
 function lockOptions (options) {
     const given = acquireOptions(options, LOCK)
     if (!given.steal)
@@ -137,7 +153,7 @@ function lockOptions (options) {
     return given
 }
 
-/** @returns {{ shared: boolean, timeout?: number, signal?: AbortSignal, steal?: unknown }} */
+/** @returns {{ shared: boolean, timeout?: number, signal?: AbortSignal, steal?: unknown, token?: boolean }} */
 function acquireOptions (options, known = ACQUIRE) {
     if (options === undefined)
         return DEFAULTS
@@ -156,7 +172,7 @@ function acquireOptions (options, known = ACQUIRE) {
         throw outOfRange(`"options.timeout" must be zero or more milliseconds, not ${timeout}`)
     if (signal !== undefined && !isSignal(signal))
         throw wrongType("options.signal", "an AbortSignal", signal)
-    return { shared, timeout: timeout > LONGEST ? undefined : timeout, signal, steal }
+    return { shared, timeout: timeout > LONGEST ? undefined : timeout, signal, steal, token: tokenOption(options, known) }
 }
 
 /**
@@ -240,5 +256,5 @@ function attach (error, name, other) {
 module.exports = {
     lockName,
     mutexOptions, managerOptions, checkCredentials, acquireOptions, lockOptions, tryOptions, withFunction, isSignal, wrongType, wrongValue, attach,
-    checkEvent, checkFunction, checkNames, checkString, drainOption, leadOptions
+    checkEvent, checkFunction, checkNames, checkString, drainOption, leadOptions, tryLockOptions
 }

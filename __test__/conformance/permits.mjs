@@ -52,6 +52,15 @@ export function permits (world) {
         return
     }
 
+    test("token: false takes permits without a token", async (t) => {
+        const semaphore = manager(t).semaphore(freshId(), { permits: 2 })
+        const held = [ await semaphore.lock({ token: false }), await semaphore.tryLock({ token: false }) ]
+        assert.equal(await semaphore.tryLock({ token: false }), null)
+        const next = semaphore.withLock({ token: false }, (lock) => lock)
+        await Promise.all(held.map((lock) => lock.release()))
+        assert.deepEqual([ ...held, await next ].map(({ token }) => token), [ undefined, undefined, undefined ])
+    })
+
     test("permits are granted up to the limit, each hold with its own token", async (t) => {
         const [ a, b ] = clients(t, 5, 5)
         const holds = [ await a.lock({ weight: 2 }), await b.lock() ]

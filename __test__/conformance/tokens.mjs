@@ -1,6 +1,8 @@
 // Fencing tokens: of two grants of one lock, the later one has the larger token.
 import { test } from "node:test"
 import assert from "node:assert/strict"
+import { LockManager } from "../../index.mjs"
+import { atEnd } from "../support/ending.mjs"
 import { freshId, opened, two, waiting } from "./world.mjs"
 
 export function tokens (world) {
@@ -36,6 +38,37 @@ export function tokens (world) {
         const lock = await third
         assert.ok(lock.token > second.token)
         await lock.release()
+    })
+
+    test("token: false excludes and hands over without a token, and later tokens still grow", async (t) => {
+        const [ one, other ] = await two(t, world)
+        const before = await one.withLock({ token: true }, ({ token }) => token)
+        const first = await one.tryLock({ token: false })
+        assert.equal(first.token, undefined)
+        assert.equal(await other.tryLock({ token: false }), null)
+        const second = other.withLock({ token: false }, ({ token, signal }) => [ token, signal.aborted ])
+        const third = other.withLock(({ token }) => token)
+        await waiting(other, 2)
+        await assert.rejects(one.release(), { code: "ERR_NOT_ACQUIRED" })
+        await first.release()
+        assert.deepEqual(await second, [ undefined, false ])
+        assert.ok(await third > before)
+    })
+
+    test("token: false for a name and for several names", async (t) => {
+        const locks = new LockManager(world.url("")), names = [ freshId(), freshId() ]
+        atEnd(t, () => locks.close())
+        await locks.open()
+        await locks.withLock(names[0], { token: false }, async (lock) => {
+            assert.equal(await locks.tryLock(names[0]), null)
+            assert.equal(lock.token, undefined)
+        })
+        for (const method of [ "lock", "tryLock" ]) {
+            const set = await locks[method](names, { token: false })
+            assert.deepEqual([ set.tokens, new Set(set.names) ], [ undefined, new Set(names) ])
+            assert.equal(await locks.tryLock(names[1]), null)
+            await set.release()
+        }
     })
 
     test("handing over gives larger tokens as well", async (t) => {

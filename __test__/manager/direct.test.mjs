@@ -38,6 +38,7 @@ test("a path, a digest or a timeout opens nothing either; other options are heed
     const open = t.mock.method(native, "localOpen")
     for (const name of [ "/srv/data/größe.txt", `sha256:${"f".repeat(64)}` ])
         await locks.withLock(name, { timeout: 1000 }, () => {})
+    assert.equal((await locks.withLock("a", { token: false }, (lock) => lock)).token, undefined)
     assert.equal(open.mock.callCount(), 0)
     assert.equal(await locks.withLock("a", { shared: true }, ({ mode }) => mode), "shared")
     assert.notEqual(open.mock.callCount(), 0)
@@ -45,6 +46,12 @@ test("a path, a digest or a timeout opens nothing either; other options are heed
     await assert.rejects(locks.withLock("c", { steal: 1 }, () => {}), { code: "ERR_INVALID_ARG_TYPE" })
     const hanging = locks.withLock("d", { rejectOnLoss: true }, () => locks.close().then(() => new Promise(() => {})))
     await assert.rejects(hanging, { code: "ERR_CLOSED" })
+})
+
+test("an option token that is no boolean warns without its value, and the token is fetched", async (t) => {
+    const { mock } = t.mock.method(process, "emitWarning", () => {})
+    assert.equal(await manager(t, world).withLock("a", { token: "secret" }, ({ token }) => typeof token), "bigint")
+    assert.deepEqual(mock.calls.map((call) => call.arguments[0]), [ "option \"token\" is ignored: it must be a boolean, not string" ])
 })
 
 test("withLock() always goes through the lock() of a subclass", async (t) => {

@@ -70,6 +70,14 @@ export function steal (world) {
         }
     })
 
+    test("token: false: a hold without a token is listed, and can be stolen by another", async (t) => {
+        const locks = manager(t, world), thief = manager(t, world), name = fresh()
+        const held = await locks.lock(name, { token: false })
+        assert.ok((await locks.query()).held.some((info) => info.name === name))
+        assert.equal(await thief.withLock(name, { steal: true, token: false }, ({ token }) => token), undefined)
+        await assert.rejects(held.release(), { code: "ERR_LOCK_LOST" })
+    })
+
     test("rejectOnLoss: withLock() rejects while its function runs, and keeps its other locks until that ends", async (t) => {
         const [ locks, thief ] = [ manager(t, world), manager(t, world) ]
         const [ stolen, kept ] = [ fresh(), fresh() ]

@@ -31,6 +31,12 @@ test("hold() keeps managers and mutexes of this server out, and nobody else", as
     assert.ok((await next).token > held.token)
 })
 
+test("token: false gives a hold without a token, which lose() ends", async (t) => {
+    const { server, locks } = served(t), lock = await locks.lock("job", { token: false })
+    await server.lose("job")
+    assert.deepEqual([ lock.token, lock.signal.reason.code ], [ undefined, "ERR_LOCK_LOST" ])
+})
+
 test("lose() ends the present holds and lets the next waiter in", async (t) => {
     const { server, locks } = served(t), mutex = await opened(t, `${server.url}job`)
     const readers = [ await locks.lock("job", { shared: true }), await locks.lock("job", { shared: true }) ]

@@ -70,7 +70,7 @@ class Request extends Member {
     /**
      * @param {import("./session.js").Session} session
      * @param {{ wait: boolean, handle: boolean }} kind one of the above
-     * @param {{ shared: boolean, permits?: number, timeout?: number, total?: number, signal?: AbortSignal }} given
+     * @param {{ shared: boolean, permits?: number, timeout?: number, total?: number, signal?: AbortSignal, token?: boolean }} given
      */
     constructor (session, kind, given) {
         super()
@@ -79,6 +79,8 @@ class Request extends Member {
         /** See `encodePermits`. */
         this.permits  = given.permits ?? 0
         this.steal    = given.steal === true
+        /** Whether a fencing token is wanted. */
+        this.fenced   = kind.handle && given.token !== false
         /**
          * Whether its answer must not overtake those of earlier such requests of its manager. Not with a signal, which may be a deadline: in a backlog,
          * a grant that is held back would miss one deadline after the other.
@@ -109,11 +111,6 @@ class Request extends Member {
     /** Whether to queue when the lock is taken. */
     get wait () {
         return this.#kind.wait
-    }
-
-    /** Whether a handle is wanted, and with it a fencing token. */
-    get fenced () {
-        return this.#kind.handle
     }
 
     /** Whether it is an `acquire()` without options. */

@@ -9,9 +9,9 @@ const settings = require("../settings.js")
 /** As in src/core/mode.rs. On PostgreSQL, each permit that is held takes an entry of the server's lock table. */
 const MAX_PERMITS = 1000
 
-const TRY = [ "weight" ], LOCK = [ ...TRY, "timeout", "signal" ], WITH_LOCK = [ ...LOCK, "rejectOnLoss" ]
+const TRY = [ "weight", "token" ], LOCK = [ ...TRY, "timeout", "signal" ], WITH_LOCK = [ ...LOCK, "rejectOnLoss" ]
 
-/** @typedef {{ shared: true, permits: number, timeout?: number, signal?: AbortSignal }} Given */
+/** @typedef {{ shared: true, permits: number, timeout?: number, signal?: AbortSignal, token?: boolean }} Given */
 
 /**
  * What a semaphore needs of its manager.
@@ -95,9 +95,9 @@ class Semaphore {
      */
     #ask (kind, options, known) {
         try {
-            const { timeout, signal } = settings.acquireOptions(options, known)
+            const { timeout, signal, token } = settings.acquireOptions(options, known)
             const weight = options?.weight === undefined ? 1 : countOf("weight", options.weight, this.#permits)
-            return this.#host.send(kind, { shared: true, permits: encodePermits(weight, this.#permits), timeout, signal })
+            return this.#host.send(kind, { shared: true, permits: encodePermits(weight, this.#permits), timeout, signal, token })
         }
         catch (error) {
             return Promise.reject(error)

@@ -45,7 +45,7 @@ class LockSet {
             for (const name of names)
                 tokens.set(name, tokens.get(name) > lock.token ? tokens.get(name) : lock.token)
         this.names  = Object.freeze([ ...tokens.keys() ])
-        this.tokens = tokens
+        this.tokens = this.#locks[0].token === undefined ? undefined : tokens
         this.mode   = this.#locks[0].mode
         const onLoss = (reason) => { this.#loss ??= reason }
         for (const lock of this.#locks)

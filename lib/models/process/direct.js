@@ -97,9 +97,10 @@ class Direct {
     /**
      * Takes a lock if nobody has it and nobody waits.
      * @param {string} name
+     * @param {boolean} fenced whether a fencing token is wanted
      * @returns {NameHold | undefined}
      */
-    take (name) {
+    take (name, fenced) {
         if (name.length > LONGEST || this.#free.length === 0 && !this.#extend())
             return undefined
         const place = this.#free[this.#free.length - 1]
@@ -114,7 +115,7 @@ class Direct {
         if (Atomics.compareExchange(this.#buckets, bucket, 0, place.number) !== 0)
             return undefined
         this.#free.pop()
-        place.hold = new NameHold(this, place, name, bucket, Atomics.add(this.#tokens, 0, 1n))
+        place.hold = new NameHold(this, place, name, bucket, fenced ? Atomics.add(this.#tokens, 0, 1n) : undefined)
         this.#byName?.set(name, place.hold)
         return place.hold
     }
@@ -167,7 +168,7 @@ class NameHold {
     #direct
     #place
     #bucket
-    /** The last token before its own. */
+    /** The last token before its own, if it has one. */
     #before
     #hold
     #isReleased = false
@@ -199,7 +200,7 @@ class NameHold {
     }
 
     get #own () {
-        return this.#before + 1n
+        return this.#before === undefined ? undefined : this.#before + 1n
     }
 
     get state () {

@@ -232,11 +232,11 @@ class SpmModel {
     /**
      * Takes over a hold that was taken by name.
      * @param {number} ticket 0 if the hold was stolen
-     * @param {bigint} token of before it had a ticket
+     * @param {bigint} [token] of before it had a ticket, if one was asked for
      */
     convert (ticket, token) {
         // The table has no token for it either if it was stolen just now.
-        const hold = this.session.hold(ticket, (ticket === 0 ? undefined : native.localToken(ticket)) ?? token)
+        const hold = this.session.hold(ticket, (ticket === 0 || token === undefined ? undefined : native.localToken(ticket)) ?? token)
         if (ticket === 0)
             hold.lose(errors.stolen(this.session.name))
         return hold
