@@ -5,8 +5,8 @@
 //   npm run bench -- --rounds 9        more rounds; --no-docs leaves the pages as they are
 //   npm run bench -- --against ../old redis  ours and that of another clone, which has been built: is a change faster or slower?
 //                                      Without a group or scenario, floors and peers take part too.
-//   npm run bench -- --profile etcd    ours and the floor only, and where their processor time goes: of the servers, of the clients' main
-//                                      threads, and of their other threads by name. Linux only; for mpm, redis, pgsql, etcd and consul.
+//   npm run bench -- --profile etcd    ours and the floor (without one, the peers), and where their processor time goes: of the servers, of the clients' main
+//                                      threads, and of their other threads by name. Linux only; for calls, mpm, redis, pgsql, etcd and consul.
 // Prints a table and writes benches/results/<time>.json. A run of everything also writes the figures of docs/performance.md and README.md.
 // Fails if a lock let two in at once.
 import { existsSync, mkdirSync, writeFileSync } from "node:fs"
@@ -21,9 +21,9 @@ import { PROFILE_HEAD, profileCells, requireCounters } from "../benches/harness/
 import { writePages } from "../benches/harness/pages.mjs"
 import { machine } from "../benches/harness/machine.mjs"
 
-const GROUPS = [ "spm", "names", "permits", "mpm", "lpm", "redis", "pgsql", "etcd", "consul", "rpm", "package" ]
+const GROUPS = [ "calls", "spm", "names", "permits", "mpm", "lpm", "redis", "pgsql", "etcd", "consul", "rpm", "package" ]
 /** Where the time of somebody else's processor is part of a lock's. */
-const PROFILED = [ "mpm", "redis", "pgsql", "etcd", "consul" ]
+const PROFILED = [ "calls", "mpm", "redis", "pgsql", "etcd", "consul" ]
 
 const { values: options, positionals } = parseArgs({
     allowPositionals: true,
@@ -43,12 +43,12 @@ if (profiling) {
 const budget = { quick, rounds: Number(options.rounds ?? (quick ? 2 : 5)), milliseconds: quick ? 400 : 1000 }
 
 const isComplete = positionals.length === 0 && !profiling
-const hasPeers = isComplete || !profiling && options.against === undefined
+const hasPeers = isComplete || options.against === undefined
 
 /** Who takes part: all, or only those that the options ask for. */
 function contenders (all) {
     if (options.against === undefined)
-        return hasPeers ? all : all.filter(({ role }) => role !== "peer")
+        return profiling && all.some(({ role }) => role === "floor") ? all.filter(({ role }) => role !== "peer") : all
     const clone = resolve(options.against)
     const ours = all.filter(({ role }) => role === "ours")
     // Only a contender with a file can be loaded from another clone, and an older clone may lack the file.

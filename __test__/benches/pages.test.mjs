@@ -4,7 +4,8 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:f
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { test } from "node:test"
-import { group } from "../../benches/groups/redis.mjs"
+import { group as calls } from "../../benches/groups/calls.mjs"
+import { group as redis } from "../../benches/groups/redis.mjs"
 import { compare } from "../../benches/harness/compare.mjs"
 import { writePages } from "../../benches/harness/pages.mjs"
 
@@ -15,11 +16,11 @@ const METHOD = { machine: "A machine", quick: true, rounds: 2, milliseconds: 400
 const row = (metric, contenders, values) => compare(metric, contenders.map((contender) =>
     ({ contender, metrics: { [metric.key]: { rounds: [ values[contender.role] ], median: values[contender.role] } } })))
 
-const runs = [ { group, measured: group.scenarios.map((scenario) => ({
+const runs = [ calls, redis ].map((group) => ({ group, measured: group.scenarios.map((scenario) => ({
     scenario,
     rows: scenario.metrics.map((metric) =>
         row(metric, scenario.contenders, metric.key === "kept" ? { ours: 1, peer: 0 } : { ours: 200, floor: 100, peer: 800 }))
-})) } ]
+})) }))
 
 function copyOfPages (t) {
     const root = mkdtempSync(join(tmpdir(), "ipc-mutex-pages-"))
@@ -46,6 +47,7 @@ test("a run writes the headline, the table and its method, and leaves the other 
     writePages(root, runs, METHOD)
     const [ readme, performance ] = read()
     assert.match(readme, /\| ipc-mutex \| 200 ns \| yes \|\n\| redis-semaphore \| 800 ns \| no \|\n\| redlock 5 \| 800 ns \| no \|/)
+    assert.match(readme, /\| Redis with TLS, one at a time \| redis-semaphore \| 0\.25 \|/)
     assert.match(performance, /`npm run bench -- --quick --rounds 2`, with 400 ms/)
     assert.match(performance, /\| Hand-over between processes: p50 \| 200 ns \| 0\.5 \| 4 \| ioredis by hand, 800 ns \|/)
     assert.deepEqual(prose(), before)

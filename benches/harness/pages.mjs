@@ -16,7 +16,13 @@ function allFigures (runs) {
     return markdown(lines, [ "scenario", "ipc-mutex", "to floor", "to peer", "best peer" ])
 }
 
-function headlineFigures (runs) {
+function callFigures (runs) {
+    const { measured } = runs.find(({ group }) => group.name === "calls")
+    const lines = measured.map(({ scenario, rows: [ { bestPeer, toPeer } ] }) => [ scenario.title, bestPeer.label, ratioCell(toPeer) ])
+    return markdown(lines, [ "`withLock()` on", "beside", "times as fast" ])
+}
+
+function waitingFigures (runs) {
     const { measured } = runs.find(({ group }) => group.name === "redis")
     const figure = (name, label) => {
         const [ { metric, ours, peers } ] = measured.find(({ scenario }) => scenario.name === name).rows
@@ -43,5 +49,5 @@ export function writePages (root, runs, { machine, quick, rounds, milliseconds }
     const command = `npm run bench --${quick ? " --quick" : ""} --rounds ${rounds}`
     const caption = `One run of \`${command}\`, with ${milliseconds} ms for each timed round.\n${machine}.`
     replaceFigures(join(root, "docs/performance.md"), `${caption}\n\n${allFigures(runs)}`)
-    replaceFigures(join(root, "README.md"), headlineFigures(runs))
+    replaceFigures(join(root, "README.md"), `${callFigures(runs)}\n\n${waitingFigures(runs)}`)
 }

@@ -1,5 +1,6 @@
 // What an agent can be asked to do. Every workload gets `{ client, contender, target }` and its own arguments.
 export { burst, waiters } from "./local.mjs"
+export { calls } from "./calls.mjs"
 export { records } from "./names.mjs"
 export { limited } from "./permits.mjs"
 export { threads } from "./threads.mjs"

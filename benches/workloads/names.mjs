@@ -30,9 +30,9 @@ export async function records ({ client, names, count, isRemote, isAsync }) {
 }
 
 /** Fails if two are inside at once. */
-async function prove (client) {
+export async function prove (client, callers = 50) {
     const inside = new Inside()
-    await Promise.all(Array.from({ length: 50 }, () => client.under("proof", async () => {
+    await Promise.all(Array.from({ length: callers }, () => client.under("proof", async () => {
         inside.enter()
         await null
         inside.leave()

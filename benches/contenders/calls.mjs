@@ -1,0 +1,65 @@
+// Each contender runs a function under the lock of a name, as its users write that.
+import { once } from "node:events"
+import { readFileSync } from "node:fs"
+import { createRequire } from "node:module"
+
+const require = createRequire(import.meta.url)
+
+export function manager ({ url, options }) {
+    const locks = new (require("../../index.js").LockManager)(url)
+    return {
+        under: options === undefined ? (name, fn) => locks.withLock(name, fn) : (name, fn) => locks.withLock(name, options, fn),
+        close: () => locks.close()
+    }
+}
+
+/** One lock for all names. */
+export async function mutex () {
+    const lock = new (require("../../index.js").Mutex)("spm:bench")
+    await lock.open()
+    return { under: (_, fn) => lock.withLock(fn), close: () => lock.close() }
+}
+
+/** One lock for all names. */
+export function asyncMutex () {
+    const lock = new (require("async-mutex").Mutex)()
+    return { under: (_, fn) => lock.runExclusive(fn) }
+}
+
+export async function redisSemaphore ({ host, port, ca, isCluster }) {
+    const Redis = require("ioredis"), { Mutex } = require("redis-semaphore")
+    const redis = isCluster ? new Redis.Cluster([ { host, port } ]) : new Redis({ host, port, tls: ca && { ca: readFileSync(ca) } })
+    await once(redis, "ready")
+    return {
+        async under (name, fn) {
+            const lock = new Mutex(redis, name)
+            await lock.acquire()
+            try {
+                return await fn()
+            }
+            finally {
+                await lock.release()
+            }
+        },
+        close: () => redis.quit()
+    }
+}
+
+/** A pool of the default size, ten connections. */
+export function pgPool ({ host, port, user }) {
+    const pool = new (require("pg").Pool)({ host, port, user, database: "template1" })
+    return {
+        async under (name, fn) {
+            const client = await pool.connect()
+            await client.query("SELECT pg_advisory_lock(hashtext($1))", [ name ])
+            try {
+                return await fn()
+            }
+            finally {
+                await client.query("SELECT pg_advisory_unlock(hashtext($1))", [ name ])
+                client.release()
+            }
+        },
+        close: () => pool.end()
+    }
+}
