@@ -6,7 +6,7 @@ import { execFileSync } from "node:child_process"
 import { createRequire } from "node:module"
 import { copyFileSync, cpSync, existsSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
-import { join, resolve } from "node:path"
+import { dirname, join, resolve } from "node:path"
 import { fileURLToPath } from "node:url"
 import { root } from "./cargo.mjs"
 import { notices } from "./notices.mjs"
@@ -55,7 +55,11 @@ function complete (id, folder = packageFolder(id)) {
 
 /** Runs npm in `cwd` and gives what it printed. */
 export function npm (args, cwd) {
-    return execFileSync("npm", args, { cwd, encoding: "utf8", stdio: [ "ignore", "pipe", "inherit" ], shell: process.platform === "win32" })
+    // On Windows, "npm" is a batch file, and the shell that it needs would split and expand the arguments.
+    const [ program, ...script ] = process.platform === "win32"
+        ? [ process.execPath, join(dirname(process.execPath), "node_modules/npm/bin/npm-cli.js") ]
+        : [ "npm" ]
+    return execFileSync(program, [ ...script, ...args ], { cwd, encoding: "utf8", stdio: [ "ignore", "pipe", "inherit" ] })
 }
 
 /** Runs `npm pack` in `cwd` and gives its report. Up to version 11, npm prints an array of reports, and later an object. */

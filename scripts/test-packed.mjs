@@ -1,20 +1,21 @@
 // Runs the conformance suite with the packages that a user has: both tarballs, installed in an empty folder.
 //   node scripts/test-packed.mjs [npm | pnpm | yarn ...] [--only <model or server> ...]      default: npm, spm, mpm and lpm
 // pnpm and yarn are taken from the registry. The exit code is 1 if a test fails.
-import { execFileSync, spawnSync } from "node:child_process"
+import { spawnSync } from "node:child_process"
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, realpathSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { basename, join } from "node:path"
 import { parseArgs } from "node:util"
 import { root } from "./cargo.mjs"
-import { pack } from "./pack.mjs"
+import { npm, pack } from "./pack.mjs"
 
 const { positionals, values } = parseArgs({ allowPositionals: true, options: { only: { type: "string", multiple: true, default: [ "spm", "mpm", "lpm" ] } } })
 
+/** Arguments of npm. */
 const INSTALL = {
-    npm: [ "npm", "install", "--no-audit", "--no-fund" ],
-    pnpm: [ "npx", "--yes", "pnpm@latest", "install" ],
-    yarn: [ "npx", "--yes", "yarn@1", "install", "--no-lockfile" ]
+    npm: [ "install", "--no-audit", "--no-fund" ],
+    pnpm: [ "exec", "--yes", "--", "pnpm@latest", "install" ],
+    yarn: [ "exec", "--yes", "--", "yarn@1", "install", "--no-lockfile" ]
 }
 
 /** An empty project that depends on the tarballs alone, with the suite beside it. */
@@ -23,8 +24,7 @@ function project (manager, folder, tarballs) {
     mkdirSync(path)
     const dependencies = Object.fromEntries(tarballs.map((file) => [ basename(file).replace(/-\d.*/, ""), `file:${file}` ]))
     writeFileSync(join(path, "package.json"), JSON.stringify({ name: "user", version: "1.0.0", private: true, dependencies }))
-    const [ program, ...args ] = INSTALL[manager]
-    execFileSync(program, args, { cwd: path, stdio: "inherit" })
+    console.log(npm(INSTALL[manager], path))
     for (const part of [ "conformance", "support" ])
         cpSync(join(root, "__test__", part), join(path, "__test__", part), { recursive: true })
     // What the suite loads by path is the installed package.
