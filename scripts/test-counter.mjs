@@ -15,10 +15,10 @@ export default async function * count (source) {
             sum.failed++
             sum.failures.push({ name: data.name, reason: reasonOf(data.details?.error) })
         }
-        else if (suite)
-            continue
         else if (data.skip !== undefined || data.todo !== undefined)
             sum.skipped.push(`${data.name} (${data.skip ?? data.todo})`)
+        else if (suite)
+            continue
         else
             sum.passed++
         yield `${JSON.stringify(sum)}\n`

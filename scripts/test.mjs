@@ -3,16 +3,21 @@
 //   node scripts/test.mjs --only <text>         the steps whose name contains the text; if none does, the node:test
 //                                               files whose path contains it. May be repeated.
 //   node scripts/test.mjs --list                the names of the steps and files
+//   node scripts/test.mjs --without-servers     leaves out what starts a server
+// __test__/support/systems.mjs says what macOS and Windows leave out.
 // A failing step does not stop the others. At the end each failed test stands once more with its reason, and the last
 // line counts the tests of all steps: "N passed, N failed".
 import { existsSync, readdirSync } from "node:fs"
 import { join } from "node:path"
 import { parseArgs } from "node:util"
 import { spawn } from "node:child_process"
+import { whyNot } from "../__test__/support/systems.mjs"
 import { cargoEnvironment, root } from "./cargo.mjs"
 import { runFiles } from "./run-files.mjs"
 
-const { values: options } = parseArgs({ options: { only: { type: "string", multiple: true }, list: { type: "boolean" } } })
+const { values: options } = parseArgs({
+    options: { only: { type: "string", multiple: true }, list: { type: "boolean" }, "without-servers": { type: "boolean" } }
+})
 
 // The same random cases in each run, so that a failure is about what was changed. These variables choose others.
 process.env.IPC_MUTEX_TEST_SEED ??= "1"
@@ -48,7 +53,7 @@ const phases = [
         ]
     ],
     [
-        [ { name: "javascript: tests", run: () => runFiles(testFiles()) } ],
+        [ { name: "javascript: tests", run: () => runFiles(testFiles().filter(admit)) } ],
         [
             { name: "rust: tests", run: () => beside("cargo", "test", "--no-default-features", "--no-fail-fast") },
             { name: "rust: every interleaving (loom)", run: () => beside("cargo", "test", "--package", "ipc-mutex-loom") }
@@ -56,6 +61,17 @@ const phases = [
     ]
 ]
 const steps = phases.flat(2)
+
+/** The names of steps and files, by the reason for which they did not run. */
+const leftOut = new Map()
+
+/** Whether a step or a test file runs here. One that does not is noted for the summary. */
+function admit (name) {
+    const reason = whyNot(name, { withoutServers: options["without-servers"] })
+    if (reason !== undefined)
+        leftOut.set(reason, [ ...leftOut.get(reason) ?? [], name ])
+    return reason === undefined
+}
 
 /** Paths from the top folder of every file below `folder` that ends in `ending`, in order. */
 function filesBelow (folder, ending) {
@@ -142,7 +158,7 @@ function chosen () {
             console.error(`neither a step nor a test file is called ${text}; see --list`)
             process.exit(1)
         }
-        return [ { name: `javascript: ${text}`, run: () => runFiles(files) } ]
+        return [ { name: `javascript: ${text}`, run: () => runFiles(files.filter(admit)) } ]
     })
     return [ [ [ ...new Set(found) ] ] ]
 }
@@ -161,6 +177,8 @@ async function main () {
     const rows = []
     const runLane = async (lane) => {
         for (const { name, run: runStep } of lane) {
+            if (!admit(name))
+                continue
             console.log(`\n=== ${name} ===`)
             const begun = Date.now()
             const counts = await runStep()
@@ -169,6 +187,8 @@ async function main () {
     }
     for (const lanes of chosen())
         await Promise.all(lanes.map(runLane))
+    for (const [ reason, names ] of leftOut)
+        console.log([ `\nleft out: ${reason}`, ...names ].join("\n    "))
     console.log(`\n=== summary after ${clock(Date.now() - started)} ===`)
     for (const { name, passed, failed, skipped, ms } of rows) {
         const mark = failed > 0 ? "FAILED" : "ok"

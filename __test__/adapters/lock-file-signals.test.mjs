@@ -22,7 +22,7 @@ async function holder (t, { before = "", after = "", options = "" }, how) {
     return { child, file, folder: `${file}.lock` }
 }
 
-describe("a signal", { skip: process.platform === "win32" && "Windows cannot send signals" }, () => {
+describe("a signal", () => {
     const original = "require('proper-lockfile').lockSync(file + 2, { realpath: false })"
     const copy = `Object.keys(require.cache).filter((path) => path.includes("proper-lockfile")).forEach((path) => delete require.cache[path])
         require("ipc-mutex/proper-lockfile").lockSync(file + 2, { realpath: false })`

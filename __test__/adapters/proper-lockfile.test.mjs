@@ -15,6 +15,7 @@ import { Worker } from "node:worker_threads"
 import lockfile from "ipc-mutex/proper-lockfile"
 import { startChild } from "../support/children.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
+import { onLinux, onUnix } from "../support/systems.mjs"
 import { standStill, waitFor } from "../support/waiting.mjs"
 
 watchLeaks()
@@ -25,10 +26,9 @@ const original = require(ORIGINAL)
 const { FolderLock, keepFresh } = require("../../lib/lock-file.js")
 const { MachineLock } = require("../../lib/models/machine/machine.js")
 const HOUR = 3_600_000
-const onLinux = { skip: process.platform !== "linux" && "the table of the machine exists on Linux only" }
 
-const holderProgram = new URL("lock-file-holder.mjs", import.meta.url).pathname
-const writerProgram = new URL("lock-file-writer.mjs", import.meta.url).pathname
+const holderProgram = new URL("lock-file-holder.mjs", import.meta.url)
+const writerProgram = new URL("lock-file-writer.mjs", import.meta.url)
 
 /** A file of its own, and the folder that stands for its lock. */
 function place (t) {
@@ -57,6 +57,15 @@ function lookAt (t, folder) {
         holders: () => lock.query().held.length,
         waiters: () => lock.query().pending.length
     }
+}
+
+/** Puts another folder in the place of `folder`. */
+function replaceFolder (folder) {
+    mkdirSync(`${folder}.new`)
+    // Windows renames nothing over a folder.
+    if (process.platform === "win32")
+        rmdirSync(folder)
+    renameSync(`${folder}.new`, folder)
 }
 
 const code = (expected) => (error) => error instanceof Error && error.code === expected
@@ -115,7 +124,7 @@ describe("the API", () => {
         assert.equal(existsSync(folders[2]), false)
     })
 
-    test("links are followed, unless realpath is false; lockfilePath names another folder", async (t) => {
+    test("links are followed, unless realpath is false; lockfilePath names another folder", onUnix, async (t) => {
         const { parent, file } = place(t)
         const link = join(parent, "link")
         symlinkSync(file, link)
@@ -133,7 +142,7 @@ describe("the API", () => {
     })
 
     test("a lock is told once as lost, and then another can be taken", async (t) => {
-        const { parent, file, folder } = place(t)
+        const { file, folder } = place(t)
         const losses = []
         // A lock alone does not keep a process alive.
         const work = setInterval(() => {}, HOUR)
@@ -141,10 +150,7 @@ describe("the API", () => {
         for (const lose of [
             () => rmdirSync(folder),
             () => utimesSync(folder, 1, 1),
-            () => {
-                mkdirSync(join(parent, "new"))
-                renameSync(join(parent, "new"), folder)
-            }
+            () => replaceFolder(folder)
         ]) {
             const lost = new Promise((resolve) => {
                 lockfile.lockSync(file, { update: 1000, onCompromised: (error) => { losses.push(error.code); resolve() } })
@@ -158,11 +164,10 @@ describe("the API", () => {
     })
 
     test("a release leaves the folder of whoever has taken the lock over", async (t) => {
-        const { parent, file, folder } = place(t)
+        const { file, folder } = place(t)
         for (const unlock of [ lockfile.unlock, async (name) => lockfile.unlockSync(name) ]) {
             await lockfile.lock(file)
-            mkdirSync(join(parent, "new"))
-            renameSync(join(parent, "new"), folder)
+            replaceFolder(folder)
             await assert.rejects(unlock(file), code("ECOMPROMISED"))
             rmdirSync(folder)
         }
@@ -238,7 +243,7 @@ describe("the API", () => {
 describe("beside the original", () => {
     for (const name of [ ORIGINAL, OURS ])
         for (const [ end, options ] of [ [ "", "" ], [ "process.exit()", "" ], [ "", "{ fs: { ...fs } }" ], [ "process.exit()", "{ fs: { ...fs } }" ] ])
-            test(`${name} holds its locks until the last exit listener has run: ${end} ${options}`, { skip: process.platform === "win32" }, (t) => {
+            test(`${name} holds its locks until the last exit listener has run: ${end} ${options}`, onUnix, (t) => {
                 const { file, folder } = place(t)
                 const program = `
                     const [ name, file, folder ] = process.argv.slice(1)
@@ -258,7 +263,7 @@ describe("beside the original", () => {
         })
 
     for (const name of [ ORIGINAL, OURS ])
-        test(`${name} leaves no folder if the process exits during a release`, { skip: process.platform === "win32" }, (t) => {
+        test(`${name} leaves no folder if the process exits during a release`, onUnix, (t) => {
             const { file, folder } = place(t)
             const program = "require(process.argv[1]).lock(process.argv[2]).then((release) => { release(); setImmediate(process.exit) })"
             execFileSync(process.execPath, [ "-e", program, require.resolve(name), file ])

@@ -1,6 +1,6 @@
 import { after, describe, test } from "node:test"
 import assert from "node:assert/strict"
-import { copyFileSync, mkdtempSync, rmSync } from "node:fs"
+import { mkdtempSync, rmSync, symlinkSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { basename, join } from "node:path"
 import { strToKey } from "ipc-mutex/advisory-lock"
@@ -102,7 +102,7 @@ describe("pgmutex", () => {
         const folder = mkdtempSync(join(tmpdir(), "ipc-mutex-pgmutex-"))
         t.after(() => rmSync(folder, { recursive: true }))
         const worker = join(folder, "worker")
-        copyFileSync("/bin/sh", worker)
+        symlinkSync("/bin/sh", worker)
         for (const path of [ worker, "./worker" ]) {
             await sql.lock(strToKey(path))
             const job = start(t, "pgmutex", [ path, "-c", "echo in; exit 5" ], { env, cwd: folder })

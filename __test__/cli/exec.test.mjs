@@ -7,6 +7,7 @@ import Mutex from "ipc-mutex"
 import { watchLeaks } from "../support/leaks.mjs"
 import { noLeftovers, redis } from "../support/servers.mjs"
 import { alive } from "../support/processes.mjs"
+import { onLinux } from "../support/systems.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { place } from "./machine.mjs"
 import { PATIENT, run, start } from "./programs.mjs"
@@ -75,7 +76,8 @@ describe("the command", () => {
             assert.deepEqual({ code, signal }, { code: null, signal: `SIG${name}` })
         }
         // Real-time signals are not for every program that looks at how another one has ended.
-        assert.equal((await run(t, "ipc-mutex", [ "exec", freshUrl(), ...shell("kill -34 $$") ])).code, 162)
+        if (!onLinux.skip)
+            assert.equal((await run(t, "ipc-mutex", [ "exec", freshUrl(), ...shell("kill -34 $$") ])).code, 162)
     })
 
     test("gets a fencing token that is larger each time", async (t) => {
@@ -256,7 +258,7 @@ describe("a module that NODE_OPTIONS loads, such as tracing, and that ends progr
         assert.equal((await job.end()).code, 3)
     })
 
-    test("runs in the command, and not beside it", { skip: process.platform === "win32" }, async (t) => {
+    test("runs in the command, and not beside it", async (t) => {
         const preload = join(place(t).folder, "with space.cjs")
         writeFileSync(preload, "process.env.SET = 'set'; setImmediate(() => console.log(process.argv.length > 1 ? 'beside' : 'in'))")
         const NODE_OPTIONS = `--no-deprecation -r "${preload}" "--require=${preload}"`
@@ -332,7 +334,7 @@ test("--verbose says what happens, on standard error", async (t) => {
     assert.match(stderr, /^ipc-mutex: got the exclusive lock "exec-\d+" after \d+ s, token \d+\nipc-mutex: the command ended with exit code 3\n$/)
 })
 
-describe("on a terminal", () => {
+describe("on a terminal", onLinux, () => {
     test("a wait shows who holds the lock and for how long", async (t) => {
         const url = freshUrl()
         const mutex = new Mutex(url, { label: "nightly backup" })

@@ -13,8 +13,6 @@ import { alive } from "../support/processes.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { PATIENT, run, start } from "./programs.mjs"
 
-const skip = process.platform === "linux" ? false : "for Linux, where all descendants are known"
-
 watchLeaks()
 const server = await redis(after, { password: true })
 let count = 0
@@ -51,7 +49,7 @@ const COMMANDS = {
     "sh -c '(a &); b'": { command: shell("(worker &); worker"), number: 2 }
 }
 
-describe("no descendant works on", { skip }, () => {
+describe("no descendant works on", () => {
     for (const [ name, { command, number } ] of Object.entries(COMMANDS)) {
         test(`after SIGTERM, which the group gets: ${name}`, async (t) => {
             const { cwd, env, workers } = place(t)
@@ -89,7 +87,7 @@ describe("no descendant works on", { skip }, () => {
     })
 })
 
-test("each process of the group gets each signal once", { skip }, async (t) => {
+test("each process of the group gets each signal once", async (t) => {
     const names = [ "SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGALRM", "SIGWINCH", "SIGIO", "SIGUSR1" ]
     const { cwd } = place(t)
     writeFileSync(join(cwd, "counter.js"), `
@@ -113,7 +111,7 @@ test("each process of the group gets each signal once", { skip }, async (t) => {
     assert.deepEqual(stdout.trim().split("\n").sort(), [ "ready", ...names ].flatMap((name) => [ name, name ]).sort())
 })
 
-test("a command is told to end when this program is killed, also as another user", { skip }, async (t) => {
+test("a command is told to end when this program is killed, also as another user", async (t) => {
     const code = "trap 'echo told; exit' TERM; echo ready; while :; do sleep 0.05; done"
     const users = process.getuid() === 0 ? [ [], [ "setpriv", "--reuid", "65534", "--clear-groups" ] ] : [ [] ]
     for (const user of users) {
@@ -143,7 +141,7 @@ const LEFT_BEHIND = {
     "without anything that tells where it comes from": `(env -i PATH="$PATH" setsid sh -c '${LOOP}' &) &`
 }
 
-describe("the lock is held until the last process has ended, as with flock:", { skip }, () => {
+describe("the lock is held until the last process has ended, as with flock:", () => {
     for (const [ name, code ] of Object.entries(LEFT_BEHIND))
         test(`one ${name}`, async (t) => {
             const { cwd } = place(t)

@@ -5,7 +5,7 @@ import { chmodSync, chownSync, copyFileSync, existsSync, renameSync, rmSync, wri
 import { execFileSync, spawnSync } from "node:child_process"
 import { join } from "node:path"
 import { watchLeaks } from "../support/leaks.mjs"
-import { place, shell, skip } from "./machine.mjs"
+import { place, shell } from "./machine.mjs"
 import { run, start } from "./programs.mjs"
 
 watchLeaks()
@@ -58,7 +58,7 @@ test("the command itself where there is no /proc, after SIGKILL of ipc-mutex", m
     assert.equal((await next.end()).stdout, "done\n")
 })
 
-test("one that becomes another program again and again, while this program has other children", { skip }, async (t) => {
+test("one that becomes another program again and again, while this program has other children", async (t) => {
     const { folder, url } = place(t)
     const chain = join(folder, "chain")
     writeFileSync(chain, `[ $1 -gt 0 ] && exec sh $0 $(($1-1))\necho >${folder}/done\n`)
@@ -68,7 +68,7 @@ test("one that becomes another program again and again, while this program has o
     assert.ok(existsSync(join(folder, "done")))
 })
 
-test("one that has cleared its environment, while this program has other children, whose daemons do not count", { skip }, async (t) => {
+test("one that has cleared its environment, while this program has other children, whose daemons do not count", async (t) => {
     const { folder, url } = place(t)
     const until = (file) => `until [ -e ${folder}/${file} -o ! -e ${folder} ]; do sleep 0.05; done`
     // The neighbour's daemon is born after the command, and lives until the test's folder is gone.
@@ -78,14 +78,14 @@ test("one that has cleared its environment, while this program has other childre
     assert.deepEqual([ code, existsSync(join(folder, "done")) ], [ 0, true ])
 })
 
-test("one in a session of its own, while this program can open no file", { skip }, async (t) => {
+test("one in a session of its own, while this program can open no file", async (t) => {
     const { folder, url } = place(t)
     const command = `setsid sh -c 'sleep 0.5; echo >${folder}/done' >/dev/null 2>&1 & prlimit --pid $PPID --nofile=5`
     const { code, stderr } = await run(t, "ipc-mutex", [ "exec", url, ...shell(command) ])
     assert.deepEqual([ code, stderr, existsSync(join(folder, "done")) ], [ 0, "", true ])
 })
 
-test("none, with as few open files as a command can start with, while this program has other children", { skip }, async (t) => {
+test("none, with as few open files as a command can start with, while this program has other children", async (t) => {
     const { url } = place(t)
     const limited = (limit) => run(t, "ipc-mutex", [ "exec", url, ...shell("exit 4") ], { by: [ "sh", "-c", `true & ulimit -n ${limit}; exec "$@"`, "sh" ] })
     let code

@@ -11,8 +11,6 @@ import { watchLeaks } from "../support/leaks.mjs"
 import { noLeftovers, redis } from "../support/servers.mjs"
 import { PATIENT, run } from "./programs.mjs"
 
-const skip = process.platform === "linux" ? false : "other systems do not tell which files a process was started with"
-
 watchLeaks()
 const server = await redis(after, { password: true })
 let count = 0
@@ -55,7 +53,7 @@ async function outcome (t, script, command) {
     return { code, stdout }
 }
 
-describe("a command gets, as from flock,", { skip }, () => {
+describe("a command gets, as from flock,", () => {
     for (const [ name, script ] of Object.entries(SCRIPTS))
         test(name, async (t) => {
             const ours = await outcome(t, script, `${process.execPath} ${program} exec ${freshUrl().replaceAll("&", "\\&")} --`)
@@ -72,7 +70,7 @@ describe("a command gets, as from flock,", { skip }, () => {
     })
 })
 
-test("a command does not get the connection that has taken the number of its parent's channel", { skip }, async () => {
+test("a command does not get the connection that has taken the number of its parent's channel", async () => {
     const code = "socket=$(readlink /proc/self/fd/3 || echo none); socket=${socket#socket:[}; grep -c \" ${socket%]} \" /proc/net/tcp"
     const child = fork(program, [ "exec", freshUrl(), "--", "sh", "-c", code ], { stdio: [ "ignore", "pipe", "ignore", "ipc" ] })
     child.disconnect()
@@ -82,7 +80,7 @@ test("a command does not get the connection that has taken the number of its par
 const namespace = [ "unshare", "--pid", "--fork", "--kill-child", "--mount-proc" ]
 /** With the program as its second process, and `/proc` still that of the outer one. */
 const halfNamespace = [ ...namespace.slice(0, -1), "sh", "-c", '"$@"; exit $?', "sh" ]
-const noNamespace = skip || (spawnSync(namespace[0], [ ...namespace.slice(1), "true" ]).status !== 0 && "needs the right to make a namespace")
+const noNamespace = spawnSync(namespace[0], [ ...namespace.slice(1), "true" ]).status !== 0 && "needs the right to make a namespace"
 
 describe("as the first process of a container", { skip: noNamespace }, () => {
     test("it exits with 128 and the number of the signal", async (t) => {

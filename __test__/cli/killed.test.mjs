@@ -8,7 +8,7 @@ import { fileURLToPath } from "node:url"
 import { watchLeaks } from "../support/leaks.mjs"
 import { descendants, signal } from "../support/processes.mjs"
 import { postgres, redis } from "../support/servers.mjs"
-import { place, shell, skip } from "./machine.mjs"
+import { place, shell } from "./machine.mjs"
 import { PATIENT, run, start } from "./programs.mjs"
 
 watchLeaks()
@@ -38,7 +38,7 @@ function killAllNamed (name, job) {
 }
 
 for (const [ model, url ] of Object.entries(URLS))
-    describe(`when this program is killed, a lock of ${model} is not free before`, { skip }, () => {
+    describe(`when this program is killed, a lock of ${model} is not free before`, () => {
         for (const [ name, command ] of Object.entries(COMMANDS))
             test(`${name} has ended`, async (t) => {
                 const { folder } = place(t)
@@ -52,7 +52,7 @@ for (const [ model, url ] of Object.entries(URLS))
             })
     })
 
-test("what another program has started with the environment of the command, as PM2 does, goes on", { skip }, async (t) => {
+test("what another program has started with the environment of the command, as PM2 does, goes on", async (t) => {
     const { url } = place(t)
     const job = start(t, "ipc-mutex", [ "exec", url, ...shell("echo $IPC_MUTEX_EXEC; exec sleep 1000") ])
     await job.says("\n")
@@ -63,7 +63,7 @@ test("what another program has started with the environment of the command, as P
     assert.equal(other.signalCode, null)
 })
 
-test("a command that cannot be started leaves no process to whoever looks after orphans", { skip }, async (t) => {
+test("a command that cannot be started leaves no process to whoever looks after orphans", async (t) => {
     const { folder } = place(t)
     const [ outer, inner ] = [ "outer", "inner" ].map((name) => `lpm:${name}?dir=${encodeURIComponent(folder)}`)
     const program = fileURLToPath(new URL("../../bin/ipc-mutex.js", import.meta.url))
@@ -73,7 +73,7 @@ test("a command that cannot be started leaves no process to whoever looks after 
     assert.equal(stdout.trim(), "2")
 })
 
-test("a group that has got the number of a command which is over is somebody else's", { skip }, async (t) => {
+test("a group that has got the number of a command which is over is somebody else's", async (t) => {
     const namespace = [ "unshare", "--pid", "--fork", "--kill-child", "--mount-proc" ]
     if (spawnSync(namespace[0], [ ...namespace.slice(1), "sh", "-c", "echo 9 >/proc/sys/kernel/ns_last_pid" ]).status !== 0)
         return t.skip("needs the right to choose the number of a process")

@@ -7,14 +7,15 @@ import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 import { LockManager } from "ipc-mutex"
 import { watchLeaks } from "../support/leaks.mjs"
+import { onLinux } from "../support/systems.mjs"
 import { waitFor } from "../support/waiting.mjs"
-import { opened, place, shell, skip } from "./machine.mjs"
+import { opened, place, shell } from "./machine.mjs"
 import { run, start } from "./programs.mjs"
 
 watchLeaks()
 const patient = (what) => ({ timeout: 60_000, what })
 
-describe("a lock of the machine", { skip }, () => {
+describe("a lock of the machine", () => {
     test("is held while the command runs, and given back", async (t) => {
         const { url } = place(t)
         const mutex = await opened(t, url)
@@ -72,7 +73,7 @@ describe("a lock of the machine", { skip }, () => {
         assert.equal((await job.end()).stdout, "in\n", job.stderr)
     })
 
-    test("is free when this program is killed, and the command is told to end", async (t) => {
+    test("is free when this program is killed, and the command is told to end", onLinux, async (t) => {
         const { url } = place(t)
         const mutex = await opened(t, url)
         const job = start(t, "ipc-mutex", [ "exec", url, ...shell("trap 'echo told; exit' TERM; echo ready; while :; do sleep 0.05; done") ])
@@ -125,7 +126,7 @@ describe("a lock of the machine", { skip }, () => {
 })
 
 for (const [ name, args ] of [ [ "exec", shell("grep flags /proc/self/fdinfo/2") ], [ "status", [] ] ])
-    test(`${name} leaves the pipes that it shares with other programs blocking`, { skip }, async (t) => {
+    test(`${name} leaves the pipes that it shares with other programs blocking`, onLinux, async (t) => {
         const { url } = place(t)
         const by = [ "sh", "-c", '{ "$@"; grep flags /proc/self/fdinfo/1; } 2>&1 | cat', "-" ]
         for (const NODE_DEBUG of [ "", "ipc-mutex" ]) {

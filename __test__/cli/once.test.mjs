@@ -3,7 +3,7 @@ import { describe, test } from "node:test"
 import assert from "node:assert/strict"
 import { watchLeaks } from "../support/leaks.mjs"
 import { redis } from "../support/servers.mjs"
-import { opened, place, shell, skip } from "./machine.mjs"
+import { opened, place, shell } from "./machine.mjs"
 import { PATIENT, run, start } from "./programs.mjs"
 
 watchLeaks()
@@ -15,7 +15,7 @@ async function outcome (t, ...args) {
     return [ code, stdout + stderr ]
 }
 
-describe("--once-every", { skip }, () => {
+describe("--once-every", () => {
     test("runs a command once, even if it fails, under either spelling of the name", async (t) => {
         const server = await redis(t), { url } = place(t)
         for (const urlOf of [ (id) => url.replace("job", id), (id) => server.url(id, PATIENT) ]) {

@@ -1,10 +1,10 @@
 // exec --permits, and what status shows of it.
 import { test } from "node:test"
 import assert from "node:assert/strict"
-import { place, shell, skip } from "./machine.mjs"
+import { place, shell } from "./machine.mjs"
 import { run, start } from "./programs.mjs"
 
-test("commands run together up to the limit, and status shows their permits", { skip }, async (t) => {
+test("commands run together up to the limit, and status shows their permits", async (t) => {
     const url = place(t).url.replace("job", "")
     const exec = (...rest) => [ "exec", url, "--name", "encode", "--permits", "3", ...rest ]
     const status = async (...options) => (await run(t, "ipc-mutex", [ "status", url, ...options ])).stdout
@@ -21,7 +21,7 @@ test("commands run together up to the limit, and status shows their permits", { 
     assert.match((await all.end()).stderr, /got 3 of 3 permits of "encode"/)
 })
 
-test("wrong arguments for permits are named", { skip }, async (t) => {
+test("wrong arguments for permits are named", async (t) => {
     const { url } = place(t)
     for (const [ options, message ] of [
         [ "--permits 0", /--permits takes a whole number from 1 to 1000/ ],

@@ -4,7 +4,7 @@ import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { test } from "node:test"
 import { watchLeaks } from "../support/leaks.mjs"
-import { place, skip } from "./machine.mjs"
+import { place } from "./machine.mjs"
 import { run } from "./programs.mjs"
 
 watchLeaks()
@@ -16,7 +16,7 @@ const PROFILER = `const session = new (require("node:inspector").Session)()
     session.post("Profiler.setSamplingInterval", { interval: 100 })
     session.post("Profiler.start")`
 
-test("a profiler's signal does not end the program, and the command does not ignore it", { skip }, async (t) => {
+test("a profiler's signal does not end the program, and the command does not ignore it", async (t) => {
     const { folder, url } = place(t)
     writeFileSync(join(folder, "profiler.cjs"), PROFILER)
     const env = { NODE_OPTIONS: `-r ${JSON.stringify(join(folder, "profiler.cjs"))}` }

@@ -102,8 +102,9 @@ class Job {
             // Stopped first, from the top, so that none of them has further children.
             const all = []
             for (let found = [ this.pid ]; found.length > 0; found = descendants(this.pid).filter((pid) => !all.includes(pid))) {
-                for (const pid of found)
-                    signal(pid, "SIGSTOP")
+                if (process.platform !== "win32")
+                    for (const pid of found)
+                        signal(pid, "SIGSTOP")
                 all.push(...found)
             }
             for (const pid of all)

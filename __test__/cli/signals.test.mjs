@@ -2,6 +2,7 @@
 import { test } from "node:test"
 import assert from "node:assert/strict"
 import { createRequire } from "node:module"
+import { onUnix } from "../support/systems.mjs"
 
 const require = createRequire(import.meta.url)
 const { Signals } = require("../../lib/cli/signals.js")
@@ -40,7 +41,7 @@ test("a signal that came after the grant keeps the command from starting", async
         (error) => error instanceof Exit && error.code === 143)
 })
 
-test("Ctrl-Z does not stop this process alone while the command is being started", { skip: process.platform === "win32" }, async (t) => {
+test("Ctrl-Z does not stop this process alone while the command is being started", onUnix, async (t) => {
     const signals = signalsFor(t)
     const enough = new Error("enough")
     let heard

@@ -4,6 +4,7 @@ import { hostname } from "node:os"
 import Mutex from "ipc-mutex"
 import { watchLeaks } from "../support/leaks.mjs"
 import { noLeftovers, postgres, redis } from "../support/servers.mjs"
+import { onLinux } from "../support/systems.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { PATIENT, run, start } from "./programs.mjs"
 
@@ -104,7 +105,7 @@ describe("status --watch", () => {
         assert.deepEqual({ signal, stderr }, { signal: "SIGINT", stderr: "" })
     })
 
-    test("draws a screen anew on a terminal", async (t) => {
+    test("draws a screen anew on a terminal", onLinux, async (t) => {
         const { url, id, mutexes: [ a ] } = await lock(t)
         const job = start(t, "ipc-mutex", [ "status", "--watch", url ], { terminal: true })
         await job.says(`\x1b[H\x1b[2Jlock "${id}" is free\r\n`)

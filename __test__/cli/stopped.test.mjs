@@ -5,13 +5,13 @@ import { readFileSync, writeFileSync } from "node:fs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { alive, signal, state } from "../support/processes.mjs"
 import { waitFor } from "../support/waiting.mjs"
-import { opened, place, shell, skip } from "./machine.mjs"
+import { opened, place, shell } from "./machine.mjs"
 import { start } from "./programs.mjs"
 
 watchLeaks()
 const patient = (what) => ({ timeout: 60_000, what })
 
-describe("a command that stands still", { skip }, () => {
+describe("a command that stands still", () => {
     for (const name of [ "SIGHUP", "SIGINT", "SIGQUIT", "SIGTERM" ])
         test(`is ended by ${name}`, async (t) => {
             const { url } = place(t)

@@ -12,8 +12,6 @@ import { waitFor } from "../support/waiting.mjs"
 import { opened, place } from "./machine.mjs"
 import { PATIENT, start } from "./programs.mjs"
 
-const skip = process.platform === "linux" ? false : "needs script(1) as Linux has it"
-
 watchLeaks()
 const server = await redis(after, { password: true })
 let count = 0
@@ -52,7 +50,7 @@ async function counted (job, command) {
     return Number(stdout.match(/signals: (\d+)/)[1])
 }
 
-describe("a command on a terminal", { skip }, () => {
+describe("a command on a terminal", () => {
     test("reads from the keyboard, and is in the foreground", async (t) => {
         const code = "ps -o pgid=,tpgid= -p $$; echo ready; read line; echo \"got <$line>\""
         const job = start(t, "ipc-mutex", [ "exec", freshUrl(), ...shell(code) ], { terminal: true })
@@ -141,7 +139,7 @@ describe("a command on a terminal", { skip }, () => {
     })
 })
 
-describe("job control", { skip }, () => {
+describe("job control", () => {
     /** A counter that a shell with job control has started. */
     async function inShell (t, url = freshUrl(), command = COUNTER, form = (line) => line) {
         let line

@@ -6,7 +6,7 @@ import { execFileSync } from "node:child_process"
 import { join } from "node:path"
 import { watchLeaks } from "../support/leaks.mjs"
 import { waitFor } from "../support/waiting.mjs"
-import { opened, place, shell, skip } from "./machine.mjs"
+import { opened, place, shell } from "./machine.mjs"
 import { start } from "./programs.mjs"
 
 watchLeaks()
@@ -34,7 +34,7 @@ function unread (t, folder) {
     return [ "sh", "-c", "exec \"$@\" 2>\"$0\"", fifo ]
 }
 
-describe("standard error that nobody reads", { skip }, () => {
+describe("standard error that nobody reads", () => {
     test("keeps neither a signal from ending the wait, nor the lock from being used", async (t) => {
         const { url, folder } = place(t)
         const by = unread(t, folder)

@@ -5,7 +5,8 @@ import { chmodSync, chownSync, existsSync, lchownSync, mkdirSync, statSync, syml
 import { join } from "node:path"
 import { describe, test } from "node:test"
 import { main, opened, rejection } from "../conformance/world.mjs"
-import { lockFolder, onUnix } from "../support/lock-folder.mjs"
+import { lockFolder } from "../support/lock-folder.mjs"
+import { onUnix } from "../support/systems.mjs"
 
 const USER = 61_500
 const urlOf = (folder) => `lpm:job?dir=${encodeURIComponent(folder)}`

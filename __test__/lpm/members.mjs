@@ -5,10 +5,10 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { startChild } from "../support/children.mjs"
 import { lockFolder } from "../support/lock-folder.mjs"
+import { onLinux } from "../support/systems.mjs"
 
 const program = new URL("member.mjs", import.meta.url)
 
-export const onLinux = { skip: process.platform !== "linux" && "needs /proc, namespaces or mounts of Linux" }
 /** For what only root can set up. */
 export const asRoot = { skip: onLinux.skip || process.getuid() !== 0 && "root alone can set this up" }
 

@@ -10,7 +10,7 @@ import { fileURLToPath } from "node:url"
 import { watchLeaks } from "../support/leaks.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import Mutex from "../../index.js"
-import { asRoot, member, onLinux, place, smallDisk, urlIn } from "./members.mjs"
+import { asRoot, member, place, smallDisk, urlIn } from "./members.mjs"
 
 watchLeaks()
 
@@ -93,7 +93,7 @@ test("processes of several pid namespaces share a lock, and hear of each other's
     await other.call("release")
 })
 
-test("a process whose filter of system calls kills a thread for pidfd_open still hears of deaths", onLinux, async (t) => {
+test("a process whose filter of system calls kills a thread for pidfd_open still hears of deaths", async (t) => {
     const { folder, url } = place(t)
     const filter = join(folder, "filter")
     execFileSync("cc", [ "-o", filter, fileURLToPath(new URL("filter.c", import.meta.url)) ])
@@ -161,7 +161,7 @@ test("whoever holds a lock is told when the folder's disk is exchanged", asRoot,
     await mutex.close()
 })
 
-test("whoever holds a lock of a table that is cut off is told, and does not crash", onLinux, async (t) => {
+test("whoever holds a lock of a table that is cut off is told, and does not crash", async (t) => {
     const { folder, url } = place(t)
     const one = await member(t, url)
     await one.call("open")
@@ -172,7 +172,7 @@ test("whoever holds a lock of a table that is cut off is told, and does not cras
     await one.call("release")
 })
 
-test("what stands in the place of a file is an error of open()", onLinux, async (t) => {
+test("what stands in the place of a file is an error of open()", async (t) => {
     const { folder, url } = place(t)
     writeFileSync(join(folder, "wake-1"), "no FIFO")
     await assert.rejects(new Mutex(url).open(), { code: "ERR_SERVER" })
@@ -181,7 +181,7 @@ test("what stands in the place of a file is an error of open()", onLinux, async 
     await assert.rejects(new Mutex(other.url).open(), { code: "ERR_SERVER", message: /lock folder/ })
 })
 
-test("a holder hears of a theft by a process that has no file descriptors left", onLinux, async (t) => {
+test("a holder hears of a theft by a process that has no file descriptors left", async (t) => {
     const { url } = place(t)
     const mutex = new Mutex(url)
     await mutex.open()
@@ -194,7 +194,7 @@ test("a holder hears of a theft by a process that has no file descriptors left",
     await aborted
 })
 
-test("whoever waits for a thief hears of its death, also where the robbed holder is the same thread", onLinux, async (t) => {
+test("whoever waits for a thief hears of its death, also where the robbed holder is the same thread", async (t) => {
     const { url } = place(t)
     const mutex = new Mutex(url)
     await mutex.open()
@@ -209,7 +209,7 @@ test("whoever waits for a thief hears of its death, also where the robbed holder
     await (await waiting).release()
 })
 
-test("a holder is told when a link within a link on the way to its folder leads elsewhere, also after it was rewritten", onLinux, async (t) => {
+test("a holder is told when a link within a link on the way to its folder leads elsewhere, also after it was rewritten", async (t) => {
     const top = mkdtempSync(join(tmpdir(), "ipc-mutex-links-"))
     t.after(() => rmSync(top, { recursive: true }))
     const point = (name, target) => {
@@ -285,7 +285,7 @@ function printed (words, url, program) {
     return spawnSync(words[0], [ ...words.slice(1), process.execPath, "-e", source, url ], { encoding: "utf8", timeout: 60_000 }).stdout.trim()
 }
 
-test("a limit on the size of files is an error of open(), and no signal", onLinux, (t) => {
+test("a limit on the size of files is an error of open(), and no signal", (t) => {
     const program = `process.on("SIGXFSZ", () => console.log("signal"))
         new Mutex(url).open().catch((error) => setTimeout(console.log, 100, error.code))`
     assert.equal(printed([ "prlimit", "--fsize=1000000" ], place(t).url, program), "ERR_SERVER")

@@ -5,7 +5,7 @@ import { watchLeaks } from "../support/leaks.mjs"
 import { freeze, signal } from "../support/processes.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import Mutex from "../../index.js"
-import { member, onLinux, place } from "./members.mjs"
+import { member, place } from "./members.mjs"
 
 watchLeaks()
 
@@ -18,7 +18,7 @@ async function opened (t, url) {
 
 const pending = (mutex, pid) => waitFor(async () => (await mutex.query()).pending.some((one) => one.pid === pid), { what: `${pid} to wait` })
 
-test("a stopped process keeps its lock, and others time out", onLinux, async (t) => {
+test("a stopped process keeps its lock, and others time out", async (t) => {
     const { url } = place(t)
     const mutex = await opened(t, url)
     const holder = await member(t, url)
@@ -33,7 +33,7 @@ test("a stopped process keeps its lock, and others time out", onLinux, async (t)
     await (await waiting).release()
 })
 
-test("a stopped waiter is granted in its turn, and its death lets in the next", onLinux, async (t) => {
+test("a stopped waiter is granted in its turn, and its death lets in the next", async (t) => {
     const { url } = place(t)
     const mutex = await opened(t, url)
     const stopped = await member(t, url), next = await member(t, url)

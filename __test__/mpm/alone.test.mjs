@@ -10,6 +10,7 @@ import { fileURLToPath } from "node:url"
 import { promisify } from "node:util"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startChild } from "../support/children.mjs"
+import { onUnix } from "../support/systems.mjs"
 import { actor } from "./programs/actor.mjs"
 
 watchLeaks()
@@ -126,7 +127,7 @@ test("a worker that runs no script file is no primary", async (t) => {
     await child.success()
 })
 
-test("a child process ends no program whose copy of the package has been deleted", { skip: process.platform === "win32" }, async (t) => {
+test("a child process ends no program whose copy of the package has been deleted", onUnix, async (t) => {
     const folder = mkdtempSync(join(tmpdir(), "mpm-deleted-"))
     t.after(() => rmSync(folder, { recursive: true, force: true }))
     const root = fileURLToPath(new URL("../..", import.meta.url))

@@ -6,6 +6,7 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { startChild } from "../support/children.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
+import { onUnix } from "../support/systems.mjs"
 
 watchLeaks()
 
@@ -39,7 +40,7 @@ for (const [ way, [ env, isPossible ] ] of Object.entries(WAYS))
         assert.equal(child.stdout, "false true\ntrue false\n")
     })
 
-test("another file with the descriptor of a closed channel is not taken for the channel", { skip: process.platform === "win32" }, async (t) => {
+test("another file with the descriptor of a closed channel is not taken for the channel", onUnix, async (t) => {
     const child = await startChild(t, new URL("./programs/reused.mjs", import.meta.url), [], { env: { IPC_MUTEX_SHARED_TABLE: "off" } })
     await child.exit({ timeout: 60_000 })
     assert.equal(child.stdout, "false true\nfalse false true\n")

@@ -7,6 +7,7 @@ import { tmpdir } from "node:os"
 import { watchLeaks } from "../support/leaks.mjs"
 import { signal, state } from "../support/processes.mjs"
 import { History, check, now } from "../support/history.mjs"
+import { onUnix } from "../support/systems.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { startPrimary } from "./stage.mjs"
 
@@ -36,7 +37,7 @@ test("200,000 grants to primary, workers and threads for sixteen locks: no overl
     assert.deepEqual(await primary.do("query", "m"), { held: [], pending: [] })
 })
 
-test("workers that are killed while they hold and wait lose nothing of the others'", async (t) => {
+test("workers that are killed while they hold and wait lose nothing of the others'", onUnix, async (t) => {
     const folder = mkdtempSync(join(tmpdir(), "mpm-"))
     t.after(() => rmSync(folder, { recursive: true }))
     const primary = await startPrimary(t)

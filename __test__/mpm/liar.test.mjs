@@ -8,7 +8,7 @@ watchLeaks()
 
 for (const [ way, env ] of Object.entries({ "a shared table": {}, "messages alone": { IPC_MUTEX_SHARED_TABLE: "off" } }))
     test(`a worker that sends nonsense harms nobody else, and nothing of it is left, with ${way}`, async (t) => {
-        const primary = await startChild(t, new URL("liar-primary.cjs", import.meta.url).pathname, [], { env })
+        const primary = await startChild(t, new URL("liar-primary.cjs", import.meta.url), [], { env })
         const { ended, seen } = await primary.message("ended")
         assert.deepEqual(ended, [ { role: "work", code: 0, signal: null }, { role: "lie", code: 0, signal: null } ])
         assert.deepEqual(seen, { held: [], pending: [] })

@@ -8,6 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises"
 import { watchLeaks } from "../support/leaks.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { freeze, signal } from "../support/processes.mjs"
+import { onUnix } from "../support/systems.mjs"
 import { startPrimary } from "./stage.mjs"
 
 watchLeaks()
@@ -46,7 +47,7 @@ test("a primary that loads the package while a worker opens, or long after it wa
     assert.equal(await later.do("tryAcquire", "m"), false)
 })
 
-test("time in which the machine stands still does not count as the primary's silence", async (t) => {
+test("time in which the machine stands still does not count as the primary's silence", onUnix, async (t) => {
     const primary = await startPrimary(t, { load: false })
     const worker = await primary.fork()
     const opening = worker.order("open", "m", "mpm:lock")
@@ -60,11 +61,12 @@ test("time in which the machine stands still does not count as the primary's sil
     await opening
 })
 
-for (const [ how, end ] of [
-    [ "primary that is killed", ({ primary }) => signal(primary.pid, "SIGKILL") ],
+for (const [ how, end, options = {} ] of [
+    // On Windows, the workers end with their primary.
+    [ "primary that is killed", ({ primary }) => signal(primary.pid, "SIGKILL"), onUnix ],
     [ "channel that the worker cuts", ({ worker }) => worker.order("disconnect").catch(() => {}) ]
 ])
-    test(`a ${how} is a loss to the holder and an ERR_PRIMARY to everybody who waits or asks later`, async (t) => {
+    test(`a ${how} is a loss to the holder and an ERR_PRIMARY to everybody who waits or asks later`, options, async (t) => {
         const folder = mkdtempSync(join(tmpdir(), "mpm-"))
         t.after(() => rmSync(folder, { recursive: true }))
         const file = join(folder, "outcome")

@@ -35,8 +35,6 @@ before(() => {
 
 /** Why a test of `tool` cannot run here, or false. */
 function lacks (tool) {
-    if (process.platform === "win32")
-        return "needs sh"
     // Next.js works only in a project, beside React.
     if (tool === "next" && !(installed(tool) && existsSync(join(installed(tool), "../../react-dom"))))
         return "next is not installed"

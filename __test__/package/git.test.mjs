@@ -14,7 +14,7 @@ import { binaryName } from "../../scripts/platforms.mjs"
 const require = createRequire(import.meta.url)
 const { platformId } = require("../../lib/addon/platform.js")
 
-describe("the repository", { skip: process.platform === "win32" && "the stand-in is a shell script" }, () => {
+describe("the repository", () => {
     let folder, clone
 
     before(() => {

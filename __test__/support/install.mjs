@@ -10,13 +10,13 @@ import { cacheFolder, install, unpackConsul } from "./apt.mjs"
 
 const self = fileURLToPath(import.meta.url)
 
-/** What there is, the programs it has, and how Debian calls it. */
+/** What there is, the programs it has, and how Debian and Homebrew call it. */
 const SOFTWARE = {
-    redis: { packages: [ "redis-server" ], find: findRedis },
-    postgres: { packages: [ "postgresql" ], find: findPostgres },
-    etcd: { packages: [ "etcd-server", "etcd-client" ], find: () => need({ etcd: inPath("etcd"), etcdctl: inPath("etcdctl") }) },
-    consul: { unpack: unpackConsul, find: () => need({ consul: inPath("consul") ?? executable(join(cacheFolder(), "consul")) }) },
-    pgbouncer: { packages: [ "pgbouncer" ], find: () => need({ pgbouncer: inPath("pgbouncer") }) }
+    redis: { packages: [ "redis-server" ], formula: "redis", find: findRedis },
+    postgres: { packages: [ "postgresql" ], formula: "postgresql@17", find: findPostgres },
+    etcd: { packages: [ "etcd-server", "etcd-client" ], formula: "etcd", find: () => need({ etcd: inPath("etcd"), etcdctl: inPath("etcdctl") }) },
+    consul: { unpack: unpackConsul, formula: "hashicorp/tap/consul", find: findConsul },
+    pgbouncer: { packages: [ "pgbouncer" ], formula: "pgbouncer", find: () => need({ pgbouncer: inPath("pgbouncer") }) }
 }
 
 /**
@@ -25,7 +25,7 @@ const SOFTWARE = {
  * @param {("redis" | "postgres" | "etcd" | "consul" | "pgbouncer")[]} [names] all by default
  * @returns {Promise<{ redis?: string, postgres?: string, initdb?: string, etcd?: string, etcdctl?: string, consul?: string,
  *   pgbouncer?: string }>} the paths of their programs
- * @throws {Error} when one is missing and could not be installed; the message is the command that installs it
+ * @throws {Error} when one is missing and could not be installed; the message says how to install it
  */
 export async function ensureServers (names = Object.keys(SOFTWARE)) {
     for (const name of names)
@@ -35,7 +35,7 @@ export async function ensureServers (names = Object.keys(SOFTWARE)) {
     if (missing().length > 0) {
         const reason = process.env.IPC_MUTEX_TEST_INSTALL === "never" ? "IPC_MUTEX_TEST_INSTALL=never" : await provide(missing)
         if (missing().length > 0)
-            throw new Error(command(missing()), { cause: reason })
+            throw new Error(hint(missing()), { cause: reason })
     }
     return Object.assign({}, ...names.map((name) => SOFTWARE[name].find()))
 }
@@ -59,8 +59,18 @@ async function provide (missing) {
     }
 }
 
-/** The one command that installs `names`. */
-function command (names) {
+/** How to get `names` on this system. */
+function hint (names) {
+    if (process.platform === "win32")
+        return `the tests cannot start ${names.join(", ")} on Windows; run them in WSL: wsl --install --distribution Debian`
+    if (process.platform === "darwin")
+        return `brew install ${names.map((name) => SOFTWARE[name].formula).join(" ")}`
+    if (inPath("apt-get") === undefined)
+        return `get ${names.join(", ")} with this system's package manager, or name the folders in IPC_MUTEX_TEST_PATH`
+    return aptCommand(names)
+}
+
+function aptCommand (names) {
     const packages = names.flatMap((name) => SOFTWARE[name].packages ?? [])
     const parts = []
     if (packages.length > 0)
@@ -101,6 +111,10 @@ function need (programs) {
     return Object.values(programs).every(Boolean) ? programs : undefined
 }
 
+function findConsul () {
+    return need({ consul: inPath("consul") ?? executable(join(cacheFolder(), "consul")) })
+}
+
 /** Redis, else Valkey. */
 function findRedis () {
     const names = [ "redis-server", "valkey-server" ]
@@ -108,7 +122,7 @@ function findRedis () {
     return need({ redis: [ ...preferred, ...names.map(inPath) ].find(Boolean) })
 }
 
-/** The preferred one, else the newest version that Debian's layout has, else the one whose initdb is in the path. */
+/** The preferred one, else the newest version that Debian's layout has, else the one whose initdb is in the path, else Homebrew's. */
 function findPostgres () {
     const root = "/usr/lib/postgresql"
     let versions = []
@@ -118,6 +132,7 @@ function findPostgres () {
     catch { /* not Debian's layout */ }
     const initdb = inPath("initdb")
     const folders = [ ...preferredFolders(), ...versions.map((version) => join(root, version, "bin")), ...(initdb ? [ dirname(realpathSync(initdb)) ] : []) ]
+    folders.push(...[ "/opt/homebrew", "/usr/local" ].map((prefix) => join(prefix, "opt", SOFTWARE.postgres.formula, "bin")))
     return folders.map((folder) => need({ postgres: executable(join(folder, "postgres")), initdb: executable(join(folder, "initdb")) })).find(Boolean)
 }
 

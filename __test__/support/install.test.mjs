@@ -49,11 +49,18 @@ test("what is missing is named by the one command that installs it, and nothing 
     assert.equal(existsSync(join(folder, "cache")), false)
 })
 
-test("without apt-get the command is named, too", async (t) => {
-    const { code, stderr } = await run(t, [ "redis" ]).start()
-    assert.equal(code, 1)
-    assert.match(stderr, /apt-get install .* redis-server\n\(no apt-get here\)/)
-})
+for (const [ platform, hint ] of Object.entries({
+    linux: /^install: get redis, etcd with this system's package manager.*\n\(no apt-get here\)/,
+    darwin: /^install: brew install redis etcd\n/,
+    win32: /^install: .*redis, etcd on Windows; run them in WSL/
+}))
+    test(`without apt-get, a missing server is a failure with a hint for ${platform}`, async (t) => {
+        const { folder, start } = run(t, [ "redis", "etcd" ], { env: { NODE_OPTIONS: "--require ./system.cjs" } })
+        writeFileSync(join(folder, "system.cjs"), `Object.defineProperty(process, "platform", { value: "${platform}" }); delete process.getuid`)
+        const { code, stderr } = await start()
+        assert.equal(code, 1)
+        assert.match(stderr, hint)
+    })
 
 test("root installs with fresh package lists, lets nothing be started, and does it once for two processes", async (t) => {
     const before = existsSync("/usr/sbin/policy-rc.d")

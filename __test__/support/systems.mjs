@@ -1,0 +1,48 @@
+// What runs on which system. Linux runs everything.
+// scripts/test.mjs asks `whyNot` for each step and file. A single test of a file takes `onLinux` or `onUnix` as its options.
+import { existsSync, readFileSync } from "node:fs"
+
+const LINUX = [ "linux" ], UNIX = [ "linux", "darwin" ]
+
+export const onLinux = { skip: process.platform !== "linux" && "needs Linux" }
+export const onUnix = { skip: process.platform === "win32" && "needs the signals, shell or file semantics of Unix" }
+
+/** Steps and test files that run on some systems only. Those that start servers need no row to be left out on Windows. */
+export const RESTRICTED = [
+    [ /^rust: (build and lint|tests)$/, LINUX, "needs /proc and Debian's layout of the servers" ],
+    [ /^__test__\/cli\/(group|hidden|inherited|killed|profiler|stopped|terminal|unread)\./, LINUX, "needs /proc and the tools of util-linux" ],
+    [ /^__test__\/(lpm\/neighbours|servers\/addresses)\./, LINUX, "needs namespaces, mounts or further loopback addresses" ],
+    [ /^__test__\/(support\/(children|install|servers)\.|torture\/)/, LINUX, "needs /proc or apt-get" ],
+    [ /^__test__\/(cli\/(machine|permits)|package\/(bundlers|git))\./, UNIX, "needs sh" ],
+    [ /^__test__\/(adapters\/lock-file-signals|lpm\/stopped|support\/processes)\./, UNIX, "needs signals" ]
+]
+
+/**
+ * Why a step or a test file is left out, or undefined if it runs. A server that is not installed is no reason: its tests fail.
+ *
+ * @param {string} name of a step, or the path of a file from the top folder
+ * @param {{ platform?: string, withoutServers?: boolean }} [run]
+ */
+export function whyNot (name, { platform = process.platform, withoutServers = false } = {}) {
+    const row = RESTRICTED.find(([ pattern, systems ]) => pattern.test(name) && !systems.includes(platform))
+    if (row !== undefined)
+        return row[2]
+    if (platform === "win32" && needsServers(name))
+        return "needs servers, which the tests cannot start on Windows; use WSL"
+    return withoutServers && needsServers(name) ? "needs servers" : undefined
+}
+
+/** A file does if its imports lead to the module that starts the servers. */
+function needsServers (name) {
+    if ([ "servers for the tests", "rust: tests", "__test__/support/install.test.mjs" ].includes(name))
+        return true
+    if (!name.startsWith("__test__/"))
+        return false
+    const modules = new Set([ new URL(`../../${name}`, import.meta.url).href ])
+    for (const module of modules)
+        for (const [ , path ] of readFileSync(new URL(module), "utf8").matchAll(/(?:from |await import\()"(\.[^"]*\.mjs)"/g))
+            // An import in a comment or in the text of a child program may lead nowhere.
+            if (existsSync(new URL(path, module)))
+                modules.add(new URL(path, module).href)
+    return modules.has(new URL("./servers.mjs", import.meta.url).href)
+}
