@@ -64,6 +64,20 @@ jobs:
                   newest=$(objdump -T "ipc-mutex.$ID.node" | grep -o 'GLIBC_[0-9.]*' | sort -uV | tail -1)
                   echo "needs $newest"
                   [ "$(printf '%s\nGLIBC_2.17\n' "$newest" | sort -V | tail -1)" = GLIBC_2.17 ]
+            - name: Check that it needs no library of the C runtime
+              if: endsWith(matrix.id, '-msvc')
+              shell: bash
+              env:
+                  ID: ${{ matrix.id }}
+              run: |
+                  rustup component add llvm-tools
+                  tools="$(rustc --print target-libdir)/../bin"
+                  libraries=$("$tools/llvm-readobj" --coff-imports "ipc-mutex.$ID.node" | grep -i 'Name: .*\.dll')
+                  echo "$libraries"
+                  if grep -iE 'vcruntime|msvcp|ucrtbase|api-ms-win-crt-' <<< "$libraries"; then
+                      echo "::error::Link the C runtime statically: Node.js does not bring the Visual C++ Redistributable."
+                      exit 1
+                  fi
             - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
               with:
                   name: addon-${{ matrix.id }}

@@ -116,7 +116,12 @@ jobs:
                   name: addon-${{ matrix.id }}
             - run: npm ci --ignore-scripts
             - name: Tests that need no server
-              run: node scripts/test.mjs --only package/ --only spm --only mpm --only lpm
+              run: node scripts/test.mjs --only __test__/ --without-servers
+            - name: The commands and the adapters with servers
+              if: matrix.id == 'darwin-arm64' && matrix.node == 22
+              run: |
+                  brew install redis postgresql@17 etcd pgbouncer
+                  node scripts/test.mjs --only cli/ --only adapters/
 
     packed:
         name: installed by npm, pnpm and yarn
@@ -162,8 +167,9 @@ jobs:
               env:
                   IMAGE: node:${{ matrix.node }}-alpine
               run: >
-                  docker run --rm --volume "$PWD:/work" --workdir /work "$IMAGE"
-                  sh -c "npm ci --ignore-scripts && node scripts/test.mjs --only spm --only mpm"
+                  docker run --rm --init --volume "$PWD:/work" --workdir /work "$IMAGE"
+                  sh -c "apk add --no-cache gcc musl-dev linux-headers util-linux
+                  && npm ci --ignore-scripts && node scripts/test.mjs --only spm --only mpm --only lpm"
             # Packed here: the licence notices need cargo, which the image does not have.
             - name: The packed packages install and lock on Alpine
               env:
@@ -246,6 +252,7 @@ jobs:
                     - { server: etcd, version: "3.4.37" }
                     - { server: etcd, version: "3.5.30" }
                     - { server: etcd, version: "3.6.0" }
+                    - { server: etcd, version: "3.7.0" }
         steps:
             - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
               with:
