@@ -2,6 +2,7 @@ import { after, describe, test } from "node:test"
 import assert from "node:assert/strict"
 import { hostname } from "node:os"
 import Mutex from "ipc-mutex"
+import { atEnd } from "../support/ending.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { noLeftovers, postgres, redis } from "../support/servers.mjs"
 import { onLinux } from "../support/systems.mjs"
@@ -18,7 +19,7 @@ async function lock (t, labels = [ "first" ], on = server) {
     const mutexes = labels.map((label) => new Mutex(url, { label }))
     for (const mutex of mutexes) {
         await mutex.open()
-        t.after(() => mutex.close())
+        atEnd(t, () => mutex.close())
     }
     return { url, id: mutexes[0].id, mutexes }
 }
