@@ -52,10 +52,7 @@ function build () {
         args.push("--release")
     if (options.target)
         args.push("--target", targetArgument())
-    const env = { ...cargoEnvironment() }
-    // A library that is loaded at run time cannot bring its own libc, which is rustc's default for musl.
-    if (options.target?.endsWith("-musl"))
-        env.RUSTFLAGS = `${env.RUSTFLAGS ?? ""} -C target-feature=-crt-static`.trim()
+    const env = cargoEnvironment(id)
     const result = spawnSync("cargo", args, { cwd: root, env, stdio: [ "ignore", "pipe", "inherit" ], encoding: "utf8", maxBuffer: 1 << 28 })
     if (result.error)
         fail(result.error.message)

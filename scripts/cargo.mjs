@@ -5,14 +5,25 @@ import { spawnSync, execFileSync } from "node:child_process"
 import { dirname } from "node:path"
 import { fileURLToPath } from "node:url"
 import { realpathSync } from "node:fs"
+import { platformId } from "../lib/addon/platform.js"
 
 export const root = dirname(dirname(fileURLToPath(import.meta.url)))
 
+/** How to link the C runtime where rustc's default is wrong for an addon, by the last part of a platform's id. */
+const C_RUNTIME = {
+    // A library that is loaded at run time cannot bring its own libc.
+    musl: "-crt-static",
+    // Node.js does not install the Visual C++ Redistributable.
+    msvc: "+crt-static"
+}
+
 let environment
 
-/** The environment in which cargo can build every dependency. The first call may compile for a moment. */
-export function cargoEnvironment () {
-    return environment ??= process.env.PROTOC ? process.env : withProtoc()
+/** The environment in which cargo can build every dependency for platform `id`. The first call may compile for a moment. */
+export function cargoEnvironment (id = platformId()) {
+    environment ??= process.env.PROTOC ? process.env : withProtoc()
+    const feature = C_RUNTIME[id.split("-").at(-1)]
+    return feature === undefined ? environment : { ...environment, RUSTFLAGS: `${environment.RUSTFLAGS ?? ""} -C target-feature=${feature}`.trim() }
 }
 
 function withProtoc () {
