@@ -13,14 +13,15 @@ use std::sync::OnceLock;
 /// macOS and Windows have a store of their own, and an environment that any thread may read.
 const HAS_STORE: bool = cfg!(any(windows, target_os = "macos"));
 
-/// The roots that Node.js brings along, where the system has none.
+/// The roots that Node.js brings along, where the system's are not enough.
 static BUNDLED: OnceLock<Vec<CertificateDer<'static>>> = OnceLock::new();
 
 pub struct Places {
     file: Option<PathBuf>,
     folders: Vec<PathBuf>,
-    /// Nobody has named any, and the system has no bundle of roots, as in small container images.
-    is_bare: bool,
+    /// Nobody has named any, and the system has no bundle of roots, as in small container images. Or it is Windows, whose store
+    /// lacks a root until the system's own verifier has downloaded it.
+    needs_bundled: bool,
     /// `NODE_EXTRA_CA_CERTS`.
     pub extra: Option<PathBuf>,
 }
@@ -41,11 +42,11 @@ pub fn places() -> &'static Places {
             (file, folders) => (file.map(PathBuf::from), folders.unwrap_or_default()),
         };
         let extra = variable("NODE_EXTRA_CA_CERTS").map(PathBuf::from);
-        let is_bare = !HAS_STORE && !is_named && file.is_none();
+        let needs_bundled = !is_named && (cfg!(windows) || (!HAS_STORE && file.is_none()));
         Places {
             file,
             folders,
-            is_bare,
+            needs_bundled,
             extra,
         }
     })
@@ -56,17 +57,19 @@ pub fn complete(bundled: Option<&str>) -> bool {
     if let Some(pem) = bundled {
         BUNDLED.get_or_init(|| CertificateDer::pem_slice_iter(pem.as_bytes()).flatten().collect());
     }
-    places().is_bare && BUNDLED.get().is_none()
+    places().needs_bundled && BUNDLED.get().is_none()
 }
 
 /// Reads the roots anew.
 pub fn load() -> CertificateResult {
-    if HAS_STORE {
-        return load_native_certs();
-    }
+    let mut found = if HAS_STORE { load_native_certs() } else { load_files() };
+    found.certs.extend(BUNDLED.get().into_iter().flatten().cloned());
+    found
+}
+
+fn load_files() -> CertificateResult {
     let Places { file, folders, .. } = places();
     let mut found = load_certs_from_paths(file.as_deref(), None);
-    found.certs.extend(BUNDLED.get().into_iter().flatten().cloned());
     for folder in folders {
         let more = load_certs_from_paths(None, Some(folder));
         found.certs.extend(more.certs);
