@@ -1,7 +1,7 @@
 // The package twice in one process, in two folders or two module registries.
 import { after, before, test } from "node:test"
 import assert from "node:assert/strict"
-import { execFile } from "node:child_process"
+import { execFile, execFileSync } from "node:child_process"
 import { createRequire } from "node:module"
 import { cpSync, mkdtempSync, readFileSync, readdirSync, realpathSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
@@ -12,7 +12,6 @@ import { promisify } from "node:util"
 const root = fileURLToPath(new URL("../../", import.meta.url))
 const addon = process.env.IPC_MUTEX_NATIVE ?? join(root, readdirSync(root).find((name) => /^ipc-mutex\..*\.node$/.test(name)))
 const { version } = createRequire(import.meta.url)("../../package.json")
-const isUnix = process.platform !== "win32"
 
 let folder
 
@@ -44,10 +43,13 @@ function otherVersion (name) {
     const change = (bytes) => Buffer.from(bytes.toString("latin1").replaceAll(version, other), "latin1")
     const index = copy(name, change), manifest = join(index, "../package.json")
     writeFileSync(manifest, change(readFileSync(manifest)))
+    // macOS on arm64 kills a process that loads a library with a broken signature.
+    if (process.platform === "darwin")
+        execFileSync("codesign", [ "--force", "--sign", "-", join(index, "..", basename(addon)) ])
     return index
 }
 
-test("two versions of one protocol have one lock table, in every thread, whichever was loaded first", { skip: !isUnix }, async () => {
+test("two versions of one protocol have one lock table, in every thread, whichever was loaded first", async () => {
     const a = copy("a"), b = otherVersion("b")
     for (const model of [ "spm", "mpm" ]) {
         const { printed } = await run(`
@@ -76,6 +78,19 @@ test("two versions of one protocol have one lock table, in every thread, whichev
     }
 })
 
+test("a copy finds the first one by a path with the prefix that Windows reports", async () => {
+    const { printed, warned } = await run(String.raw`
+        const { join } = require("node:path")
+        const [ first, second ] = [ A, B ].map((index) => join(index, "..", "${basename(addon)}"))
+        const one = new (require(A))("spm:x")
+        require(second).firstCopy = () => "\\\\?\\" + first
+        const two = new (require(B))("spm:x")
+        await one.open(); await two.open()
+        console.log(await one.tryAcquire(), await two.tryAcquire())
+        await one.close(); await two.close()`, copy("plain"), copy("prefixed"))
+    assert.deepEqual({ printed, warned }, { printed: "true false", warned: "" })
+})
+
 /** Like a copy, with an addon that reports the next protocol. Its JavaScript accepts that addon. */
 function otherProtocol (name) {
     const index = copy(name)
@@ -95,7 +110,7 @@ test("JavaScript that finds an addon of another protocol says so, at load or at 
     assert.equal(printed, "ERR_IPC_MUTEX_VERSION true\nERR_IPC_MUTEX_VERSION true")
 })
 
-test("of two protocols in a cluster's primary, one serves the workers", { skip: !isUnix }, async () => {
+test("of two protocols in a cluster's primary, one serves the workers", async () => {
     const a = copy("first"), b = otherProtocol("second")
     for (const load of [ "", "require('node:cluster')" ]) {
         const { printed } = await run(`
@@ -116,7 +131,7 @@ test("of two protocols in a cluster's primary, one serves the workers", { skip: 
     }
 })
 
-test("a copy of another protocol says so at load and refuses what would not exclude", { skip: !isUnix }, async () => {
+test("a copy of another protocol says so at load and refuses what would not exclude", async () => {
     const a = copy("old"), b = otherProtocol("new")
     const { printed, warned } = await run(`
         const One = require(A), Two = require(B)

@@ -97,7 +97,8 @@ function load () {
  */
 function common (own) {
     checkProtocol(own, 1)
-    const file = own.firstCopy()
+    // Windows reports the path as \\?\C:\... or \\?\UNC\server\..., which `require` rejects since Node.js 22.
+    const file = own.firstCopy()?.replace(/^\\\\\?\\(UNC\\)?/, (_, share) => share ? "\\\\" : "")
     if (file === undefined)
         return own
     let first
