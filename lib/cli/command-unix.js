@@ -125,14 +125,12 @@ class Command {
             this.#continueSoon()
             return
         }
-        if (name === "SIGTSTP") {
+        if (name === "SIGTSTP")
             this.#stopping = true
-            if (this.#stopped)
-                return this.#halt(NUMBERS.SIGTSTP)
-        }
+        // Also to a command that was stopped: macOS does not report that somebody else has continued it.
         const isOver = native.commandSignal(NUMBERS[name], false)
         // Then nobody says that it has stopped.
-        if (isOver && name === "SIGTSTP")
+        if ((isOver || this.#stopped) && name === "SIGTSTP")
             return this.#halt(NUMBERS.SIGTSTP)
         // As timeout(1) does: whether some of the group stand still, nobody knows in time.
         if (ENDING.includes(name))

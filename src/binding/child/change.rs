@@ -7,6 +7,9 @@ use std::{io, mem, thread};
 /// The pauses of [`change_soon`] in milliseconds, half a second in all. Most of what a command leaves behind ends at once.
 const PAUSES: [u64; 14] = [1, 2, 4, 8, 16, 32, 50, 50, 50, 50, 50, 50, 50, 50];
 
+/// For a continued child, `waitid` of macOS reports the sender of the signal, or 0, instead of the child. Such a change could never be collected.
+const CONTINUED: c_int = if cfg!(target_os = "macos") { 0 } else { libc::WCONTINUED };
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Change {
     Of(pid_t),
@@ -22,7 +25,7 @@ impl Change {
 }
 
 pub fn next_change(how: c_int) -> Change {
-    changed(libc::P_ALL, 0, how | libc::WEXITED | libc::WSTOPPED | libc::WCONTINUED)
+    changed(libc::P_ALL, 0, how | libc::WEXITED | libc::WSTOPPED | CONTINUED)
 }
 
 /// Waits for the next change, but not for long.
