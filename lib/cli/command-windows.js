@@ -1,13 +1,25 @@
 "use strict"
 
 const { spawn } = require("node:child_process")
+const path = require("node:path")
 const { setTimeout: sleep } = require("node:timers/promises")
 const native = require("../addon/native.js")
+const { cmdArguments, findBatchFile } = require("./batch-file.js")
 
 // The other side of src/binding/job.rs.
 
 /** How often to look whether all processes have ended, in milliseconds. */
 const PERIOD = 50
+
+/** Like `spawn`, also for batch files. */
+function spawnCommand (file, args, options) {
+    const batchFile = findBatchFile(file, process.env)
+    if (batchFile === undefined)
+        return spawn(file, args, options)
+    // ComSpec may name a shell with other rules for quoting.
+    const cmd = path.join(process.env.SystemRoot ?? "C:\\Windows", "System32", "cmd.exe")
+    return spawn(cmd, cmdArguments(batchFile, args), { ...options, windowsVerbatimArguments: true })
+}
 
 /** A command whose descendants are known by the job that they are in. */
 class Command {
@@ -16,7 +28,7 @@ class Command {
         if (code !== 0)
             throw failure(`no job object, error ${code}`)
         try {
-            const child = spawn(file, args, { stdio: "inherit", env: { ...process.env, IPC_MUTEX_TOKEN: String(lock.token) } })
+            const child = spawnCommand(file, args, { stdio: "inherit", env: { ...process.env, IPC_MUTEX_TOKEN: String(lock.token) } })
             const command = new Command(child)
             await new Promise((resolve, reject) => child.once("spawn", resolve).once("error", reject))
             return command

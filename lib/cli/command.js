@@ -91,8 +91,6 @@ function cannotStart (path, code) {
     switch (code) {
         case "ENOENT": return new Exit(EXIT.NOT_FOUND, `${file}: command not found`)
         case "EACCES": return new Exit(EXIT.NOT_EXECUTABLE, `${file}: permission denied`)
-        // Windows runs scripts such as npm.cmd by its command processor only.
-        case "EINVAL": return new Exit(EXIT.NOT_EXECUTABLE, `${file}: not an executable program; run a script as: cmd /c ${file}`)
         default:       return new Exit(EXIT.NOT_EXECUTABLE, `${file}: cannot be executed: ${code}`)
     }
 }
