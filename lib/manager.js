@@ -277,7 +277,7 @@ class LockManager extends ObservedEmitter {
         if (fn === undefined && typeof options === "function")
             return this.#withLock(name, undefined, options, false)
         try {
-            const [ given, call, rejectOnLoss ] = settings.withFunction(options, fn)
+            const { given, fn: call, rejectOnLoss } = settings.withFunction(options, fn)
             return this.#withLock(name, given, call, rejectOnLoss)
         }
         catch (error) {

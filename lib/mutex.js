@@ -55,7 +55,7 @@ class Mutex extends ObservedEmitter {
     #closing
     /** What is asked and held, from the call of `open()` to that of `close()`. */
     #session
-    /** The model, while nobody but the caller wants to know of an `acquire()` without options: then the lock's word may be all that changes. */
+    /** The model, while nobody but the caller wants to know of a call: then the lock's word may be all that changes. */
     #fast = null
     #isObserved = debug.enabled
 
@@ -183,17 +183,23 @@ class Mutex extends ObservedEmitter {
                 throw errors.notOpen(this.id)
             if (this.#state === DRAINING)
                 throw errors.closed(this.id)
-            return this.#session.ask(request[kind], given)
+            const hold = request[kind].handle ? this.#takeHold(given) : undefined
+            return hold === undefined ? this.#session.ask(request[kind], given) : hold.deliver()
         }
         catch (error) {
             return Promise.reject(error)
         }
     }
 
+    /** A timeout means nothing for a lock that is free. */
+    #takeHold ({ shared, steal, signal, token }) {
+        return shared || steal || signal !== undefined || trace.active() ? undefined : this.#fast?.takeHold?.(token !== false)
+    }
+
     withLock (options, fn) {
         let rejectOnLoss
         try {
-            [ options, fn, rejectOnLoss ] = settings.withFunction(options, fn)
+            ({ given: options, fn, rejectOnLoss } = settings.withFunction(options, fn))
             if (Session === undefined)
                 load()
         }

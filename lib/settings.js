@@ -177,16 +177,16 @@ function acquireOptions (options, known = ACQUIRE) {
 
 /**
  * The arguments of a method that takes a function, behind options that may be left out.
- * @returns {[ options: unknown, fn: Function, rejectOnLoss?: boolean ]}
+ * @returns {{ given: unknown, fn: Function, rejectOnLoss?: boolean }}
  */
 function withFunction (options, fn, known = WITH_LOCK) {
     if (typeof options === "function" && fn === undefined)
-        return [ undefined, options ]
+        return { given: undefined, fn: options, rejectOnLoss: undefined }
     checkFunction(options, fn)
     const rejectOnLoss = options?.rejectOnLoss
     if (rejectOnLoss !== undefined && typeof rejectOnLoss !== "boolean")
         throw wrongType("options.rejectOnLoss", "a boolean", rejectOnLoss)
-    return [ acquireOptions(options, known), fn, rejectOnLoss ]
+    return { given: acquireOptions(options, known), fn, rejectOnLoss }
 }
 
 function checkFunction (options, fn) {

@@ -276,3 +276,23 @@ for (const names of [ (name) => name, (name) => [ name, fresh() ] ])
         assert.deepEqual(heard, [ "before", "after" ])
         assert.deepEqual([ lock.signal.aborted, lock.signal.reason ], [ true, reason ])
     })
+
+for (const [ first, second ] of [ [ "lock", "lock" ], [ "lock", "acquire" ], [ "acquire", "lock" ] ])
+    test(`spm: after an unheard theft from ${first}(), its release leaves the hold of a later ${second}() alone`, async (t) => {
+        const name = fresh(), mutex = await opened(t, `spm:${name}`), worker = await thread(t, "spm:")
+        const stolen = await mutex[first]() ?? mutex
+        unheard(worker, "rob", name)
+        unheard(worker, "giveBack")
+        const held = await mutex[second]() ?? mutex
+        await assert.rejects(stolen.release(), { code: "ERR_LOCK_LOST" })
+        assert.equal(await mutex.tryLock(), null)
+        await held.release()
+    })
+
+test("spm: lock() of a free lock rejects if another thread steals it before the call returns", async (t) => {
+    const name = fresh(), mutex = await opened(t, `spm:${name}`), worker = await thread(t, "spm:")
+    const taking = mutex.lock()
+    unheard(worker, "rob", name)
+    await assert.rejects(taking, { code: "ERR_LOCK_LOST" })
+    unheard(worker, "giveBack")
+})

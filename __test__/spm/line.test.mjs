@@ -2,6 +2,7 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import { once } from "node:events"
 import { Worker } from "node:worker_threads"
+import native from "../../lib/addon/native.js"
 import { Mutex, freshId, main, opened, rejection } from "../conformance/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 
@@ -140,4 +141,34 @@ test("a thread that ends leaves its line to nobody", async (t) => {
     await mine
     assert.deepEqual((await mutex.query()).pending, [])
     await mutex.release()
+})
+
+test("a handle of a free lock asks no table, and other threads see its token and time", async (t) => {
+    const id = freshId(), mutex = await opened(t, `spm:${id}`), worker = await thread(t, id)
+    const holder = async () => {
+        worker.postMessage("query")
+        return (await once(worker, "message"))[0].query.held[0]
+    }
+    const { mock } = t.mock.method(native, "localRequest")
+    await mutex.withLock({ token: false, timeout: 60_000 }, async () => assert.equal((await holder()).token, undefined))
+    const lock = await mutex.lock(), seen = await holder()
+    assert.equal(mock.callCount(), 0)
+    assert.equal(seen.token, lock.token)
+    assert.ok(seen.since > new Date("2020"))
+    // A waiter moves the hold into the table.
+    const next = mutex.withLock(async ({ token }) => [ token, (await holder()).token ])
+    assert.deepEqual(await holder(), seen)
+    await lock.release()
+    const [ token, shown ] = await next
+    assert.ok(token > lock.token)
+    assert.equal(shown, token)
+    await mutex.acquire()
+    assert.equal((await holder()).token, undefined)
+    await mutex.release()
+})
+
+test("behind a handle, release() in the step of an acquire() means that call", async (t) => {
+    const mutex = await opened(t, `spm:${freshId()}`), lock = await mutex.lock()
+    await Promise.all([ mutex.acquire(), mutex.release(), lock.release() ])
+    assert.deepEqual(await mutex.query(), { held: [], pending: [] })
 })

@@ -61,6 +61,7 @@ declare namespace native {
         localReleaseFast (owner: number, handle: number): Grants
         localPutFirst (ticket: number): void
         localHolds (handle: number): boolean
+        localStamps (chunk: number): { stamps: ArrayBuffer, lastToken: ArrayBuffer }
         localIsHeld (ticket: number): boolean
         localLossEpoch (): number
         localPlaces (handle: number): { first: number, places: ArrayBuffer, buckets: ArrayBuffer, tokens: ArrayBuffer } | undefined

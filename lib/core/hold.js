@@ -81,6 +81,15 @@ class Hold extends Member {
         this.session.check(this)
     }
 
+    /** @returns {Promise<object>} the result of a `lock()` that got this hold without a `Request`; settles in the same microtask as with one */
+    deliver () {
+        this.context = new notify.Context()
+        return DONE.then(() => {
+            this.check()
+            return this.handle
+        })
+    }
+
     /** Aborts when the hold ends without `release()`. */
     get signal () {
         this.#controller ??= new AbortController()

@@ -168,7 +168,9 @@ class Request extends Member {
             this.#isImmediate = true
             return
         }
-        this.#step = currentStep()
+        // Counting costs a microtask, and only `isReleasable` asks.
+        if (!this.#kind.handle)
+            this.#step = currentStep()
         port.keepAlive()
         if (this.#timeout !== undefined)
             this.#timer = setTimeout(expired, this.#timeout, this, this.#total)

@@ -10,6 +10,7 @@ const { Member, Members } = require("../host/members.js")
 const { Request } = require("./request.js")
 
 const debug = debuglog("ipc-mutex")
+const isDebugging = debug.enabled
 
 /**
  * What a mutex has between `open()` and `close()`: its requests and its holds. A mutex that opens again has a new one, so nothing of before
@@ -110,7 +111,7 @@ class Session extends Member {
         const promise = trace.active() ? trace.asking(request, () => request.send()) : request.send()
         this.detector?.promised(request, promise)
         // The detector would take the write for I/O that may release the lock.
-        if (debug.enabled && this.detector === undefined && request.isAsked && request.wait)
+        if (isDebugging && this.detector === undefined && request.isAsked && request.wait)
             notify.later(request, () => debug("%s: waits (%s)", this.id, request.shared ? "shared" : "exclusive"))
         return promise
     }
@@ -138,7 +139,7 @@ class Session extends Member {
     refused (request, error) {
         this.detector?.refused(request)
         trace.refused(request, error)
-        if (debug.enabled && error !== undefined)
+        if (isDebugging && error !== undefined)
             notify.later(request, () => debug("%s: not acquired: %s", this.id, errors.messageOf(error)))
         this.#rest()
     }

@@ -76,7 +76,7 @@ class Semaphore {
      */
     withLock (options, fn) {
         try {
-            const [ given, call, rejectOnLoss ] = settings.withFunction(options, fn, WITH_LOCK)
+            const { given, fn: call, rejectOnLoss } = settings.withFunction(options, fn, WITH_LOCK)
             return withLock(() => this.#ask("LOCK", given && options, WITH_LOCK), /** @type {any} */ (call), rejectOnLoss)
         }
         catch (error) {

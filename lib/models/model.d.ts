@@ -40,6 +40,8 @@ export interface WordModel extends Model {
     readonly fastHold: FastHold
     /** Begins the fast hold if the lock has no holder and no waiter. */
     take (): boolean
+    /** Takes the word for a handle, if the lock has no holder and no waiter. */
+    takeHold? (fenced: boolean): Hold | undefined
     /** Ends the fast hold. */
     free (): Promise<void>
     /** Waits for this object's own hold, if that is why `take()` failed. */

@@ -48,6 +48,7 @@ pub const FUNCTIONS: &[Function] = &[
     ("clusterOwner", cluster_owner),
     ("clusterGone", cluster_gone),
     ("localWords", words),
+    ("localStamps", stamps),
     ("localReleaseFast", release_fast),
     ("localPutFirst", put_first),
     ("localHolds", holds),
@@ -364,6 +365,14 @@ entry! {
     /// not its own; then JavaScript asks the table each time.
     words(1) |js, args| {
         Process::table().chunk(js.u32(args[0])).map_or(ptr::null_mut(), |chunk| shared(js, chunk))
+    }
+}
+
+entry! {
+    /// `localStamps(chunk)`: `{ stamps, lastToken }`, two ArrayBuffers. Only for a chunk of which `localWords` gave a view.
+    stamps(1) |js, args| {
+        let table = Process::table();
+        js.object(&[("stamps", shared(js, table.stamps(js.u32(args[0])))), ("lastToken", shared(js, table.last_token()))])
     }
 }
 

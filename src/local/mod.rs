@@ -42,6 +42,7 @@
 pub mod deliver;
 mod handles;
 pub mod names;
+pub mod stamps;
 mod state;
 mod sync;
 pub mod table;

@@ -3,6 +3,7 @@
 use super::deliver::Stolen;
 use super::handles::{Handles, Open};
 use super::names::{Names, Place};
+use super::stamps::{Stamp, Stamps};
 use super::who::{Info, Snapshot, Tag, Who};
 use super::words::{Chunk, Handle, Slot, Word, Words};
 use crate::core::attempt::Attempt;
@@ -33,6 +34,7 @@ pub(super) const NOBODY: OwnerId = OwnerId(0);
 pub(super) struct State {
     table: Table<Tag>,
     words: Words,
+    stamps: Stamps,
     handles: Handles,
     owners: HashSet<OwnerId, BuildSpread>,
     last_owner: u32,
@@ -45,6 +47,7 @@ impl State {
         Self {
             table,
             words: Words::default(),
+            stamps: Stamps::default(),
             handles: Handles::default(),
             owners: HashSet::default(),
             last_owner: NOBODY.0,
@@ -100,6 +103,10 @@ impl State {
 
     pub(super) fn chunk(&self, chunk: u32) -> Option<Chunk> {
         self.words.chunk(chunk).cloned()
+    }
+
+    pub(super) fn stamps(&mut self, chunk: u32) -> Arc<[Stamp]> {
+        self.stamps.chunk(chunk)
     }
 
     pub(super) fn owner_of(&self, handle: Handle) -> OwnerId {
@@ -465,6 +472,14 @@ impl State {
         self.table.ids().cloned().collect()
     }
 
+    /// Adds token and time to a hold that `handle` took by the word, if it has a stamp.
+    fn stamp(&self, holder: &mut Info, lock: LockKey, handle: Handle) {
+        if let Some((token, since)) = self.stamps.read(Slot::of(lock), handle) {
+            holder.token = token;
+            holder.tag.since = Some(since);
+        }
+    }
+
     pub(super) fn snapshot(&mut self, id: &str) -> Snapshot {
         self.show_name(id);
         let Some(lock) = self.table.key(id) else {
@@ -472,12 +487,14 @@ impl State {
         };
         if let Word::Fast(handle) = Word::read(self.words.word(lock)) {
             let open = self.open_at(lock, handle);
-            let holder = Info::untold(
+            let mut holder = Info::untold(
                 open.map_or(NOBODY, |open| open.owner),
                 open.map(|open| open.who.clone()).unwrap_or_default(),
             );
+            let pending = vec![holder.clone(); self.words.line(lock)];
+            self.stamp(&mut holder, lock, handle);
             return Snapshot {
-                pending: vec![holder.clone(); self.words.line(lock)],
+                pending,
                 held: vec![holder],
             };
         }
@@ -493,7 +510,15 @@ impl State {
                 })
                 .collect()
         };
-        let (held, mut pending) = (infos(snapshot.held), infos(snapshot.pending));
+        let (mut held, mut pending) = (infos(snapshot.held), infos(snapshot.pending));
+        if let [holder] = held.as_mut_slice()
+            && self
+                .handles
+                .get(holder.tag.handle)
+                .is_some_and(|open| open.moved == holder.ticket)
+        {
+            self.stamp(holder, lock, holder.tag.handle);
+        }
         // They came before whoever made this lock use the table.
         if let (Some(holder), length @ 1..) = (held.first(), self.words.line(lock)) {
             let one = Info::untold(holder.owner, holder.tag.who.clone());

@@ -2,6 +2,7 @@
 
 use super::deliver::{Deliver, Granted, Stolen};
 use super::names::Place;
+use super::stamps::Stamp;
 use super::state::{NOBODY, State};
 pub use super::state::{Opened, Unknown};
 use super::sync::Mutex;
@@ -73,6 +74,11 @@ impl LocalTable {
     /// The words of a [`Slot::chunk`](super::words::Slot). They stay in place as long as the caller keeps the chunk.
     pub fn chunk(&self, chunk: u32) -> Option<Chunk> {
         self.guarded.lock().state.chunk(chunk)
+    }
+
+    /// The [stamps](super::stamps) for the words of a chunk.
+    pub fn stamps(&self, chunk: u32) -> Arc<[Stamp]> {
+        self.guarded.lock().state.stamps(chunk)
     }
 
     /// Asks for the lock of an open handle.

@@ -10,6 +10,7 @@ const { BY_WORD, FastHold } = require("../../core/fast-hold.js")
 const { DONE } = require("../../core/hold.js")
 const { Direct } = require("./direct.js")
 const { BareRequest } = require("./bare.js")
+const { stampsOf } = require("./stamps.js")
 const { Line } = require("../../host/line.js")
 
 const { UNKNOWN, GRANTED_ALREADY } = TABLE
@@ -82,9 +83,12 @@ class SpmModel {
         this.label   = label
         this.env     = 0
         this.words   = INFLATED
+        this.chunk   = 0
         this.offset  = 0
         this.handle  = 0
         this.fastHold = new FastHold(session)
+        /** Whether this object last took the word for a handle. */
+        this.isStamped = false
         /**
          * Bare requests that came while this object had the lock by the word. A release hands the hold on within the line, with no
          * change to the word. See `src/local/mod.rs` for why that keeps the order.
@@ -92,8 +96,8 @@ class SpmModel {
         this.line    = new Line()
         /** Where others can read how long the line is. */
         this.length  = 0
-        /** Those of the line who had to ask the table, because the hold was stolen that they waited for. */
-        this.moved   = new Set()
+        /** Those of the line who had to ask the table, because the hold was stolen that they waited for. Made for the first of them. */
+        this.moved   = undefined
     }
 
     async open () {
@@ -111,6 +115,7 @@ class SpmModel {
         }
         const words = wordsOf(opened.chunk)
         this.words  = words ?? INFLATED
+        this.chunk  = opened.chunk
         this.offset = words === null ? 0 : opened.offset
         this.length = words === null ? 0 : words.length / 2 + opened.offset
         this.handle = opened.handle
@@ -121,7 +126,29 @@ class SpmModel {
     take () {
         if (Atomics.compareExchange(this.words, this.offset, 0, this.handle) !== 0)
             return false
+        if (this.isStamped) {
+            this.isStamped = false
+            stampsOf(this.chunk).erase(this.offset)
+        }
         return this.fastHold.isTaken || this.session.hasHolds ? this.#takeAnew() : this.fastHold.begin()
+    }
+
+    /**
+     * Like `take`, for a handle.
+     * @param {boolean} fenced whether a fencing token is wanted
+     * @returns {import("../../core/hold.js").Hold | undefined}
+     */
+    takeHold (fenced) {
+        // An earlier hold may have been stolen without notice. The word must not vouch for it again.
+        if (this.fastHold.isTaken || !this.session.isIdle || Atomics.compareExchange(this.words, this.offset, 0, this.handle) !== 0)
+            return undefined
+        this.isStamped = true
+        return this.session.hold(BY_WORD, stampsOf(this.chunk).write(this.offset, this.handle, fenced))
+    }
+
+    /** Whether an `acquire()` of this object holds the word. No line forms behind a handle: `release()` would find neither a hold nor a request. */
+    get #hasLine () {
+        return !this.isStamped && Atomics.load(this.words, this.offset) === this.handle
     }
 
     /** The lock was free, so what this object had was stolen, which has not been heard. Those who waited for it in the line come first. */
@@ -135,7 +162,7 @@ class SpmModel {
      * @returns {Promise<void> | undefined}
      */
     join () {
-        if (Atomics.load(this.words, this.offset) !== this.handle)
+        if (!this.#hasLine)
             return undefined
         const request = new BareRequest(this.session)
         this.#queue(request)
@@ -188,7 +215,7 @@ class SpmModel {
     }
 
     ask (request) {
-        if (request.isBare && Atomics.load(this.words, this.offset) === this.handle)
+        if (request.isBare && this.#hasLine)
             return this.#queue(request)
         if (request.steal)
             return this.#steal(request)
@@ -203,7 +230,7 @@ class SpmModel {
             request.ticket = -answer
             asked.set(cookie, request)
             if (request instanceof BareRequest)
-                this.moved.add(request)
+                (this.moved ??= new Set()).add(request)
         }
         else if (answer > 0)
             this.granted(request, answer)
@@ -225,7 +252,7 @@ class SpmModel {
 
     /** The table has given the lock to a request of this object. */
     granted (request, ticket) {
-        this.moved.delete(request)
+        this.moved?.delete(request)
         request.granted(ticket, request.fenced ? native.localToken(ticket) : undefined)
     }
 
@@ -330,11 +357,11 @@ class SpmModel {
             this.words[this.length] = this.line.length
         }
         // From the last to the first, so that none of them is granted because another one goes.
-        for (const request of [ ...this.moved ].reverse()) {
+        for (const request of [ ...this.moved ?? [] ].reverse()) {
             this.cancel(request)
             request.close()
         }
-        this.moved.clear()
+        this.moved = undefined
     }
 
     async close (holds) {
