@@ -221,8 +221,8 @@ test("adapters and commands stand on the package's public surface only", () => {
             // Half of this API is synchronous, which the public surface is not.
             if (name === "lib/lock-file.js" && path.startsWith("lib/adapters/proper-lockfile/"))
                 continue
-            // The grammar of URLs exists once.
-            else if (name === "lib/url.js" && path.startsWith("lib/"))
+            // The grammar of URLs and the limits exist once.
+            else if ([ "lib/url.js", "lib/limits.js" ].includes(name) && path.startsWith("lib/"))
                 continue
             else if (path.startsWith("lib/adapters/"))
                 assert.match(name, /^(index\.js|package\.json|lib\/adapters\/.*)$/, `${path} requires ${name}`)

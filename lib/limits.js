@@ -11,6 +11,8 @@ const MAX_URL = 4096
 const MAX_LABEL = 4096
 /** Names in one call. */
 const MAX_NAMES = 100_000
+/** Permits of a semaphore, as in src/core/mode.rs. On PostgreSQL, each permit that is held takes an entry of the server's lock table. */
+const MAX_PERMITS = 1000
 
 /** @param {string} message */
 const outOfRange = (message) => Object.assign(new RangeError(message), { code: "ERR_OUT_OF_RANGE" })
@@ -33,4 +35,4 @@ function checkLabel (label) {
         throw outOfRange(`"options.label" is too long: it may have ${MAX_LABEL} bytes`)
 }
 
-module.exports = { checkName, checkCount, checkLabel, outOfRange }
+module.exports = { MAX_PERMITS, checkName, checkCount, checkLabel, outOfRange }

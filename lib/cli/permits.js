@@ -4,8 +4,7 @@
 // A semaphore in the place of a command's lock.
 
 const { usage } = require("./exit.js")
-
-const MAX_PERMITS = 1000
+const { MAX_PERMITS } = require("../limits.js")
 
 /**
  * @param {string} text

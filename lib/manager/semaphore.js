@@ -3,11 +3,8 @@
 
 const { encodePermits } = require("../addon/codes.js")
 const { withLock } = require("../core/with-lock.js")
-const { outOfRange } = require("../limits.js")
+const { MAX_PERMITS, outOfRange } = require("../limits.js")
 const settings = require("../settings.js")
-
-/** As in src/core/mode.rs. On PostgreSQL, each permit that is held takes an entry of the server's lock table. */
-const MAX_PERMITS = 1000
 
 const TRY = [ "weight", "token" ], LOCK = [ ...TRY, "timeout", "signal" ], WITH_LOCK = [ ...LOCK, "rejectOnLoss" ]
 
