@@ -5,6 +5,7 @@ const native = require("./native.js")
 const { EVENT } = require("./codes.js")
 const { checkProtocol } = require("./protocol.js")
 const { Context } = require("../core/notify.js")
+const { ChurnMap } = require("../host/churn-map.js")
 const { process } = require("../host/realm.js")
 const { nextTick } = require("../host/timing.js")
 const { isMainThread, threadId } = require("./thread.js")
@@ -33,7 +34,7 @@ function warn (code, message) {
 /** What is forgotten with the connection. */
 const detached = []
 /** Who hears the answers, by number. */
-const listeners = new Map()
+const listeners = new ChurnMap()
 /** Who hears that a server is gone or back, by the addon's number of the mutex. */
 const mutexes = new Map()
 let next = 1

@@ -38,8 +38,6 @@ function currentStep () {
     return step
 }
 
-/** The end of a call: one microtask behind its request's, in which the hold may have ended again. */
-const conclude = (request) => request.conclude()
 const fail = (error) => { throw errors.retraced(error) }
 
 /**
@@ -133,7 +131,8 @@ class Request extends Member {
      * @returns {Promise<unknown>} the result of the call
      */
     send () {
-        const result = this.promise.then(conclude, fail)
+        // The call ends one microtask behind its request, in which the hold may have ended again.
+        const result = this.promise.then(this.conclude.bind(this), fail)
         this.context = new Context()
         // What may run foreign code comes first, when nothing would have to be undone.
         let reason
@@ -208,7 +207,7 @@ class Request extends Member {
         if (!this.#kind.handle && !this.#isSpokenFor)
             session.unreleased.push(this.hold)
         this.#letGo()
-        this.#resolve(this)
+        this.#resolve()
         return true
     }
 
@@ -217,7 +216,7 @@ class Request extends Member {
         if (!this.#end(BUSY))
             return false
         this.session.refused(this)
-        this.#resolve(this)
+        this.#resolve()
         return true
     }
 
@@ -304,7 +303,8 @@ class Request extends Member {
     /** Gives back what this gets as soon as it gets it. @returns {Promise<void>} rejects if it gets nothing */
     release () {
         this.#isSpokenFor = true
-        return this.promise.then(({ hold }) => {
+        return this.promise.then(() => {
+            const { hold } = this
             if (hold === undefined)
                 throw errors.notAcquired(this.session.id)
             return hold.release()

@@ -1,5 +1,6 @@
 "use strict"
 
+const { ChurnMap } = require("../host/churn-map.js")
 const { Members } = require("../host/members.js")
 const realm = require("../host/realm.js")
 const { microtask } = require("../host/timing.js")
@@ -15,7 +16,7 @@ class Sessions {
     #limit
     #slack
     /** By name. */
-    #all = new Map()
+    #all = new ChurnMap()
     /** Those that nobody uses, longest unused first. */
     #spare = new Members()
     /** What closes of them. */

@@ -11,15 +11,18 @@ const { DONE } = require("../../core/hold.js")
 const { Direct } = require("./direct.js")
 const { BareRequest } = require("./bare.js")
 const { stampsOf } = require("./stamps.js")
+const { ChurnMap } = require("../../host/churn-map.js")
 const { Line } = require("../../host/line.js")
 
 const { UNKNOWN, GRANTED_ALREADY } = TABLE
+// The addon's exports are a hash table, and each hold calls these.
+const { localIsHeld, localRelease } = native
 
 /** Cookies are below 2^31, see `src/binding/table.rs`. */
 const LAST_COOKIE = 2 ** 31 - 1
 
 /** The requests of this thread that the table has not answered, by the cookie that its answer will name. */
-const asked = new Map()
+const asked = new ChurnMap()
 let lastCookie = 0
 
 /** A number that no answer on its way can name: it was last used two thousand million requests ago. */
@@ -294,7 +297,7 @@ class SpmModel {
 
     /** Ends the hold if it was stolen, whether or not that has been heard. */
     verify (hold) {
-        if (hold.key === BY_WORD ? !this.#hasWord() : !native.localIsHeld(hold.key))
+        if (hold.key === BY_WORD ? !this.#hasWord() : !localIsHeld(hold.key))
             this.stolen(hold.key === BY_WORD ? 0 : hold.key)
     }
 
@@ -314,7 +317,7 @@ class SpmModel {
     release (hold) {
         let answer
         const byWord = hold.key === BY_WORD
-        if (byWord ? !this.#hasWord() : (answer = native.localRelease(this.env, hold.key)) === UNKNOWN) {
+        if (byWord ? !this.#hasWord() : (answer = localRelease(this.env, hold.key)) === UNKNOWN) {
             const error = errors.stolen(this.session.name)
             this.stolen(byWord ? 0 : hold.key)
             hold.lose(error)
