@@ -75,7 +75,5 @@ async function byKey (connecting) {
     } }
 }
 
-/** It cannot wait. */
-export const socket = async (target) => ({ ...await byKey(redis.floor(target)), excludes: false })
 export const redlock5 = (target) => byKey(redis.redlock5(target))
 export const redisSemaphore = (target) => byKey(redis.redisSemaphore(target))

@@ -17,16 +17,15 @@ const local = [
     ...has24 ? [ contender("peer", "worker_threads.locks", "webLocks") ] : []
 ]
 const redisPeers = [ contender("peer", "redlock 5", "redlock5"), contender("peer", "redis-semaphore", "redisSemaphore") ]
-const onRedis = [ local[0], contender("floor", "bare socket", "socket"), ...redisPeers ]
 /** The floor of a name that is used for the first time is an open mutex. */
 const firstUse = [ local[0], contender("floor", "100 open Mutexes", "openMutexes") ]
 const metrics = [ { key: "perSecond", title: "functions", unit: "/s", better: "higher" } ]
 
-const rate = (names, quickly, fully, { where, isAsync } = {}) => async (each, serverOf, { quick }) => {
+const rate = (names, quickly, fully, { where } = {}) => async (each, serverOf, { quick }) => {
     const isRemote = where !== undefined
     const server = isRemote ? await serverOf(where) : undefined
     const target = isRemote ? { url: server.url(""), host: server.host, port: server.port } : { url: "spm:" }
-    const { each: time } = await withAgents(1, each, target, (agent) => agent.call("records", { names, isRemote, isAsync, count: quick ? quickly : fully }))
+    const { each: time } = await withAgents(1, each, target, (agent) => agent.call("records", { names, isRemote, count: quick ? quickly : fully }))
     return { perSecond: 1e9 / time }
 }
 
@@ -36,9 +35,7 @@ export const group = {
     start: onDemand,
     scenarios: [
         { name: "hot", title: "100 names in turn", contenders: local, metrics, run: rate(100, 50_000, 300_000) },
-        { name: "hotasync", title: "100 names in turn, async function", contenders: local, metrics, run: rate(100, 50_000, 300_000, { isAsync: true }) },
         { name: "fresh", title: "A new name each time", contenders: local, metrics, run: rate(0, 50_000, 300_000) },
-        { name: "hotredis", title: "100 names in turn, on Redis", contenders: onRedis, metrics, run: rate(100, 3000, 10_000, { where: "redis" }) },
         { name: "freshredis", title: "A new name each time, on Redis", contenders: [ ...firstUse, ...redisPeers ],
             run: rate(0, 3000, 10_000, { where: "redis" }), metrics },
         ...[ "pgsql", "etcd", "consul" ].map((name) => ({

@@ -25,11 +25,6 @@ export const group = {
     scenarios: [
         { name: "pair", title: "Pair, back to back", contenders, metrics: latency, run: alone("pairs") },
         {
-            name: "many", title: "64 ids at once", contenders,
-            metrics: [ { key: "perSecond", title: "pairs", unit: "/s", better: "higher" } ],
-            run: alone("many", { ids: 64 })
-        },
-        {
             name: "handover", title: "Hand-over between processes", contenders,
             metrics: latency, run: handOver
         },

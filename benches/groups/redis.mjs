@@ -30,15 +30,6 @@ export const group = {
             metrics: latency, run: alone("pairs")
         },
         {
-            name: "gap", title: "Pair, 1 ms pause, 1 ms hold", contenders: [ ours, floor, ...peers ],
-            metrics: latency, run: alone("pairs", { pause: 1, hold: 1 })
-        },
-        {
-            name: "many", title: "64 ids at once", contenders: [ ours, floor, ...peers ],
-            metrics: [ { key: "perSecond", title: "pairs", unit: "/s", better: "higher" } ],
-            run: alone("many", { ids: 64 })
-        },
-        {
             name: "handover", title: "Hand-over between processes", contenders: [ ours, list, ...peers ],
             metrics: latency, run: handOver
         },

@@ -14,7 +14,7 @@ const nothing = async () => {}
  * Without a server, the time is processor time, as in local.mjs.
  * @returns functions per second, of all callers together
  */
-export async function calls ({ client, callers, isRemote, milliseconds, profile }) {
+export async function calls ({ client, callers, isRemote, milliseconds, warmUp = WARM_UP, profile }) {
     const time = isRemote ? now : spent
     // Reading the clock costs a tenth of a call without a server.
     const batch = isRemote ? 1 : 100
@@ -32,7 +32,7 @@ export async function calls ({ client, callers, isRemote, milliseconds, profile 
     }
     await prove(client, 5)
     let warmed = 0
-    while (warmed < WARM_UP)
+    while (warmed < warmUp)
         warmed += (await run(300)).count
     const counted = counting(profile)
     const { count, perSecond } = await run(milliseconds)

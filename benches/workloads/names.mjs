@@ -8,11 +8,11 @@ const PART = 0.2
 
 /**
  * One caller, function after function, under so many names in turn; 0: a new name each time.
- * @param {{ isRemote?: boolean, isAsync?: boolean }} argument whether the time of a server is part of a function's, and whether that returns a promise
+ * @param {{ isRemote?: boolean }} argument whether the time of a server is part of a function's
  * @returns nanoseconds for each
  */
-export async function records ({ client, names, count, isRemote, isAsync }) {
-    const nothing = isAsync ? async () => {} : () => {}
+export async function records ({ client, names, count, isRemote }) {
+    const nothing = async () => {}
     const time = isRemote ? () => performance.now() * 1e6 : spent
     let last = 0
     const name = names === 0 ? () => `order:${++last}` : () => `order:${++last % names}`

@@ -1,17 +1,17 @@
 // Locks that others outside of the thread coordinate: each call is long enough to be timed by itself.
-import { now, sleep } from "../harness/clock.mjs"
+import { now } from "../harness/clock.mjs"
 import { counting } from "../harness/profile.mjs"
 import { percentile } from "../harness/statistics.mjs"
 
 const WARM_UP = 200
 
 /**
- * Pairs on one lock by one caller, back to back or with a pause before and a hold between (milliseconds).
- * @returns nanoseconds spent in acquire() and release(), the pause and the hold excepted
+ * Pairs on one lock by one caller, back to back.
+ * @returns nanoseconds spent in acquire() and release()
  */
-export async function pairs ({ client, id = "bench", milliseconds, pause = 0, hold = 0, warmUp = WARM_UP, profile }) {
+export async function pairs ({ client, id = "bench", milliseconds, warmUp = WARM_UP, profile }) {
     const lock = await client.lock(id)
-    for (let done = 0; done < (pause > 0 ? 20 : warmUp); done++) {
+    for (let done = 0; done < warmUp; done++) {
         await lock.acquire()
         await lock.release()
     }
@@ -19,13 +19,9 @@ export async function pairs ({ client, id = "bench", milliseconds, pause = 0, ho
     const counted = counting(profile)
     const deadline = now() + milliseconds * 1e6
     while (now() < deadline) {
-        if (pause > 0)
-            await sleep(pause)
         const asked = now()
         await lock.acquire()
         const granted = now()
-        if (hold > 0)
-            await sleep(hold)
         const left = now()
         await lock.release()
         times.push(granted - asked + now() - left)
