@@ -427,16 +427,15 @@ test("the lane's connection goes with the last mutex, and comes back with the ne
     }
 })
 
-for (const [ what, options, params ] of [ [ "max_hold", {}, { max_hold: 60 } ], [ "TLS", { tls: true }, {} ] ])
-    test(`there is no lane for locks with ${what}`, async (t) => {
-        const server = await redis(t, options)
-        const mutex = await opened(t, server.url("foo", params))
-        ways.length = 0
-        for (let round = 0; round < 5; round++) {
-            await mutex.acquire()
-            await mutex.release()
-        }
-        assert.deepEqual(new Set(ways), new Set([ "runtime" ]))
-        assert.deepEqual(await lines(server), [])
-        await over(server, mutex)
-    })
+test("there is no lane for locks with max_hold", async (t) => {
+    const server = await redis(t)
+    const mutex = await opened(t, server.url("foo", { max_hold: 60 }))
+    ways.length = 0
+    for (let round = 0; round < 5; round++) {
+        await mutex.acquire()
+        await mutex.release()
+    }
+    assert.deepEqual(new Set(ways), new Set([ "runtime" ]))
+    assert.deepEqual(await lines(server), [])
+    await over(server, mutex)
+})

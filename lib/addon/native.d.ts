@@ -120,8 +120,9 @@ declare namespace native {
         remoteClose (env: number, call: number, mutex: number): void
 
         laneOf (mutex: number): number
-        laneAddress (lane: number): { host: string, port: number } | undefined
-        laneConnected (env: number, lane: number): { line: number, greeting: string } | undefined
+        laneRoute (mutex: number, id?: string): number
+        laneAddress (lane: number, route: number): { host: string, port: number } | undefined
+        laneConnected (env: number, lane: number, route: number): { line: number, greeting: string } | undefined
         laneDeparting (line: number): string
         laneRead (env: number, line: number, bytes: Uint8Array, count: number, answers: Float64Array, tokens: BigUint64Array): number
         laneClosed (line: number): void

@@ -6,17 +6,43 @@
 //! Only Redis has a lane: its holds belong to no connection, so the runtime can adopt them. A PostgreSQL hold belongs to its connection; on etcd
 //! and Consul the server's own time dominates.
 
+use super::net::tls::DetachedTls;
 use super::{Identity, LockRequest, Owner};
+use crate::core::time::Moment;
 use crate::url::Server;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 
-/// Where a server's lane leads, and what it speaks.
-#[derive(Clone, Copy)]
-pub struct Route {
-    pub address: SocketAddr,
-    /// Makes the language of one connection.
-    pub wire: fn(&Server, &Arc<Identity>) -> Box<dyn Wire>,
+/// Names the way to one node of a server. Never 0.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RouteId(pub u32);
+
+impl RouteId {
+    pub fn unique() -> Self {
+        static NEXT: AtomicU32 = AtomicU32::new(1);
+        Self(NEXT.fetch_add(1, Ordering::Relaxed))
+    }
+}
+
+/// Where a server's lane leads, by what the store knows at this moment. Called from any thread, under the lane's lock.
+pub trait Router: Send {
+    /// The route to the node that has the lock `id`. `None` leaves the lock to the runtime.
+    fn route(&self, id: &str) -> Option<RouteId>;
+
+    /// The same, but only if the store would accept a grant of that node `now`.
+    fn granting_route(&self, id: &str, now: Moment) -> Option<RouteId>;
+
+    /// `None` once the store has left the route, which is for good.
+    fn address(&self, route: RouteId) -> Option<SocketAddr>;
+
+    /// What a new connection on the route speaks.
+    fn protocol(&self, route: RouteId, server: &Server, identity: &Arc<Identity>) -> Option<Protocol>;
+}
+
+pub struct Protocol {
+    pub wire: Box<dyn Wire>,
+    pub tls: Option<DetachedTls>,
 }
 
 /// A connection of the lane, by which the server's own view of it can be found.

@@ -293,13 +293,13 @@ pub trait Backend {
     /// looked after like any hold.
     fn adopt(&self, _ask: Rc<LockRequest>, _sent: Moment) {}
 
-    /// Sees to it that nothing more arrives at the server by a connection of the express lane which may still carry something.
-    async fn cut(&self, _line: &express::Name) -> Result<()> {
+    /// Sees to it that nothing more arrives at the server by a connection of the express lane which may still carry a request for `id`.
+    async fn cut(&self, _id: &str, _line: &express::Name) -> Result<()> {
         Ok(())
     }
 
-    /// Whether there is an express lane, and where it leads. When the answer changes, the runtime adopts the requests of the lane.
-    fn express_route(&self) -> Option<express::Route> {
+    /// Whether there is an express lane, and where it leads.
+    fn express_router(&self) -> Option<Box<dyn express::Router>> {
         None
     }
 

@@ -4,12 +4,13 @@ use super::codes::event::{BUSY, DONE, GRANTED};
 use super::codes::lane::{DEPARTING, FENCED};
 use super::environment::{self, find};
 use super::raw::{Function, entry};
-use crate::runtime::express::{Express, Told};
+use crate::runtime::express::{Express, RouteId, Told};
 use crate::runtime::{Call, MutexId};
 use std::ptr;
 
 pub const FUNCTIONS: &[Function] = &[
     ("laneOf", lane_of),
+    ("laneRoute", route),
     ("laneAddress", address),
     ("laneConnected", connected),
     ("laneDeparting", departing),
@@ -30,8 +31,17 @@ entry! {
 }
 
 entry! {
-    /// `laneAddress(lane)`: `{ host, port }`, or undefined if it is not known.
-    address(1) |js, args| match express().and_then(|express| express.address(js.u32(args[0]))) {
+    /// `laneRoute(mutex, id)`: the route for the mutex's own lock, or for the lock `id`; 0 if there is none.
+    route(2) |js, args| {
+        let id = js.string(args[1]);
+        let route = express().and_then(|express| express.route(MutexId(js.u32(args[0])), id.as_deref()));
+        js.number(f64::from(route.map_or(0, |route| route.0)))
+    }
+}
+
+entry! {
+    /// `laneAddress(lane, route)`: `{ host, port }`, or undefined if the route has ended.
+    address(2) |js, args| match express().and_then(|express| express.address(js.u32(args[0]), RouteId(js.u32(args[1])))) {
         Some(address) => js.object(&[
             ("host", js.text(&address.ip().to_string())),
             ("port", js.int(i32::from(address.port()))),
@@ -41,8 +51,8 @@ entry! {
 }
 
 entry! {
-    /// `laneConnected(env, lane)`: `{ line, greeting }`, the connection's number and what to write first; undefined if the lane is gone.
-    connected(2) |js, args| match express().and_then(|express| express.connected(js.u32(args[0]), js.u32(args[1]))) {
+    /// `laneConnected(env, lane, route)`: `{ line, greeting }`, the connection's number and what to write first; undefined if the route has ended.
+    connected(3) |js, args| match express().and_then(|express| express.connected(js.u32(args[0]), js.u32(args[1]), RouteId(js.u32(args[2])))) {
         Some((line, greeting)) => js.object(&[("line", js.number(f64::from(line))), ("greeting", js.latin1(&greeting))]),
         None => ptr::null_mut(),
     }

@@ -88,7 +88,8 @@ async fn run_acquire(server: Rc<RemoteServer>, request: Rc<Request>) {
         None => request.spec().answered(),
     }
     request.release();
-    run_cleanup(server, request).await;
+    // Boxed, so that a request that is granted needs no room for this.
+    Box::pin(run_cleanup(server, request)).await;
 }
 
 /// Answers a try in the local queue, unless its turn comes or it is withdrawn.
@@ -175,7 +176,7 @@ async fn run_release(server: Rc<RemoteServer>, request: Rc<Request>, deadline: I
         Err(error) if error.kind == Kind::LockLost => server.notify(&request, Notice::Failed(error)),
         Err(error) => {
             server.notify(&request, Notice::Failed(error));
-            return run_cleanup(server, request).await;
+            return Box::pin(run_cleanup(server, request)).await;
         }
     }
     finish(&server, &request);

@@ -85,7 +85,7 @@ impl Registry {
                 thread,
             } => {
                 let this = self.clone();
-                at_once_or_later(async move { this.open(mutex, call, *remote, label, thread).await });
+                at_once_or_later(async move { this.open(mutex, call, remote, label, thread).await });
             }
             Command::Request {
                 lock,
@@ -135,14 +135,15 @@ impl Registry {
         }
     }
 
-    async fn open(&self, mutex: MutexId, call: Call, remote: Remote, label: Option<String>, thread: u32) {
+    /// Thousands may open at once, so the large and the rare parts of this future are boxed.
+    async fn open(&self, mutex: MutexId, call: Call, remote: Box<Remote>, label: Option<String>, thread: u32) {
         self.arriving.borrow_mut().insert(mutex, call.env);
         let server = self.servers.get(&remote.server, &self.process).await;
         let is_wanted = self.arriving.borrow_mut().remove(&mutex).is_some();
         let server = match server {
             Ok(server) if is_wanted => server,
             // The mutex's environment has ended meanwhile.
-            Ok(server) => return self.servers.close_if_unused(&server).await,
+            Ok(server) => return Box::pin(self.servers.close_if_unused(&server)).await,
             Err(error) => return self.process.sink.notify(call, Notice::Failed(error)),
         };
         server.add_mutex(mutex, call.env);
@@ -162,7 +163,7 @@ impl Registry {
                 Notice::Done
             }
             Err(error) => {
-                self.close(mutex).await;
+                Box::pin(self.close(mutex)).await;
                 Notice::Failed(error)
             }
         };
@@ -173,10 +174,10 @@ impl Registry {
     fn seat(&self, mutex: MutexId) {
         let mutexes = self.mutexes.borrow();
         if let (Some(open), Some(express)) = (mutexes.get(&mutex), self.process.express.upgrade())
-            && let Some(route) = open.server.backend.express_route()
+            && let Some(router) = open.server.backend.express_router()
         {
             let (server, terms) = (&open.server.url, open.server.terms);
-            let place = Place { server, terms, route };
+            let place = Place { server, terms, router };
             express.seat(mutex, place, &open.id, open.label.as_ref(), open.thread);
         }
     }

@@ -127,7 +127,7 @@ async fn settle(server: &RemoteServer, request: &Request) -> Result<()> {
     let limit = LONGEST_ANSWER.min(server.timeout() / 4);
     let answered = timeout(limit, late.answered.wait_for(|answered| *answered)).await;
     if !matches!(answered, Ok(Ok(_))) {
-        catch_panic(server.backend.cut(&late.line)).await?;
+        catch_panic(server.backend.cut(&request.spec().id, &late.line)).await?;
     }
     request.settled();
     Ok(())

@@ -26,7 +26,7 @@ pub async fn run(server: Rc<RemoteServer>, mut events: mpsc::UnboundedReceiver<E
         let now = clock::now();
         expire(&server, now);
         if let Some(express) = server.process.express.upgrade() {
-            express.look(&server.url, server.backend.express_route());
+            express.look(&server.url);
         }
         renewals.begin_if_due(&server, now);
         let sleep = time_to_sleep(&server, now, renewals.next_due(&server));

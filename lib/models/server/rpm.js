@@ -47,6 +47,7 @@ class RpmModel {
     }
 
     reconnected () {
+        this.lane?.prune()
         this.session.tell("reconnect")
     }
 
@@ -82,9 +83,10 @@ class RpmModel {
         request.key = port.listen(request.inOrder ? new AskingInOrder(request, this.order) : new Asking(request))
         if (request.inOrder)
             request.ticket = new Place(request.key)
-        const step = native.remoteRequest(port.attach(), request.key, this.mutex, encodeRequest(request), this.lane?.line ?? 0, this.id)
+        const connection = this.lane?.connectionFor(this.mutex, this.id)
+        const step = native.remoteRequest(port.attach(), request.key, this.mutex, encodeRequest(request), connection?.line ?? 0, this.id)
         if (step !== undefined)
-            this.lane?.go(step)
+            connection?.go(step)
         // Last, as it may run the program's async hooks.
         if (request.inOrder)
             this.order.enter(request.ticket, request.wait && !request.steal && !request.shared && this.session.hasHolds)
@@ -106,9 +108,10 @@ class RpmModel {
         return new Promise((resolve, reject) => {
             port.listen(new Releasing(hold.key, resolve, reject), hold.key)
             port.keepAlive()
-            const step = native.remoteRelease(port.attach(), hold.key, this.lane?.line ?? 0)
+            const connection = this.lane?.connectionFor(this.mutex, this.id)
+            const step = native.remoteRelease(port.attach(), hold.key, connection?.line ?? 0)
             if (step !== undefined)
-                this.lane?.go(step)
+                connection?.go(step)
         })
     }
 

@@ -4,12 +4,14 @@
 //! those that `NODE_EXTRA_CA_CERTS` names where no `ca` is given. [`Tls::Insecure`] checks only the handshake's signatures, if it can read the key. Files are read
 //! anew by each call, so that a reconnect sees a rotated certificate.
 
+mod detached;
 mod files;
 mod reloading;
 pub mod system;
 
 use crate::error::{Error, Kind, Result};
 use crate::options::{RemoteOptions, Tls};
+pub use detached::DetachedTls;
 use files::{identity, roots, unusable};
 pub use reloading::ReloadingConfig;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};

@@ -7,14 +7,14 @@ mod mutex;
 
 use self::client::Client;
 use self::mutex::Locks;
-use crate::backend::express::{Name, Route};
+use crate::backend::express::{Name, Router};
 use crate::backend::{AcquireError, Backend, Context, Event, Grant, LockRequest, Owner, Released, Snapshot, Snapshots};
 use crate::core::lease::LeaseConfig;
 use crate::core::time::Moment;
 use crate::error::{Kind, Result};
-use crate::options::Tls;
 use crate::url::Server;
 use async_trait::async_trait;
+#[cfg(test)]
 pub use mutex::express;
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -123,27 +123,17 @@ impl Backend for Locks {
         }
     }
 
-    async fn cut(&self, line: &Name) -> Result<()> {
-        match self.client.single_node() {
-            Some(node) => node.kill(line).await,
-            None => Ok(()),
-        }
+    /// A connection to another node than the lock's present primary can take nothing that counts.
+    async fn cut(&self, id: &str, line: &Name) -> Result<()> {
+        let node = self.node_for(id);
+        Ok(node
+            .kill(line)
+            .await
+            .inspect_err(|fault| self.client.failed(&node, fault))?)
     }
 
-    fn express_route(&self) -> Option<Route> {
-        let Server {
-            options, credentials, ..
-        } = &*self.client.peer.server;
-        // JavaScript's socket does not encrypt, and greets with no time to ask for credentials. Only the runtime watches `max_hold` and `grace`.
-        if options.tls != Tls::Off
-            || credentials.provider.is_some()
-            || options.max_hold.is_some()
-            || self.client.has_grace()
-        {
-            return None;
-        }
-        let address = self.client.single_node()?.foreground.address()?;
-        Some(Route { address, wire: express })
+    fn express_router(&self) -> Option<Box<dyn Router>> {
+        mutex::router(&self.client)
     }
 
     async fn close(&self) {

@@ -4,7 +4,7 @@ use super::line::{Asked, Line, Question};
 use super::state::{Lane, Load, Place, Seat, State};
 use super::table::{Entry, Key, Stage};
 use super::{Over, Told, Way};
-use crate::backend::express::{self, Answer, Name, News, Route};
+use crate::backend::express::{self, Answer, Name, News, Protocol, RouteId};
 use crate::backend::{Attempt, Grant, Identity, LockRequest, Owner};
 use crate::clock;
 use crate::core::mode::Mode;
@@ -67,7 +67,9 @@ impl Express {
                 id,
             };
             let now = clock::now();
-            let lane = state.lanes.get(&key.lane).map(|lane| (lane.patience(), lane.terms));
+            let lane = state.lanes.get(&key.lane);
+            let route = lane.and_then(|lane| lane.router.granting_route(&key.id, now));
+            let lane = lane.map(|lane| (lane.patience(), lane.terms));
             let fits_lane = match mode {
                 // A thief has to end what the runtime has of the lock.
                 Mode::Exclusive | Mode::Permits(_) => attempt != Attempt::Steal,
@@ -76,9 +78,9 @@ impl Express {
             let number = line.unwrap_or_default();
             let line = line.and_then(|line| state.lines.get_mut(&line));
             match (line.filter(|line| (line.env, line.lane) == (call.env, key.lane)), lane) {
-                _ if !fits_lane => {}
+                _ if !fits_lane || route.is_none() => {}
                 (None, _) => way = Way::NoLine,
-                (Some(line), Some((patience, terms))) if line.is_open(now, patience) => {
+                (Some(line), Some((patience, terms))) if Some(line.route) == route && line.is_open(now, patience) => {
                     let owner = &mut state.last_owner;
                     let can_wait = attempt == Attempt::Try || line.wire.listens();
                     let entered = state.table.enter(&key, call, now, can_wait, || {
@@ -204,38 +206,49 @@ impl Express {
         Some(self.state.lock().seats.get(&mutex)?.key.lane)
     }
 
-    /// Where a connection for this lane leads to.
-    pub fn address(&self, lane: u32) -> Option<SocketAddr> {
-        Some(self.state.lock().lanes.get(&lane)?.route?.address)
+    /// The route by which a call for this lock may go.
+    pub fn route(&self, mutex: MutexId, id: Option<&str>) -> Option<RouteId> {
+        let state = self.state.lock();
+        let key = &state.seats.get(&mutex)?.key;
+        state.lanes.get(&key.lane)?.router.route(id.unwrap_or(&key.id))
+    }
+
+    /// Where a connection on this route leads to; `None` once the route has ended.
+    pub fn address(&self, lane: u32, route: RouteId) -> Option<SocketAddr> {
+        self.state.lock().lanes.get(&lane)?.router.address(route)
     }
 
     /// A connection of this thread is there: its number, and the first bytes to write.
-    pub fn connected(&self, env: EnvId, lane: u32) -> Option<(u32, Vec<u8>)> {
+    pub fn connected(&self, env: EnvId, lane: u32, route: RouteId) -> Option<(u32, Vec<u8>)> {
         let mut state = self.state.lock();
-        let Lane { server, route, .. } = state.lanes.get(&lane)?;
-        let mut wire = (route.as_ref()?.wire)(server, &self.identity);
+        let Lane { server, router, .. } = state.lanes.get(&lane)?;
+        let Protocol { mut wire, tls } = router.protocol(route, server, &self.identity)?;
         let number = state.number();
         let name = Name {
             text: format!("ipc-mutex:{}:{number}", self.identity.instance),
             client: None,
         };
-        let mut first = Vec::new();
-        let greetings = wire.greet(&name.text, &mut first);
+        let mut out = Vec::new();
+        let greetings = wire.greet(&name.text, &mut out);
         let mut line = Line {
             env,
             lane,
+            route,
             name,
             wire,
+            tls,
             greetings,
             questions: VecDeque::new(),
-            out: Vec::new(),
+            out,
             gathered: 0,
             is_crowded: false,
+            callers: 0,
         };
         let now = clock::now();
         for _ in 0..greetings {
-            line.asks(Asked::Greeting, now);
+            line.expects(Asked::Greeting, now);
         }
+        let first = line.departs();
         state.lines.insert(number, line);
         Some((number, first))
     }
@@ -263,7 +276,7 @@ impl Express {
     pub fn read(&self, number: u32, bytes: &[u8], most: usize, tell: &mut dyn FnMut(Call, Told)) -> Result<bool, Over> {
         let mut guard = self.state.lock();
         let state = &mut *guard;
-        state.lines.get_mut(&number).ok_or(Over)?.wire.feed(bytes);
+        state.lines.get_mut(&number).ok_or(Over)?.feed(bytes)?;
         let mut told = 0;
         let mut answers = 0;
         while told < most {
@@ -311,7 +324,7 @@ impl Express {
         }
         let line = state.lines.get_mut(&number).ok_or(Over)?;
         line.is_crowded = answers > 1;
-        Ok(!line.out.is_empty())
+        Ok(line.has_output())
     }
 
     /// Whether JavaScript was told.
@@ -417,7 +430,7 @@ impl Express {
 impl Express {
     /// A mutex is open, so its requests may come into the lane.
     pub fn seat(&self, mutex: MutexId, place: Place<'_>, id: &Arc<str>, label: Option<&Arc<str>>, thread: u32) {
-        let Place { server, terms, route } = place;
+        let Place { server, terms, router } = place;
         let mut state = self.state.lock();
         let lane = match state.numbers.get(server) {
             Some(lane) => *lane,
@@ -427,13 +440,22 @@ impl Express {
                 lane
             }
         };
-        let known = state.lanes.entry(lane).or_insert_with(|| Lane {
-            server: server.clone(),
-            terms,
-            route: Some(route),
-            seats: 0,
-        });
-        known.seats += 1;
+        match state.lanes.get_mut(&lane) {
+            // The server may have been opened anew while an earlier mutex still closes.
+            Some(known) => (known.router, known.seats) = (router, known.seats + 1),
+            None => {
+                let server = server.clone();
+                state.lanes.insert(
+                    lane,
+                    Lane {
+                        server,
+                        terms,
+                        router,
+                        seats: 1,
+                    },
+                );
+            }
+        }
         let seat = Seat {
             key: Key { lane, id: id.clone() },
             label: label.cloned(),
@@ -469,20 +491,22 @@ impl Express {
     }
 
     /// The keeper looks after the lane: it adopts what has become old, and forgets what nobody uses.
-    pub fn look(&self, server: &Server, route: Option<Route>) {
+    pub fn look(&self, server: &Server) {
         let mut state = self.state.lock();
         let Some(number) = state.numbers.get(server).copied() else {
             return;
         };
-        let Some(lane) = state.lanes.get_mut(&number) else {
+        let Some(lane) = state.lanes.get(&number) else {
             return;
         };
         let patience = lane.patience();
-        let address = route.map(|route| route.address);
-        if std::mem::replace(&mut lane.route, route).map(|route| route.address) != address {
-            // The runtime has left that server, which may go on granting locks.
-            state.end_lines(|line| line.lane == number, &self.commands);
-        }
+        let routes = state
+            .lines
+            .values()
+            .filter(|line| line.lane == number)
+            .map(|line| line.route);
+        let ended = Vec::from_iter(routes.filter(|route| lane.router.address(*route).is_none()));
+        state.end_lines(|line| ended.contains(&line.route), &self.commands);
         let now = clock::now();
         let is_old = |load: &Load| now.since(load.sent) >= patience;
         state.adopt_where(

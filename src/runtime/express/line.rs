@@ -3,16 +3,17 @@
 //! JavaScript owns the socket, so it alone decides whether there is a connection: it gets the number with the greeting, gives it with each
 //! call that may go by the lane, and says when it is over. A number that is not known here, or no number, means that there is none.
 
-use crate::backend::express::{Name, Wire};
+use super::Over;
+use crate::backend::express::{Name, RouteId, Wire};
+use crate::backend::net::tls::DetachedTls;
 use crate::core::time::Moment;
 use crate::runtime::commands::{Call, EnvId};
 use std::collections::VecDeque;
-use std::mem;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// So many questions leave without waiting for others: the server works on them while this thread makes the next.
-const FULL: usize = 4;
+/// The fewest and the most questions that leave without waiting for others.
+const BATCH: (usize, usize) = (4, 32);
 
 /// What an answer will be to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,8 +35,10 @@ pub struct Question {
 pub struct Line {
     pub env: EnvId,
     pub lane: u32,
+    pub route: RouteId,
     pub name: Name,
     pub wire: Box<dyn Wire>,
+    pub tls: Option<DetachedTls>,
     /// Answers to the greeting that are still to come.
     pub greetings: usize,
     pub questions: VecDeque<Question>,
@@ -45,6 +48,8 @@ pub struct Line {
     pub gathered: usize,
     /// Several answers came in one piece: others will be asking as well, and one write serves them all.
     pub is_crowded: bool,
+    /// How many questions were open when the last answers came.
+    pub callers: usize,
 }
 
 /// What is to be done with what was asked.
@@ -79,7 +84,8 @@ impl Line {
         let is_quiet = self.questions.is_empty() && !self.is_crowded;
         self.expects(asked, sent);
         self.gathered += 1;
-        if is_quiet || self.gathered >= FULL {
+        // The server works on one half of the callers while this thread serves the other. Smaller writes only cost both sides more.
+        if is_quiet || self.gathered >= (self.callers / 2).clamp(BATCH.0, BATCH.1) {
             Departure::Now(self.departs())
         } else {
             Departure::Together
@@ -89,7 +95,27 @@ impl Line {
     /// What is to be written now.
     pub fn departs(&mut self) -> Vec<u8> {
         self.gathered = 0;
-        mem::take(&mut self.out)
+        if let Some(tls) = &mut self.tls {
+            tls.encrypt(&mut self.out);
+        }
+        // The buffer stays, so that the next question need not grow one.
+        let bytes = self.out.clone();
+        self.out.clear();
+        bytes
+    }
+
+    pub fn has_output(&self) -> bool {
+        !self.out.is_empty() || self.tls.as_ref().is_some_and(DetachedTls::wants_write)
+    }
+
+    /// Takes what came from the socket.
+    pub fn feed(&mut self, bytes: &[u8]) -> Result<(), Over> {
+        self.callers = self.questions.len();
+        match &mut self.tls {
+            Some(tls) => tls.decrypt(bytes, |plain| self.wire.feed(plain)).map_err(|_| Over)?,
+            None => self.wire.feed(bytes),
+        }
+        Ok(())
     }
 
     /// A receiver that hears when the ask has been answered; `None` if it has been.

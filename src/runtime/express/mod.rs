@@ -2,7 +2,8 @@
 //!
 //! A call that goes to the runtime's thread and comes back wakes two threads, which costs as much as the server itself. So for a lock
 //! that nobody else in this process has or wants, the JavaScript thread asks the server by itself: JavaScript owns a plain socket and moves
-//! bytes, this module makes them and reads the answers. Where another process has the lock, the request waits in the server's queue and hears
+//! bytes, this module makes them and reads the answers, TLS included. A thread has one socket for each route, that is for each primary in use.
+//! Where another process has the lock, the request waits in the server's queue and hears
 //! of the grant on the same socket; its release hands the lock on. The lane is optional at every moment. It knows four steps, asking, waiting,
 //! holding and releasing ([`table`]), and whatever is not exactly that is *adopted* by the runtime, whose rules then apply as if the request had
 //! always been there:
@@ -13,7 +14,8 @@
 //! | cancel, `close()`, `query()` of what is on its way, the question whether it has to wait | that call |
 //! | an answer other than held, queued, free or freed; a lock that is taken where the server may not bring news; a waiter that is put off | whoever reads that |
 //! | anything older than a moment: unanswered, a place or a hold that needs renewal | the keeper, when it looks |
-//! | the store names another address, or none | the keeper, when it looks; JavaScript closes the socket at its next call |
+//! | a grant of a node that is no longer known as the lock's primary, or as past its grace period | whoever reads that |
+//! | the store leaves the route | the keeper, when it looks; JavaScript closes the socket at the next reconnect or new route |
 //! | the connection breaks | whoever hears of that |
 //! | a JavaScript thread ends; the process ends | `environment_ended` |
 //!
@@ -40,6 +42,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 
+pub use crate::backend::express::RouteId;
 pub use dispatch::Express;
 pub use line::Departure;
 pub use state::Place;

@@ -3,7 +3,7 @@
 use super::line::{Asked, Line};
 use super::table::{Entry, Key, Presence, Stage, Table};
 use super::{Adoption, Late, Told};
-use crate::backend::express::Route;
+use crate::backend::express::Router;
 use crate::backend::{Grant, LockRequest, Owner};
 use crate::core::lease::LeaseConfig;
 use crate::core::spread::BuildSpread;
@@ -26,8 +26,7 @@ pub struct Seat {
 pub struct Lane {
     pub server: Server,
     pub terms: LeaseConfig,
-    /// What the store said last.
-    pub route: Option<Route>,
+    pub router: Box<dyn Router>,
     pub seats: usize,
 }
 
@@ -52,7 +51,7 @@ pub struct Load {
 pub struct Place<'a> {
     pub server: &'a Server,
     pub terms: LeaseConfig,
-    pub route: Route,
+    pub router: Box<dyn Router>,
 }
 
 #[derive(Default)]
@@ -131,7 +130,12 @@ impl State {
         self.lines.remove(&number);
     }
 
-    /// The server granted; JavaScript is told, unless that came too late to be believed.
+    fn may_grant(&self, entry: &Entry<Load>, now: Moment) -> bool {
+        let both = self.lanes.get(&entry.key.lane).zip(self.lines.get(&entry.load.line));
+        both.is_some_and(|(lane, line)| lane.router.granting_route(&entry.key.id, now) == Some(line.route))
+    }
+
+    /// The server granted; JavaScript is told, unless that came too late, or from a node that the store no longer trusts.
     pub fn hold(
         &mut self,
         call: Call,
@@ -143,7 +147,7 @@ impl State {
         if !self
             .table
             .get(call)
-            .is_some_and(|entry| entry.load.ask.lease.begin(taken.leased_at, now))
+            .is_some_and(|entry| self.may_grant(entry, now) && entry.load.ask.lease.begin(taken.leased_at, now))
         {
             return false;
         }

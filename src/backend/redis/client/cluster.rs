@@ -3,6 +3,7 @@
 use super::fault::{Fault, Peer, Role};
 use super::link::{Link, Live, Pushes};
 use super::node::Node;
+use super::routing::Routing;
 use super::slot::{SLOTS, slot_of, tag_of};
 use crate::backend::net::endpoints::{Endpoints, Severity};
 use crate::backend::{Context, Event, SingleFlight};
@@ -13,8 +14,8 @@ use std::cell::{Cell, RefCell};
 use std::collections::{HashMap, HashSet};
 use std::ops::RangeInclusive;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
 /// How long one node may take before the next is asked beside it.
@@ -44,7 +45,7 @@ pub struct Cluster {
     seed: Rc<Node>,
     context: Context,
     pushes: Pushes,
-    changed: Rc<Notify>,
+    routing: Arc<Routing>,
     owners: RefCell<Vec<Option<Rc<Node>>>>,
     /// The primaries, by their announced addresses.
     nodes: RefCell<HashMap<Address, Rc<Node>>>,
@@ -57,20 +58,20 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Reads the table from `seed`. Notifies `changed` whenever a slot may have another owner.
+    /// Reads the table from `seed`. Invalidates `routing` whenever a slot may have another owner.
     pub async fn connect(
         seed: Rc<Node>,
         live: &Live,
         context: &Context,
         pushes: &Pushes,
-        changed: &Rc<Notify>,
+        routing: &Arc<Routing>,
     ) -> Result<Rc<Self>, Fault> {
         let is_primary = !live.hello.is_replica;
         let cluster = Self {
             seed: seed.clone(),
             context: context.clone(),
             pushes: pushes.clone(),
-            changed: changed.clone(),
+            routing: routing.clone(),
             owners: RefCell::new(vec![None; SLOTS]),
             nodes: RefCell::default(),
             members: RefCell::default(),
@@ -112,10 +113,16 @@ impl Cluster {
         self.nodes.borrow().values().cloned().collect()
     }
 
+    /// For each slot, whether `node` is its primary.
+    pub fn served_by(&self, node: &Rc<Node>) -> Vec<bool> {
+        let is_own = |owner: &Option<Rc<Node>>| Rc::ptr_eq(owner.as_ref().unwrap_or(&self.seed), node);
+        self.owners.borrow().iter().map(is_own).collect()
+    }
+
     /// The smallest number that, as a hash tag, leads to `node`.
     pub fn tag_for(&self, node: &Rc<Node>) -> Option<u32> {
-        let owners = self.owners.borrow();
-        let is_own = |slot: &usize| Rc::ptr_eq(owners[*slot].as_ref().unwrap_or(&self.seed), node);
+        let served = self.served_by(node);
+        let is_own = |slot: &usize| served[*slot];
         // Among a few nodes, one of the first numbers will do.
         let small = (0..64_u32).find(|tag| is_own(&slot_of(&tag.to_string())));
         small.or_else(|| (0..SLOTS).filter(is_own).map(tag_of).min())
@@ -153,7 +160,7 @@ impl Cluster {
                     self.nodes.borrow_mut().remove(&address);
                 }
                 self.owners.borrow_mut()[slot] = Some(self.node_at(&address));
-                self.changed.notify_waiters();
+                self.routing.invalidate();
                 self.sources.succeeded(&address, None);
                 drop(self.refresh(None));
                 Some(Redirect::Moved)
@@ -220,7 +227,7 @@ impl Cluster {
             // Has everything renewed now: the successor may lack a hold.
             self.context.tell(Event::Reconnected);
         }
-        self.changed.notify_waiters();
+        self.routing.invalidate();
     }
 
     /// Without the table, only a redirection by the seed tells who has replaced `node`.
@@ -232,7 +239,7 @@ impl Cluster {
             owner.take_if(|owner| Rc::ptr_eq(owner, node));
         }
         self.nodes.borrow_mut().remove(&node.peer.host);
-        self.changed.notify_waiters();
+        self.routing.invalidate();
     }
 
     pub fn close(&self) {

@@ -12,6 +12,8 @@ use crate::url::Server;
 use futures_util::future::{FutureExt, LocalBoxFuture};
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Cmd, Pipeline, ProtocolVersion, PushInfo, RedisConnectionInfo, Value};
+use rustls::ClientConfig;
+use rustls_pki_types::ServerName;
 use std::cell::Cell;
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
@@ -33,7 +35,17 @@ pub struct Opened {
     pub hello: Hello,
     /// Where the server was reached, if by TCP.
     pub address: Option<SocketAddr>,
+    pub secured: Option<Secured>,
 }
+
+/// The settings and the name under which a server's certificate was accepted.
+#[derive(Clone)]
+pub struct Secured {
+    pub config: Arc<ClientConfig>,
+    pub name: ServerName<'static>,
+}
+
+type Transport = (Box<dyn Stream>, Option<Secured>);
 
 /// What a new connection says of itself.
 pub struct Introduction {
@@ -92,7 +104,7 @@ async fn reach(
         Ok(opened)
     };
     if peer.host.host.starts_with('/') {
-        return greet(unix_socket(peer).await?, None).await;
+        return greet((unix_socket(peer).await?, None), None).await;
     }
     let over_tcp = async |stream, address| greet(secure(peer, stream, address, deadline).await?, Some(address)).await;
     let opened = peer
@@ -109,7 +121,7 @@ async fn handshake(
     peer: &Peer,
     credentials: &Credentials,
     introduction: &Introduction,
-    stream: Box<dyn Stream>,
+    (stream, secured): Transport,
     address: Option<SocketAddr>,
 ) -> Result<Opened, Fault> {
     let stream = Bounded::new(stream);
@@ -137,6 +149,7 @@ async fn handshake(
         driver,
         hello,
         address,
+        secured,
     })
 }
 
@@ -152,9 +165,9 @@ async fn unix_socket(peer: &Peer) -> Result<Box<dyn Stream>> {
 }
 
 /// Sets up TLS, if the URL asks for it. A node that is announced by its IP address may also show a certificate for a host of the URL.
-async fn secure(peer: &Peer, stream: TcpStream, address: SocketAddr, deadline: Instant) -> Result<Box<dyn Stream>> {
+async fn secure(peer: &Peer, stream: TcpStream, address: SocketAddr, deadline: Instant) -> Result<Transport> {
     if peer.server.options.tls == Tls::Off {
-        return Ok(Box::new(stream));
+        return Ok((Box::new(stream), None));
     }
     let outcome = encrypt(peer, stream, &peer.host.host, deadline).await;
     let is_announced_ip =
@@ -176,12 +189,16 @@ async fn secure(peer: &Peer, stream: TcpStream, address: SocketAddr, deadline: I
     outcome
 }
 
-async fn encrypt(peer: &Peer, stream: TcpStream, host: &str, deadline: Instant) -> Result<Box<dyn Stream>> {
+async fn encrypt(peer: &Peer, stream: TcpStream, host: &str, deadline: Instant) -> Result<Transport> {
     let late = |what| peer.error(Kind::Connect, what);
     let config = timeout_at(deadline, tls::client_config(&peer.server.options)).await;
     let config = config.map_err(|_| late("the certificate files were not read in time"))??;
-    let name = tls::server_name(host)?;
-    let stream = timeout_at(deadline, TlsConnector::from(Arc::new(config)).connect(name, stream)).await;
+    let (config, name) = (Arc::new(config), tls::server_name(host)?);
+    let stream = timeout_at(
+        deadline,
+        TlsConnector::from(config.clone()).connect(name.clone(), stream),
+    )
+    .await;
     let stream = stream.map_err(|_| late("no answer to TLS in time (does the server speak TLS there?)"))?;
     let stream = stream.map_err(|error| {
         tls::describe(&error, &peer.name).unwrap_or_else(|| {
@@ -189,7 +206,7 @@ async fn encrypt(peer: &Peer, stream: TcpStream, host: &str, deadline: Instant) 
                 .because(&error)
         })
     })?;
-    Ok(Box::new(stream))
+    Ok((Box::new(stream), Some(Secured { config, name })))
 }
 
 /// As in 1.1.2 the user in the URL is ignored; an ACL user is named by option `user`, or by the function that gives the credentials.

@@ -35,7 +35,23 @@ struct Reading {
     connection: Weak<Live>,
 }
 
+/// A reading that found the grace period over.
+pub struct Proof {
+    /// Another connection to the same address leads to the same primary only if it finds this id.
+    pub replication_id: String,
+    pub until: Moment,
+}
+
 impl Tenure {
+    /// The last reading, if it can still be trusted and the grace period is over.
+    pub fn proof(&self, link: &Link) -> Option<Proof> {
+        self.fresh(link).filter(|ends| *ends <= clock::now())?;
+        self.last.borrow().as_ref().map(|last| Proof {
+            replication_id: last.replication_id.clone(),
+            until: last.sent + FRESH,
+        })
+    }
+
     /// Whether the link's present connection has had a reading.
     pub fn is_known(&self, link: &Link) -> bool {
         let last = self.last.borrow();

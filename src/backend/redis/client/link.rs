@@ -2,6 +2,7 @@
 
 use super::connect::{self, Hello, Introduction};
 use super::fault::{Fault, Peer, Retry, Role};
+use super::route::Route;
 use super::script::Call;
 use crate::backend::express::Name;
 use crate::backend::net::bounded::BytesRead;
@@ -14,6 +15,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
@@ -41,6 +43,7 @@ pub enum Subscription {
 pub struct Live {
     connection: redis::aio::MultiplexedConnection,
     address: Option<SocketAddr>,
+    route: RefCell<Option<Arc<Route>>>,
     /// Ends with this.
     driver: RefCell<JoinSet<()>>,
     /// Set when the connection is given up.
@@ -60,6 +63,13 @@ pub struct Live {
     brought: RefCell<HashMap<&'static str, Moment>>,
 }
 
+impl Live {
+    /// `None` on a Unix socket, and once the connection is given up.
+    pub fn route(&self) -> Option<Arc<Route>> {
+        self.route.borrow().clone()
+    }
+}
+
 /// Receives what the server publishes.
 pub type Pushes = mpsc::UnboundedSender<PushInfo>;
 
@@ -73,8 +83,6 @@ pub struct Link {
     /// The connection before the present one: it is closed at the server before anything is sent on a
     /// new one, so that a command still on its way on the old one cannot overtake.
     previous: RefCell<Option<Name>>,
-    /// Where the last connection led.
-    address: Cell<Option<SocketAddr>>,
     /// When the last connection was opened.
     pub opened: Cell<Option<Moment>>,
 }
@@ -89,7 +97,6 @@ impl Link {
             live: RefCell::default(),
             opening: SingleFlight::default(),
             previous: RefCell::new(None),
-            address: Cell::new(None),
             opened: Cell::new(None),
         })
     }
@@ -129,10 +136,10 @@ impl Link {
             let opened = catch_panic(connect::open(&link.peer, &introduction)).await?;
             let (client, address) = (opened.hello.id, opened.address);
             link.previous.replace(Some(Name { text: name, client }));
-            link.address.set(address);
             let live = Rc::new(Live {
                 connection: opened.connection,
                 address,
+                route: address.map(|address| Route::new(address, opened.secured)).into(),
                 driver: RefCell::default(),
                 ended: Latch::default(),
                 channel: format!("IPC-Mutex-rpm:{}:{number}", link.context.identity.instance),
@@ -160,10 +167,6 @@ impl Link {
         })
     }
 
-    pub fn address(&self) -> Option<SocketAddr> {
-        self.address.get()
-    }
-
     /// Gives up a connection: the next call opens a new one.
     fn discard(self: &Rc<Self>, live: &Live) {
         let present = self.live.borrow_mut().take_if(|present| std::ptr::eq(&**present, live));
@@ -171,6 +174,7 @@ impl Link {
             return; // Somebody else did, or the link was closed.
         }
         live.driver.borrow_mut().abort_all();
+        live.route.take();
         live.ended.set();
         self.notify(Event::Disconnected);
     }

@@ -5,6 +5,7 @@
 //! - A failure says whether and how to retry (`fault.rs`).
 //! - The primaries come from the URL, from Sentinels (`sentinel.rs`) or from a cluster's table of slots (`cluster.rs`).
 //! - A new primary may lack the last writes (`grace.rs`).
+//! - The express lane goes only where these connections have been (`routing.rs`).
 
 pub mod cluster;
 pub mod connect;
@@ -13,6 +14,8 @@ pub mod frame;
 mod grace;
 pub mod link;
 pub mod node;
+pub mod route;
+pub mod routing;
 pub mod script;
 mod sentinel;
 pub mod slot;
@@ -21,6 +24,7 @@ use self::cluster::{Cluster, HEAD_START, Redirect};
 use self::fault::{Fault, Peer, Retry, Role};
 use self::link::{Live, Pushes};
 use self::node::Node;
+use self::routing::Routing;
 use self::script::Call;
 use self::sentinel::Sentinels;
 use crate::backend::Context;
@@ -32,8 +36,8 @@ use crate::url::Server;
 use futures_util::future::{FutureExt, select_ok};
 use redis::{ServerError, Value};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout_at};
 
 /// The shortest and the longest pause before a redirected call is repeated.
@@ -51,8 +55,7 @@ pub struct Client {
     /// The server as the URL names it.
     pub peer: Peer,
     topology: Topology,
-    /// Notified when a key may belong to another node.
-    changed: Rc<Notify>,
+    pub routing: Arc<Routing>,
     /// Zero if there is no grace period.
     grace: Duration,
 }
@@ -74,12 +77,12 @@ impl Client {
         context: &Context,
         pushes: Pushes,
     ) -> Result<Self, Fault> {
-        let (peer, changed) = (Peer::new(server), Rc::default());
+        let (peer, routing) = (Peer::new(server), Arc::default());
         let topology = match &server.options.sentinel {
             Some(options) => Topology::Sentinel(
-                Sentinels::connect(&peer, options, terms.renew_every, context, &pushes, &changed).await?,
+                Sentinels::connect(&peer, options, terms.renew_every, context, &pushes, &routing).await?,
             ),
-            None => discover(&peer, context, &pushes, &changed).await?,
+            None => discover(&peer, context, &pushes, &routing).await?,
         };
         let grace = server.options.grace.unwrap_or(match topology {
             Topology::Single(_) => Duration::ZERO,
@@ -88,7 +91,7 @@ impl Client {
         let mut client = Self {
             peer,
             topology,
-            changed,
+            routing,
             grace,
         };
         let node = client.any_node(async |node| node.foreground.live().await).await?;
@@ -112,7 +115,28 @@ impl Client {
             }
             Err(fault) => return Err(fault),
         }
+        client.share_route(&node, "");
         Ok(client)
+    }
+
+    /// Lets the express lane use `node` for all its keys, if the node is past its grace period. Cheap if the lane goes there for `key` already.
+    pub fn share_route(&self, node: &Rc<Node>, key: &str) {
+        let Some(route) = node.foreground.current().and_then(|live| live.route()) else {
+            return;
+        };
+        if self.has_grace() {
+            let Some(proof) = node.tenure.proof(&node.foreground) else {
+                return;
+            };
+            *route.proof.lock() = Some(proof);
+        }
+        route.refresh_tls(&self.peer.server.options, clock::now());
+        if self.routing.route_for(|| key).is_none_or(|known| known.id != route.id) {
+            match self.cluster() {
+                Some(cluster) => self.routing.enter(&route, &cluster.served_by(node)),
+                None => self.routing.enter(&route, &[self.serves(node, key)]),
+            }
+        }
     }
 
     /// The primary that has `key`.
@@ -133,14 +157,6 @@ impl Client {
         }
     }
 
-    /// The node that has all keys, now and later.
-    pub fn single_node(&self) -> Option<&Rc<Node>> {
-        match &self.topology {
-            Topology::Single(node) => Some(node),
-            Topology::Sentinel(_) | Topology::Cluster(_) => None,
-        }
-    }
-
     pub fn cluster(&self) -> Option<&Rc<Cluster>> {
         match &self.topology {
             Topology::Cluster(cluster) => Some(cluster),
@@ -156,7 +172,7 @@ impl Client {
     /// Resolves when `key` belongs to another node than `node`.
     pub async fn moved(&self, node: &Rc<Node>, key: &str) {
         while self.serves(node, key) {
-            self.changed.notified().await;
+            self.routing.changed().await;
         }
     }
 
@@ -270,7 +286,7 @@ impl Client {
         Ok(node)
     }
 
-    pub fn has_grace(&self) -> bool {
+    fn has_grace(&self) -> bool {
         !self.grace.is_zero()
     }
 
@@ -309,7 +325,7 @@ impl Client {
 }
 
 /// Connects to any host of the URL, whose `HELLO` tells a cluster from a single server.
-async fn discover(peer: &Peer, context: &Context, pushes: &Pushes, changed: &Rc<Notify>) -> Result<Topology, Fault> {
+async fn discover(peer: &Peer, context: &Context, pushes: &Pushes, routing: &Arc<Routing>) -> Result<Topology, Fault> {
     let open = async |host| {
         let node = Node::new(peer.at(host, Role::Named), context, pushes);
         Ok((node.foreground.live().await?, node))
@@ -321,7 +337,7 @@ async fn discover(peer: &Peer, context: &Context, pushes: &Pushes, changed: &Rc<
     let (live, node) = opened.map_err(|faults| peer.worst(faults))?;
     if live.hello.is_cluster {
         return Ok(Topology::Cluster(
-            Cluster::connect(node, &live, context, pushes, changed).await?,
+            Cluster::connect(node, &live, context, pushes, routing).await?,
         ));
     }
     if peer.server.addresses.len() > 1 {

@@ -69,7 +69,7 @@ impl Node {
     }
 
     /// Makes the server drop a connection of the express lane.
-    pub async fn kill(&self, line: &Name) -> Result<()> {
+    pub async fn kill(&self, line: &Name) -> Result<(), Fault> {
         let Some(number) = line.client else { return Ok(()) };
         let live = self.foreground.live().await?;
         let ask = async |what| self.foreground.ask(&live, &connect::client(what, number)).await;
@@ -78,7 +78,7 @@ impl Node {
             other => other,
         };
         match killed {
-            Err(Fault { error, retry }) if retry != Retry::Never => Err(error),
+            Err(fault) if fault.retry != Retry::Never => Err(fault),
             // The connection is gone, or this user may not end it: then what arrives late expires.
             _ => Ok(()),
         }

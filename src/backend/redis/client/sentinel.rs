@@ -5,6 +5,7 @@
 use super::fault::{Fault, Peer, Role};
 use super::link::{Link, Live, Pushes};
 use super::node::Node;
+use super::routing::Routing;
 use crate::backend::{Context, Event};
 use crate::options::{Credentials, Sentinel};
 use crate::url::{Address, Server};
@@ -12,8 +13,9 @@ use redis::Value;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::mpsc;
 use tokio::task::{JoinSet, spawn_local};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -40,14 +42,14 @@ pub struct Sentinels {
 }
 
 impl Sentinels {
-    /// Resolves when a Sentinel has named the primary. Asks all of them again `every` so often, and notifies `changed` of each switch.
+    /// Resolves when a Sentinel has named the primary. Asks all of them again `every` so often, and invalidates `routing` at each switch.
     pub async fn connect(
         peer: &Peer,
         options: &Sentinel,
         every: Duration,
         context: &Context,
         pushes: &Pushes,
-        changed: &Rc<Notify>,
+        routing: &Arc<Routing>,
     ) -> Result<Self, Fault> {
         let sentinels = Peer::new(&login(&peer.server, options));
         let (sender, mut outcomes) = mpsc::unbounded_channel();
@@ -72,7 +74,7 @@ impl Sentinels {
         };
         let node = Node::new(peer.at(known.primary.clone(), Role::Announced), context, pushes);
         let primary = Rc::new(RefCell::new(node));
-        let (current, context, pushes, changed) = (primary.clone(), context.clone(), pushes.clone(), changed.clone());
+        let (current, context, pushes, routing) = (primary.clone(), context.clone(), pushes.clone(), routing.clone());
         tasks.spawn_local(async move {
             while let Some((at, outcome)) = outcomes.recv().await {
                 reports.insert(at, outcome);
@@ -81,7 +83,7 @@ impl Sentinels {
                 if known.primary != old.peer.host {
                     let next = Node::new(old.peer.at(known.primary.clone(), Role::Announced), &context, &pushes);
                     current.replace(next.clone());
-                    changed.notify_waiters();
+                    routing.invalidate();
                     switch(&old, next, context.clone());
                 }
             }

@@ -38,6 +38,7 @@ pub async fn acquire(locks: &Locks, request: &Rc<LockRequest>) -> Result<Grant, 
     }
     if left.is_zero() {
         request.explain(None);
+        locks.client.share_route(&node, &key);
         return Ok(grant);
     }
     request.explain(Some(in_grace(&node)));

@@ -8,14 +8,20 @@ use crate::backend::redis::client::fault::{self, Retry};
 use crate::backend::redis::client::frame;
 use crate::backend::{Attempt, Identity, LockRequest, Owner};
 use crate::url::Server;
-use redis::{PushKind, Value};
+use redis::{InfoDict, PushKind, Value};
 use std::collections::VecDeque;
 use std::mem::take;
 use std::sync::Arc;
 
-/// One connection's language.
-pub fn express(server: &Server, identity: &Arc<Identity>) -> Box<dyn Wire> {
-    Box::new(Express::new(server, identity))
+/// One connection's language. With a `replication_id`, the greeting fails at any other primary.
+pub fn express(
+    server: &Server,
+    identity: &Arc<Identity>,
+    is_cluster: bool,
+    replication_id: Option<String>,
+) -> Box<dyn Wire> {
+    let calls = Calls::new(server, identity.clone()).in_cluster(is_cluster);
+    Box::new(Express::new(server, calls, replication_id))
 }
 
 /// Locks and semaphores have different scripts.
@@ -26,10 +32,11 @@ fn kind_of(ask: &LockRequest) -> usize {
 struct Express {
     server: Server,
     calls: Calls,
+    replication_id: Option<String>,
     /// Which of its own scripts are to be sent whole, with the next call: the server does not have them. By [`kind_of`].
     lacks_acquire: [bool; 2],
     lacks_release: [bool; 2],
-    /// Answers to the greeting that are still to come; the last is to the subscription.
+    /// Answers to the greeting that are still to come; the last is to the subscription, after that to `INFO` if there is one.
     greetings: usize,
     /// Whether grants for this connection's waiters come here.
     listens: bool,
@@ -42,10 +49,11 @@ struct Express {
 }
 
 impl Express {
-    fn new(server: &Server, identity: &Arc<Identity>) -> Self {
+    fn new(server: &Server, calls: Calls, replication_id: Option<String>) -> Self {
         Self {
             server: server.clone(),
-            calls: Calls::new(server, identity.clone()),
+            calls,
+            replication_id,
             lacks_acquire: [true; 2],
             lacks_release: [true; 2],
             greetings: 0,
@@ -83,6 +91,12 @@ impl Express {
 
     fn greeted(&mut self, value: &Value) -> Option<Answer> {
         self.greetings = self.greetings.saturating_sub(1);
+        if let (1, Some(expected)) = (self.greetings, &self.replication_id) {
+            let found: String = redis::from_redis_value_ref::<InfoDict>(value)
+                .ok()?
+                .get("master_replid")?;
+            return (found == *expected).then_some(Answer::Welcome { client: None });
+        }
         if self.greetings > 0 {
             return connect::welcomed(value).map(|client| Answer::Welcome { client });
         }
@@ -115,6 +129,9 @@ impl Wire for Express {
     fn greet(&mut self, name: &str, out: &mut Vec<u8>) -> usize {
         self.channel = format!("IPC-Mutex-rpm:{name}");
         let mut greeting = connect::greeting(&self.server, name);
+        if self.replication_id.is_some() {
+            greeting.cmd("INFO").arg("replication");
+        }
         greeting.cmd("SUBSCRIBE").arg(&self.channel);
         out.extend(greeting.get_packed_pipeline());
         self.greetings = greeting.len();

@@ -33,13 +33,16 @@ mod model;
 mod query;
 mod release;
 mod renew;
+mod router;
 mod scripts;
 mod waiting;
 
 pub use acquire::acquire;
+#[cfg(test)]
 pub use express::express;
 pub use locks::Locks;
 pub use query::{list, query};
 pub use release::release;
 pub use renew::{renew, terms};
+pub use router::router;
 pub use scripts::{main_key, write_keys};

@@ -13,8 +13,8 @@ pub(super) struct LockScript {
 }
 
 macro_rules! script {
-    ($name:literal) => {
-        script!(&BESIDE, "words.lua", "state.lua", "legacy.lua", "permits.lua", "queue.lua", $name)
+    ($name:literal $(, unless $shortcut:literal)?) => {
+        script!(&BESIDE, "words.lua", "permissions.lua", $($shortcut,)? "state.lua", "legacy.lua", "permits.lua", "queue.lua", $name)
     };
     ($beside:expr, $($part:literal),+) => {
         LazyLock::new(|| LockScript::new($beside, concat!($(include_str!(concat!("lua/", $part)), "\n"),+)))
@@ -22,11 +22,12 @@ macro_rules! script {
 }
 
 // All that is ever run on the server. Once for all connections: a digest each is work.
-pub(super) static ACQUIRE: LazyLock<LockScript> = script!("acquire.lua");
-pub(super) static RELEASE: LazyLock<LockScript> = script!("release.lua");
+pub(super) static ACQUIRE: LazyLock<LockScript> = script!("acquire.lua", unless "acquire_free.lua");
+pub(super) static RELEASE: LazyLock<LockScript> = script!("release.lua", unless "release_alone.lua");
 pub(super) static RENEW: LazyLock<LockScript> = script!("renew.lua");
 pub(super) static STEAL: LazyLock<LockScript> = script!("steal.lua");
-pub(super) static QUERY: LazyLock<LockScript> = script!(&BESIDE, "words.lua", "state.lua", "query.lua");
+pub(super) static QUERY: LazyLock<LockScript> =
+    script!(&BESIDE, "words.lua", "permissions.lua", "state.lua", "query.lua");
 pub(super) static EXPRESS_ACQUIRE: LazyLock<LockScript> =
     script!(&["queue", "token"], "words.lua", "express_acquire.lua");
 pub(super) static EXPRESS_RELEASE: LazyLock<LockScript> = script!(&["queue", "turns"], "express_release.lua");
@@ -42,9 +43,9 @@ impl LockScript {
         Self { beside, script }
     }
 
-    /// A call for the lock `id`. In a cluster, a script that gets all keys also gets the high-water key of their slot.
+    /// A call for the lock `id`. In a cluster, a script that gets the token counter also gets the high-water key of their slot.
     pub fn call(&'static self, id: &str, is_cluster: bool, arguments: &[&str]) -> Call {
-        let tag = (is_cluster && self.beside.len() == BESIDE.len()).then(|| tag_of(slot_of(&main_key(id))));
+        let tag = (is_cluster && self.beside.contains(&"token")).then(|| tag_of(slot_of(&main_key(id))));
         let high_water = tag.map(|tag| format!("{{{tag}}}lock.IPC-Mutex-rpm:token"));
         self.script.call(|command| {
             command.arg(1 + self.beside.len() + usize::from(high_water.is_some()));

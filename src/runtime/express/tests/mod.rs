@@ -3,6 +3,7 @@
 mod any_order;
 mod gate;
 mod lies;
+mod router;
 mod server;
 mod thread;
 mod world;
@@ -11,6 +12,7 @@ use super::{Over, Stage, Way};
 use crate::backend::Attempt;
 use crate::core::mode::Mode;
 use crate::runtime::commands::{Call, Command};
+use router::{Node, ROUTE};
 use server::STRANGER;
 use world::{ENVS, Heard, IDS, World, connected, deaf, id_of, waiting};
 
@@ -216,13 +218,13 @@ fn closing_a_mutex_hands_over_what_it_has_and_the_last_one_ends_the_lane() {
     assert!(matches!(world.commands.try_recv(), Ok(Command::Close { .. })));
     for env in 1..=ENVS {
         for id in 0..IDS {
-            assert!(world.express.address(lane).is_some());
+            assert!(world.express.address(lane, ROUTE).is_some());
             world.close(env, id);
             let (_, _, open) = world.closing.pop_front().unwrap();
             world.express.unseat(open.mutex);
         }
     }
-    assert!(world.express.address(lane).is_none());
+    assert!(world.express.address(lane, ROUTE).is_none());
     assert!(world.express.state.lock().table.is_empty());
 }
 
@@ -260,9 +262,27 @@ fn no_bytes_are_made_for_a_connection_that_the_thread_does_not_name() {
 }
 
 #[test]
-fn when_the_route_changes_the_runtime_adopts_the_requests_and_the_connection_ends() {
+fn a_node_that_the_store_no_longer_trusts_gets_no_request_and_its_grants_go_to_the_runtime() {
+    for node in [Node::InGrace, Node::Replaced, Node::Gone] {
+        let mut world = waiting();
+        world.request(1, 1, Attempt::Wait);
+        *world.router.0.lock() = node;
+        world.stranger(0, false);
+        world.exchange();
+        assert!(world.calls_that(Heard::Granted).is_empty());
+        for _ in 0..2 {
+            assert!(matches!(world.commands.try_recv(), Ok(Command::Adopt(_))));
+        }
+        world.request(1, 1, Attempt::Try);
+        assert!(matches!(world.commands.try_recv(), Ok(Command::Request { .. })));
+    }
+}
+
+#[test]
+fn when_the_route_ends_the_runtime_adopts_the_requests_and_the_connection_ends() {
     let mut world = waiting();
-    world.express.look(&world::server(), None);
+    *world.router.0.lock() = Node::Gone;
+    world.express.look(&world::server());
     assert!(matches!(world.commands.try_recv(), Ok(Command::Adopt(_))));
     let outcome = world.express.read(world.connections[0].line, b"", 16, &mut |_, _| {});
     assert_eq!(outcome, Err(Over));

@@ -2,10 +2,9 @@
 //!
 //! What the addon tells (that a mutex is closed, that a connection was cut) a thread hears some time later.
 
+use super::router::ROUTE;
 use super::server::{end_of, words};
 use super::world::{Connection, Heard, World, id_of, server};
-use crate::backend::express::Route;
-use crate::backend::redis;
 use crate::core::lease::LeaseConfig;
 use crate::runtime::commands::{Call, MutexId};
 use crate::runtime::express::{Departure, Place, Way};
@@ -41,10 +40,7 @@ impl World {
                 ttl: Duration::from_secs(3600),
                 renew_every: Duration::from_secs(1200),
             },
-            route: Route {
-                address: ([127, 0, 0, 1], 1).into(),
-                wire: redis::express,
-            },
+            router: Box::new(self.router.clone()),
         };
         self.express.seat(mutex, place, &id_of(id).into(), None, env);
         let lane = self.express.lane(mutex).unwrap();
@@ -117,7 +113,7 @@ impl World {
         if self.sides[&(env, lane)].connection.is_some() {
             return;
         }
-        if let Some((line, greeting)) = self.express.connected(env, lane) {
+        if let Some((line, greeting)) = self.express.connected(env, lane, ROUTE) {
             self.connections.push(Connection {
                 line,
                 client: i64::from(line) + 1000,

@@ -1,6 +1,7 @@
 //! The lane between JavaScript's threads, the server and the runtime, each of which does its next step when it is told to.
 
 use super::gate;
+use super::router::OneRoute;
 use super::server::{Redis, STRANGER};
 use super::thread::{Open, Side};
 use crate::backend::{Attempt, Identity};
@@ -38,6 +39,7 @@ pub struct World {
     pub express: Express,
     pub commands: mpsc::UnboundedReceiver<Command>,
     pub redis: Redis,
+    pub router: OneRoute,
     /// The runtime's gate: the first of each lock asks.
     pub gates: HashMap<u8, VecDeque<gate::Request>>,
     pub connections: Vec<Connection>,
@@ -70,6 +72,7 @@ impl World {
             express,
             commands,
             redis: Redis::default(),
+            router: OneRoute::default(),
             gates: HashMap::new(),
             connections: Vec::new(),
             sides: HashMap::new(),

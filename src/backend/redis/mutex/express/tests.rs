@@ -15,7 +15,7 @@ fn wire(text: &str) -> Box<dyn Wire> {
         pid: 7,
         instance: "abc".into(),
     });
-    express(&remote.server, &identity)
+    express(&remote.server, &identity, false, None)
 }
 
 fn ask(fenced: bool) -> LockRequest {
@@ -207,7 +207,8 @@ fn what_was_read_is_not_kept() {
     let Target::Remote(remote) = url::parse("rpm+redis://h/foo").unwrap().target else {
         panic!()
     };
-    let mut wire = Express::new(&remote.server, &Arc::new(Identity::of_this_process("here".into())));
+    let calls = Calls::new(&remote.server, Arc::new(Identity::of_this_process("here".into())));
+    let mut wire = Express::new(&remote.server, calls, None);
     for _ in 0..1000 {
         wire.feed(b":1\r\n");
         assert_eq!(answer(&mut wire, Question::Release), Ok(Some(Answer::Freed)));

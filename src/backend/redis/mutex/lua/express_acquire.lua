@@ -3,7 +3,7 @@
 -- without it their holds are gone. Put behind words.lua.
 -- Not a plain SET NX: that would overtake a queue for which the lock is left free for a moment.
 --
--- KEYS     MAIN, QUEUE and COUNTER
+-- KEYS     MAIN, QUEUE and COUNTER; in a cluster also HIGH
 -- ARGV[1]  owner     ARGV[2]  fenced, 1 or 0     ARGV[3]  ttl (ms)     ARGV[4]  info (JSON)
 -- returns  the token, or '-'; 0 if the lock was not taken
 

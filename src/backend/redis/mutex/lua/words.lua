@@ -13,7 +13,7 @@
 --                  which is not declared: a user who may not use it could not run the script
 -- Beside INFO: <INFO>:stolen:<owner>, for as long as the owner may believe in a hold that was stolen.
 --
--- A script that needs only the first of them gets no more.
+-- express_acquire.lua gets only the first three, and HIGH behind them.
 --
 -- <mode> is x or s, <fenced> 1 or 0, <ttl> milliseconds, <channel> that of the waiter's own connection or 'poll', <token> digits or -, <asked> when the
 -- waiter asked last (microseconds), <info> JSON for query.lua. All times are the server's own. Every key runs out by itself when nobody renews it.
@@ -22,9 +22,6 @@
 -- PEXPIRE): then the server allows all later writes too.
 
 local MAIN, QUEUE, COUNTER, TURNS, BEATS, READERS, INFO = unpack(KEYS)
-local HIGH = KEYS[8] or '{/lock.IPC-Mutex-rpm}:token'
--- In ms. A day is longer than a server's clock is ever set back.
-local MINUTE, DAY = '60000', '86400000'
 
 local call = redis.call
 
@@ -47,19 +44,6 @@ local function above (last, least)
     return text(math.max((tonumber(last) or 0) + 1, tonumber(least)))
 end
 
--- The server's clock, made to grow even if it is set back. Nothing if HIGH is out of reach: under a narrow ACL, or behind a proxy that shards keys.
-local function steady_clock ()
-    local last = redis.pcall('SET', HIGH, micros, 'PX', DAY, 'GET')
-    if type(last) == 'table' then
-        return
-    end
-    local steady = above(last, micros)
-    if steady ~= micros then
-        call('SET', HIGH, steady, 'PX', DAY)
-    end
-    return steady
-end
-
 -- The next token: larger than all before it, also than those of a counter that was lost, since the server's clock is ahead of them, and than
 -- those of a clock that was set back.
 --
@@ -70,7 +54,16 @@ local function mint (fenced)
     elseif not micros then
         read_clock()
     end
-    local steady = steady_clock()
+    -- Declared here: each outer local that a function uses costs the server an allocation in every call of the script.
+    local HIGH = KEYS[8] or #KEYS == 4 and KEYS[4] or '{/lock.IPC-Mutex-rpm}:token'
+    -- In ms. A day is longer than a server's clock is ever set back.
+    local MINUTE, DAY = '60000', '86400000'
+    -- The server's clock, made to grow even if it is set back. False if HIGH is out of reach: under a narrow ACL, or behind a proxy that shards keys.
+    local high = redis.pcall('SET', HIGH, micros, 'PX', DAY, 'GET')
+    local steady = type(high) ~= 'table' and above(high, micros)
+    if steady and steady ~= micros then
+        call('SET', HIGH, steady, 'PX', DAY)
+    end
     local last = call('SET', COUNTER, micros, 'KEEPTTL', 'GET')
     local token = above(last, steady or micros)
     if token ~= micros then
