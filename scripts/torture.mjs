@@ -4,7 +4,7 @@
 // `--minutes` is for each target (1 by default). `--fault` allows only
 // faults whose name contains the text, none if there is no such fault. A violation prints what was believed, the seed that plays the schedule
 // again, and the folder with the histories; the exit code is then 1. With `--held`, each client holds so many more locks all the time.
-// `--record` writes the result of each target into its row of docs/reliability.md.
+// `--tls` is for the target redis. `--record` writes the result of each target into its row of docs/reliability.md.
 //   npm run torture -- --broken [--only <text>] [--javascript | --addon]
 // shows instead that it catches broken variants of the product, see broken.mjs.
 //   npm run torture -- --limits [<target> ...]
@@ -33,12 +33,12 @@ const { values, positionals } = parseArgs({
     options: {
         seed: { type: "string" }, minutes: { type: "string", default: "1" }, fault: { type: "string" }, long: { type: "string" }, quiet: { type: "boolean" },
         limits: { type: "boolean" }, lies: { type: "boolean" }, broken: { type: "boolean" }, record: { type: "boolean" },
-        held: { type: "string", default: "0" }, only: { type: "string" }, javascript: { type: "boolean" }, addon: { type: "boolean" }
+        held: { type: "string", default: "0" }, only: { type: "string" }, javascript: { type: "boolean" }, addon: { type: "boolean" }, tls: { type: "boolean" }
     }
 })
 if (values.broken)
     process.exit(await catchBroken(values) > 0 ? 1 : 0)
-const possible = values.lies ? liars : targets
+const possible = values.lies ? liars : values.tls ? [ "redis" ] : targets
 const chosen = positionals.length > 0 ? positionals : possible
 const unknown = chosen.find((each) => !possible.includes(each))
 if (unknown !== undefined) {
@@ -62,10 +62,12 @@ if (values.lies) {
 }
 let failed = 0
 for (const target of chosen) {
-    console.log(`\n${target}: seed ${seed}, ${values.minutes} min`)
+    const run = values.tls ? `${target} --tls` : target
+    console.log(`\n${run}: seed ${seed}, ${values.minutes} min`)
     const say = values.quiet ? undefined : (line) => console.log(`    ${new Date().toISOString().slice(11, 23)} ${line}`)
     const { violations, counts, recovery, faults, folder } = await torture({
-        target, seed, minutes: Number(values.minutes), only: values.fault, long: values.long && Number(values.long), held: Number(values.held), say
+        target, seed, minutes: Number(values.minutes), only: values.fault, long: values.long && Number(values.long), held: Number(values.held),
+        tls: values.tls, say
     })
     console.log(`  ${JSON.stringify(counts)}`)
     for (const [ name, count ] of faults) {
@@ -77,11 +79,11 @@ for (const target of chosen) {
         console.log(`\nVIOLATION: ${violation}`)
     if (violations.length > 0) {
         failed++
-        console.log(`\n${violations.length} violations; again: npm run torture -- ${target} --seed ${seed} --minutes ${values.minutes}; histories in ${folder}`)
+        console.log(`\n${violations.length} violations; again: npm run torture -- ${run} --seed ${seed} --minutes ${values.minutes}; histories in ${folder}`)
     }
     if (values.record) {
         const injected = [ ...faults.values() ].reduce((sum, count) => sum + count, 0)
-        record(target, [ values.minutes, seed, injected, counts.grants, counts.lost, violations.length ])
+        record(run, [ values.minutes, seed, injected, counts.grants, counts.lost, violations.length ])
     }
 }
 console.log(`\n${chosen.length - failed} passed, ${failed} failed`)

@@ -54,12 +54,12 @@ export class World {
     #bystander
 
     /** @param {{ longest: number, isCalm: boolean, timed: boolean, long: number }} options see torture.mjs; whether there are no faults */
-    constructor (target, seed, { longest, isCalm, timed, long, held, jumps, fails, divides, elects, fills }) {
+    constructor (target, seed, { longest, isCalm, timed, long, held, jumps, fails, divides, elects, fills, tls }) {
         this.jumps = jumps
         /** Whether the server has replicas of its own, and tells clients where to connect. */
         this.isTopology = TARGETS[target].isTopology ?? false
         this.fails = fails && !this.isTopology
-        this.options = { isDivisible: divides, disk: fills && DISK, ...elects && { nodes: 3 } }
+        this.options = { tls, isDivisible: divides, disk: fills && DISK, ...elects && { nodes: 3 } }
         this.held = held
         this.long = long
         this.longest = longest
@@ -86,8 +86,8 @@ export class World {
         }
         this.#register = await startChild(undefined, new URL("./register.mjs", import.meta.url), [ join(this.folder, "register"), this.#accesses ])
         await this.#register.message("listens")
-        // It keeps to one server.
-        if (this.server !== undefined && !this.fails && !this.isTopology)
+        // It keeps to one server, and has no TLS.
+        if (this.server !== undefined && !this.fails && !this.isTopology && !this.options.tls)
             this.#bystander = new Bystander(this.target, this.server)
         for (let each = 0; each < (WITHIN_ONE.includes(this.target) ? 1 : CLIENTS); each++)
             await this.startClient()
