@@ -2,6 +2,8 @@
 import { test } from "node:test"
 import assert from "node:assert/strict"
 import { AsyncLocalStorage } from "node:async_hooks"
+import { join } from "node:path"
+import { lockFolder } from "../support/lock-folder.mjs"
 import { scripted, turn } from "./scripted.mjs"
 import { fresh, manager, rejection, watch } from "./world.mjs"
 
@@ -97,6 +99,6 @@ test("wrong options are named, with what is accepted", async (t) => {
 })
 
 test("lpm: a folder that is missing says so", async (t) => {
-    const locks = manager(t, { url: () => `lpm:?dir=/${fresh()}` })
+    const locks = manager(t, { url: () => `lpm:?dir=${encodeURIComponent(join(lockFolder(t), "missing"))}` })
     await assert.rejects(locks.open(), /lock folder .* does not exist: create it/)
 })

@@ -3,6 +3,7 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import { AsyncLocalStorage } from "node:async_hooks"
 import { createRequire } from "node:module"
+import { tmpdir } from "node:os"
 import { ids as special } from "./special.mjs"
 
 const require = createRequire(import.meta.url)
@@ -36,7 +37,8 @@ test("an id that a URL can have is what the URL's path has", () => {
 })
 
 test("the constructor takes URLs without an id, and says of others what is wrong", () => {
-    const good = [ "spm:", "mpm:", "lpm:", "lpm:?dir=/tmp", "rpm+redis://h/", "rpm+redis://h", "rpm+redis://x:p@h:1/?ttl=5", "rpm+pgsql://u:p@h/", "rpm+pgsql://h/db/?ttl=5",
+    const good = [ "spm:", "mpm:", "lpm:", `lpm:?dir=${encodeURIComponent(tmpdir())}`,
+        "rpm+redis://h/", "rpm+redis://h", "rpm+redis://x:p@h:1/?ttl=5", "rpm+pgsql://u:p@h/", "rpm+pgsql://h/db/?ttl=5",
         "rpm+consul://h/", "rpm+etcd://a,b:1/", new URL("rpm+redis://h/"), new URL("spm:") ]
     for (const url of good)
         new LockManager(url)

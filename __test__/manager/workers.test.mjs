@@ -5,6 +5,7 @@ import diagnostics from "node:diagnostics_channel"
 import { once } from "node:events"
 import { watchLeaks } from "../support/leaks.mjs"
 import { lockFolder } from "../support/lock-folder.mjs"
+import { onLinux } from "../support/systems.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { thread } from "./workers.mjs"
 import { LockManager, fresh, manager, opened, rejection, watch } from "./world.mjs"
@@ -57,8 +58,9 @@ for (const url of [ "spm:", "mpm:", `lpm:?dir=${encodeURIComponent(lockFolder())
         }
     })
 
+// Only on Linux does mpm: have a shared table for the signal to read.
 for (const url of [ "spm:", "mpm:", `lpm:?dir=${encodeURIComponent(lockFolder())}` ])
-    test(`${url.slice(0, 4)} the signal of a set shows a theft that its thread has not heard of`, async (t) => {
+    test(`${url.slice(0, 4)} the signal of a set shows a theft that its thread has not heard of`, url === "mpm:" ? onLinux : {}, async (t) => {
         const worker = await thread(t, url)
         const set = await manager(t, { url: () => url }).lock([ fresh(), fresh(), fresh() ])
         assert.equal(set.signal.aborted, false)
