@@ -18,7 +18,9 @@ test("a command gets its arguments and input, and decides the exit code", async 
 })
 
 test("a missing command gives 127", async (t) => {
-    assert.equal((await run(t, "ipc-mutex", [ "exec", place(t).url, "--", "no-such-command-anywhere" ])).code, 127)
+    const { url, folder } = place(t)
+    // A folder in the PATH that the user may not search would give 126.
+    assert.equal((await run(t, "ipc-mutex", [ "exec", url, "--", "no-such-command-anywhere" ], { env: { PATH: folder } })).code, 127)
 })
 
 test("a command waits for the holder, and status shows both", async (t) => {
