@@ -92,7 +92,7 @@ function attach () {
         // On Windows. Elsewhere the addon hears of the exit itself, when nobody can rely on a lock any more.
         if (native.shutdown !== undefined && isMainThread && process[EXITS] === undefined) {
             Object.defineProperty(process, EXITS, { value: true })
-            process.on("exit", native.shutdown)
+            require("./last-at-exit.js").lastAtExit(native.shutdown)
         }
     }
     return environment
