@@ -35,7 +35,7 @@ pub async fn rename(session: &Session, key: Key, request: &LockRequest) {
         None if session.is_named_for(key.bits()) => plain(identity),
         None => return,
     };
-    session.rename(key.bits(), name).await;
+    Box::pin(session.rename(key.bits(), name)).await;
 }
 
 /// The name of a session that is used for `ask`, if there is a label to show.

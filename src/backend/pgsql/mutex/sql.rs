@@ -11,7 +11,7 @@ use crate::core::mode::Mode;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verb {
     /// Take it if that is possible at once. The server says no as well if somebody waits who would conflict, so this never
-    /// overtakes.
+    /// overtakes. No is null, and yes is the age of [`OLDEST_ID`] once the lock is taken.
     Try,
     /// Give it back.
     Free,
@@ -82,10 +82,15 @@ impl Prepared for Call {
             Shape::Big => "(a) FROM pg_catalog.unnest($1::bigint[]) k(a)",
             Shape::Pair => "(a,b) FROM ROWS FROM (pg_catalog.unnest($1::int[]), pg_catalog.unnest($2::int[])) k(a,b)",
         };
+        let age = format!("pg_catalog.age('{OLDEST_ID}'::pg_catalog.xid)");
         match self.verb {
-            Verb::Try => format!("SELECT pg_catalog.pg_try_advisory_lock{suffix}{key}"),
+            Verb::Try => format!("SELECT CASE WHEN pg_catalog.pg_try_advisory_lock{suffix}{key} THEN {age} END"),
             Verb::Free => format!("SELECT pg_catalog.pg_advisory_unlock{suffix}{key}"),
-            Verb::TryEach => format!("SELECT ARRAY(SELECT pg_catalog.pg_try_advisory_lock{suffix}{each})"),
+            // A transaction keeps the first age that it reads, so all tries come before that.
+            Verb::TryEach => format!(
+                "SELECT ARRAY(SELECT CASE WHEN taken THEN {age} END \
+                 FROM pg_catalog.unnest(ARRAY(SELECT pg_catalog.pg_try_advisory_lock{suffix}{each})) taken)"
+            ),
             Verb::FreeEach => format!("SELECT ARRAY(SELECT pg_catalog.pg_advisory_unlock{suffix}{each})"),
             Verb::IsAwaited => format!(
                 "SELECT EXISTS (SELECT FROM pg_catalog.pg_locks l WHERE l.locktype = 'advisory' AND NOT l.granted AND {DATABASE} \
@@ -97,6 +102,9 @@ impl Prepared for Call {
         }
     }
 }
+
+/// The first ordinary transaction id. Its `age()` reveals the next id without using one up.
+pub const OLDEST_ID: u32 = 3;
 
 const NUMBER: &str = "SELECT pg_catalog.txid_current()";
 const TOKEN: &str = "SELECT CASE WHEN pg_catalog.pg_logical_emit_message(true, 'ipc-mutex', '') IS NULL THEN NULL \

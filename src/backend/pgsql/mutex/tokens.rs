@@ -1,5 +1,5 @@
 //! Fencing tokens, drawn in rounds. A commit cannot be taken back and may take long. So one round is under way at a time, its commit serves all locks that
-//! were granted before it began, and a caller that leaves before its round costs nothing.
+//! asked before it began, and a caller that leaves before its round costs nothing.
 
 use super::key::Key;
 use crate::error::{Error, Kind, Result};
@@ -23,6 +23,16 @@ struct Caller<S: Source> {
     answer: oneshot::Sender<Result<u64>>,
 }
 
+/// A token that has been ordered. Dropping the ticket withdraws the order.
+pub struct Ticket(oneshot::Receiver<Result<u64>>);
+
+impl Ticket {
+    pub async fn token(self) -> Result<u64> {
+        let ended = |_| Error::new(Kind::Connect, "the connection was closed");
+        self.0.await.map_err(ended)?
+    }
+}
+
 pub struct Tokens<S: Source> {
     source: S,
     waiting: RefCell<Vec<Caller<S>>>,
@@ -38,8 +48,8 @@ impl<S: Source> Tokens<S> {
         })
     }
 
-    /// A token that is drawn after this call.
-    pub async fn next(self: &Rc<Self>, key: Key, holder: S::Holder) -> Result<u64> {
+    /// Orders a token, which is drawn after this call.
+    pub fn order(self: &Rc<Self>, key: Key, holder: S::Holder) -> Ticket {
         let (answer, answered) = oneshot::channel();
         let mut waiting = self.waiting.take();
         // Before the list grows: a round may last for as long as a standby is away.
@@ -52,8 +62,7 @@ impl<S: Source> Tokens<S> {
             // It goes on when its callers give up: with short timeouts, nobody else would find out that the session is silent.
             tokio::task::spawn_local(self.clone().serve());
         }
-        let ended = |_| Error::new(Kind::Connect, "the connection was closed");
-        answered.await.map_err(ended)?
+        Ticket(answered)
     }
 
     async fn serve(self: Rc<Self>) {

@@ -38,7 +38,7 @@ const CLOCK: Duration = Duration::from_secs(1);
 const GOODBYE: Duration = Duration::from_millis(500);
 
 /// How many calls of [`Session::confirm`] send a message at a time. The others share those answers.
-const CONFIRMING: usize = 8;
+const CONFIRMING: usize = 2;
 
 /// A statement that a session prepares at its first use.
 pub trait Prepared {
@@ -235,7 +235,9 @@ impl Session {
     ) -> Result<T, Fault> {
         self.exchange(async |client| {
             if self.id.marker.is_some() {
-                return client.query_typed_one(&self.text(&call), parameters).await?.try_get(0);
+                return Box::pin(client.query_typed_one(&self.text(&call), parameters))
+                    .await?
+                    .try_get(0);
             }
             let statement = self.statement(client, &call).await?;
             let values: Vec<_> = parameters.iter().map(|(value, _)| *value).collect();
@@ -290,6 +292,8 @@ impl Session {
     /// Resolves when the server has answered a message that left after this call.
     pub async fn confirm(&self) -> Result<(), Fault> {
         let called = clock::now();
+        // One commit wakes many callers. A message that leaves after all of them have called serves them all.
+        yield_now().await;
         let _turn = self.confirming.acquire().await;
         match self.is_open() && self.heard.get() > called {
             true => Ok(()),

@@ -44,6 +44,8 @@ pub fn optional(ttl: Duration, purpose: Purpose, logs_lock_waits: bool) -> Vec<S
     vec![
         // With a planner switch of the role off, every statement looks costly enough to be compiled, for a second.
         ("jit", "off".to_owned()),
+        // Otherwise the server plans a statement anew for each short array of keys.
+        ("plan_cache_mode", "force_generic_plan".to_owned()),
         ("default_transaction_deferrable", "off".to_owned()),
         ("tcp_keepalives_idle", silence.to_string()),
         ("tcp_keepalives_interval", (silence / 5).clamp(1, 10).to_string()),

@@ -12,49 +12,48 @@ use crate::core::mode::Mode;
 use std::cell::RefCell;
 use std::rc::Rc;
 use tokio::sync::{Semaphore, oneshot};
+use tokio_postgres::types::FromSqlOwned;
 
 /// So many statements for one lock each are under way before calls gather in batches.
-const STATEMENTS: usize = 2;
+const STATEMENTS: usize = 1;
 /// The most keys in one statement.
 const KEYS: usize = 1024;
 
-type Answer = Result<bool, Fault>;
+type Answer<T> = Result<T, Fault>;
 
-struct Batch {
+struct Batch<T> {
     session: Rc<Session>,
     call: Call,
-    callers: RefCell<Vec<(Key, oneshot::Sender<Answer>)>>,
+    callers: RefCell<Vec<(Key, oneshot::Sender<Answer<T>>)>>,
 }
 
-pub struct Batches {
+/// The calls of one kind, each of which the server answers with a `T`.
+pub struct Batches<T> {
+    /// The statements for one key and for several.
+    verbs: [Verb; 2],
     statements: Semaphore,
-    unsent: RefCell<Vec<Rc<Batch>>>,
+    unsent: RefCell<Vec<Rc<Batch<T>>>>,
 }
 
-impl Batches {
-    pub fn new() -> Rc<Self> {
+impl<T: FromSqlOwned + Copy + 'static> Batches<T> {
+    pub fn new(one: Verb, each: Verb) -> Rc<Self> {
         Rc::new(Self {
+            verbs: [one, each],
             statements: Semaphore::new(STATEMENTS),
             unsent: RefCell::default(),
         })
     }
 
-    /// Whether the lock was free. After an error, the session may have the lock all the same.
-    pub async fn try_lock(self: &Rc<Self>, session: &Rc<Session>, mode: Mode, key: Key) -> Answer {
-        self.call(session, [Verb::Try, Verb::TryEach], mode, key).await
-    }
-
-    /// Whether the session had the lock.
-    pub async fn unlock(self: &Rc<Self>, session: &Rc<Session>, mode: Mode, key: Key) -> Answer {
-        match session.purpose {
-            Purpose::Main => self.call(session, [Verb::Free, Verb::FreeEach], mode, key).await,
-            Purpose::Wait | Purpose::Service => calls::one(session, Verb::Free, mode, key, None).await,
+    /// After an error, the statement may have had its effect all the same.
+    pub async fn call(self: &Rc<Self>, session: &Rc<Session>, mode: Mode, key: Key) -> Answer<T> {
+        let [one, each] = self.verbs;
+        // In a box, so that the callers in a batch carry no room for it.
+        let alone = || Box::pin(calls::one(session, one, mode, key, None));
+        if session.purpose != Purpose::Main {
+            return alone().await;
         }
-    }
-
-    async fn call(self: &Rc<Self>, session: &Rc<Session>, [one, each]: [Verb; 2], mode: Mode, key: Key) -> Answer {
         if let Ok(_turn) = self.statements.try_acquire() {
-            return calls::one(session, one, mode, key, None).await;
+            return alone().await;
         }
         let (answer, answered) = oneshot::channel();
         let call = Call {
@@ -66,8 +65,8 @@ impl Batches {
         answered.await.unwrap_or_else(|_| Err(Fault::Refused(session.lost())))
     }
 
-    fn batch_for(self: &Rc<Self>, session: &Rc<Session>, call: Call) -> Rc<Batch> {
-        let fits = |batch: &&Rc<Batch>| {
+    fn batch_for(self: &Rc<Self>, session: &Rc<Session>, call: Call) -> Rc<Batch<T>> {
+        let fits = |batch: &&Rc<Batch<T>>| {
             batch.call == call && Rc::ptr_eq(&batch.session, session) && batch.callers.borrow().len() < KEYS
         };
         if let Some(batch) = self.unsent.borrow().iter().rev().find(fits) {
@@ -84,7 +83,7 @@ impl Batches {
     }
 
     /// Runs behind the tasks that are ready now, whose calls join the batch.
-    async fn send(self: Rc<Self>, batch: Rc<Batch>) {
+    async fn send(self: Rc<Self>, batch: Rc<Batch<T>>) {
         self.unsent.borrow_mut().retain(|other| !Rc::ptr_eq(other, &batch));
         let callers = batch.callers.take();
         let answers = calls::each(&batch.session, batch.call, callers.iter().map(|(key, _)| *key)).await;

@@ -14,7 +14,7 @@ use futures_util::future::{join_all, try_join_all};
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::sleep;
-use tokio_postgres::types::Type;
+use tokio_postgres::types::{FromSqlOwned, Type};
 
 /// Who only takes a lock and gives it back does not pay for what makes longer holds safe.
 const SOON: Duration = Duration::from_millis(50);
@@ -31,7 +31,13 @@ pub fn prepare_soon(session: Rc<Session>) {
 }
 
 /// Executes a statement about the lock `key`. `pid` is for statements that are about a session as well.
-pub async fn one(session: &Session, verb: Verb, mode: Mode, key: Key, pid: Option<i32>) -> Result<bool, Fault> {
+pub async fn one<T: FromSqlOwned>(
+    session: &Session,
+    verb: Verb,
+    mode: Mode,
+    key: Key,
+    pid: Option<i32>,
+) -> Result<T, Fault> {
     let mut parameters: Vec<Parameter<'_>> = match &key {
         Key::Big(n) => vec![(n, Type::INT8)],
         Key::Pair(a, b) => vec![(a, Type::INT4), (b, Type::INT4)],
@@ -42,7 +48,11 @@ pub async fn one(session: &Session, verb: Verb, mode: Mode, key: Key, pid: Optio
 }
 
 /// Executes a statement about several `keys`, which all have the shape of `call`.
-pub async fn each(session: &Session, call: Call, keys: impl Iterator<Item = Key>) -> Result<Vec<bool>, Fault> {
+pub async fn each<T: FromSqlOwned>(
+    session: &Session,
+    call: Call,
+    keys: impl Iterator<Item = Key>,
+) -> Result<Vec<T>, Fault> {
     let (mut big, mut pairs) = (Vec::new(), (Vec::<i32>::new(), Vec::<i32>::new()));
     for key in keys {
         match key {

@@ -2,6 +2,7 @@
 
 use super::batch::Batches;
 use super::calls;
+use super::fence::{Fence, Tried};
 use super::request::{Claim, Claims, Phase, Request, State, is_joinable, withdrawn};
 use super::waiting::Waiting;
 use crate::backend::pgsql::client::connect::SessionId;
@@ -11,7 +12,6 @@ use crate::backend::pgsql::mutex::key::Key;
 use crate::backend::pgsql::mutex::label;
 use crate::backend::pgsql::mutex::poll::until_next_look;
 use crate::backend::pgsql::mutex::sql::Verb;
-use crate::backend::pgsql::mutex::tokens::Tokens;
 use crate::backend::pgsql::session::control::Control;
 use crate::backend::pgsql::session::dedicated::Session;
 use crate::backend::pgsql::session::group::{Group, Purpose};
@@ -59,6 +59,12 @@ impl Idle {
     }
 }
 
+/// The outcome of a try on the main session.
+enum Try {
+    Granted(Option<Tried>),
+    Busy,
+}
+
 /// What this process has at one server.
 pub struct Locks {
     pub group: Rc<Group>,
@@ -68,8 +74,9 @@ pub struct Locks {
     /// For each owner, the request for the first of two keys, and the one for the last or only key.
     pub requests: RefCell<HashMap<Owner, [Option<Rc<Request>>; 2]>>,
     pub claims: Rc<Claims>,
-    tokens: Rc<Tokens<Rc<Control>>>,
-    batches: Rc<Batches>,
+    fence: Fence,
+    locking: Rc<Batches<Option<i32>>>,
+    unlocking: Rc<Batches<bool>>,
     /// Tries at a time. Without a limit, thousands would take their locks before one is given back, and fill the server's table.
     tries: Semaphore,
     idle: Idle,
@@ -98,12 +105,13 @@ impl Locks {
             Locks {
                 main,
                 waiting: Waiting::new(&group, &control, &claims),
-                tokens: Tokens::new(control.clone()),
+                fence: Fence::new(&control),
                 control,
                 group,
                 requests: RefCell::default(),
                 claims,
-                batches: Batches::new(),
+                locking: Batches::new(Verb::Try, Verb::TryEach),
+                unlocking: Batches::new(Verb::Free, Verb::FreeEach),
                 tries: Semaphore::new(64),
                 idle,
                 looking: Semaphore::new(16),
@@ -139,7 +147,7 @@ impl Locks {
             Some(known) if !matches!(known.phase(), Phase::Refused(_) | Phase::Lost | Phase::Over(_)) => {
                 if let Phase::Held(taken) = known.phase()
                     && let Some(session) = known.held_at()
-                    && session.ping().await.is_ok()
+                    && Box::pin(session.ping()).await.is_ok()
                 {
                     let leased_at = session.heard.get();
                     return Phase::Held(Grant { leased_at, ..taken });
@@ -177,7 +185,7 @@ impl Locks {
             let Some(others) = self.claims.readers_before(request) else {
                 return Ok(Some(self.claims.begin(request)));
             };
-            let is_awaited = self.is_awaited(&others, request).await?;
+            let is_awaited = Box::pin(self.is_awaited(&others, request)).await?;
             if request.is_withdrawn() {
                 return Err(withdrawn());
             }
@@ -191,7 +199,7 @@ impl Locks {
             }
             others.join(request);
             if others.state() == State::Held {
-                self.complete(request.clone()).await;
+                self.complete(request.clone(), None).await;
             }
             return Ok(None);
         }
@@ -221,7 +229,7 @@ impl Locks {
     /// Sees a claim through until its requests have the lock, or know why not.
     async fn see_through(self: &Rc<Self>, claim: &Rc<Claim>) {
         let refusal = match self.obtain(claim).await {
-            Ok(()) if claim.state() != State::Ending => {
+            Ok(mut tried) if claim.state() != State::Ending => {
                 claim.granted();
                 let members = claim.members();
                 if is_joinable(claim.mode) {
@@ -229,12 +237,13 @@ impl Locks {
                     let _ = Box::pin(self.control.end_left_behind()).await;
                 }
                 for member in members {
-                    self.complete(member).await;
+                    let tried = tried.take_if(|tried| tried.is_for(&member));
+                    self.complete(member, tried).await;
                 }
                 return;
             }
-            Ok(()) => {
-                self.unlock(claim).await;
+            Ok(_) => {
+                Box::pin(self.unlock(claim)).await;
                 withdrawn().into()
             }
             Err(refusal) => refusal,
@@ -250,21 +259,23 @@ impl Locks {
     }
 
     /// Takes the lock on the main session if it is free, else waits for it.
-    async fn obtain(self: &Rc<Self>, claim: &Rc<Claim>) -> Result<(), AcquireError> {
+    async fn obtain(self: &Rc<Self>, claim: &Rc<Claim>) -> Result<Option<Tried>, AcquireError> {
         let is_tidy = || self.group.left_behind.borrow().is_empty();
         if claim.waits()
             && is_tidy()
             && let Some(slot) = self.waiting.slot_without_a_try(claim)
         {
-            return self.waiting.wait(claim, Rc::new(slot), false).await;
+            return Box::pin(self.waiting.wait(claim, Rc::new(slot), false))
+                .await
+                .map(|()| None);
         }
         let slots = &self.waiting.slots;
         let (mut permit, mut turn, mut stealing, mut has_tidied) = (None, None, None, false);
         let slot = loop {
             let holds = || !self.claims.all(|other| other.state() == State::Held).is_empty();
             match self.try_on_main(claim).await {
-                Ok(true) => return Ok(()),
-                Ok(false) => {}
+                Ok(Try::Granted(tried)) => return Ok(tried),
+                Ok(Try::Busy) => {}
                 // The server is there, and our own stolen locks may be what leaves no room for a main session: the thief's time runs on.
                 Err(error) if claim.steals && error.kind == Kind::Connect && holds() => {}
                 Err(error) => {
@@ -284,8 +295,8 @@ impl Locks {
             }
             if claim.steals {
                 let begun = *stealing.get_or_insert_with(Instant::now);
-                if self.waiting.steal(claim, begun).await? {
-                    return Ok(());
+                if Box::pin(self.waiting.steal(claim, begun)).await? {
+                    return Ok(None);
                 }
                 continue;
             }
@@ -305,16 +316,18 @@ impl Locks {
             }
         };
         drop(turn);
-        self.waiting.wait(claim, Rc::new(slot), true).await
+        Box::pin(self.waiting.wait(claim, Rc::new(slot), true))
+            .await
+            .map(|()| None)
     }
 
     /// Takes the lock on the main session if it is free. To PostgreSQL a session is one owner, which would be granted its own locks again: so it is
     /// asked only for what no claim has there.
-    async fn try_on_main(&self, claim: &Rc<Claim>) -> Result<bool> {
+    async fn try_on_main(&self, claim: &Rc<Claim>) -> Result<Try> {
         let main = self.main.session().await.inspect_err(|_| self.make_room())?;
         while let Some(other) = self.claims.other_at(&main, claim) {
             if other.state() != State::Ending {
-                return Ok(false);
+                return Ok(Try::Busy);
             }
             other.gone().await;
         }
@@ -324,35 +337,41 @@ impl Locks {
             claim.moves_to(None);
             return Err(withdrawn());
         }
+        let early = self.fence.before_try(claim).await;
         let tried = uncancelled(async |again| {
             if again {
                 // It may have taken the lock before it was cancelled, and would have it twice.
-                self.batches.unlock(&main, claim.mode, claim.key).await?;
+                self.unlocking.call(&main, claim.mode, claim.key).await?;
             }
-            self.batches.try_lock(&main, claim.mode, claim.key).await
+            self.locking.call(&main, claim.mode, claim.key).await
         });
         let tried = tried.await;
         drop(turn);
-        if matches!(tried, Ok(true)) && main.is_open() {
-            return Ok(true);
+        if let Ok(Some(age)) = tried
+            && main.is_open()
+        {
+            return Ok(Try::Granted(early.map(|early| Tried { early, age })));
+        }
+        if early.is_some() {
+            self.fence.missed();
         }
         if tried.is_err() {
             // Whatever it had done before.
-            self.free(&main, claim).await;
+            Box::pin(self.free(&main, claim)).await;
         }
         claim.moves_to(None);
         match tried? {
-            true => Err(main.lost()),
-            false => Ok(false),
+            Some(_) => Err(main.lost()),
+            None => Ok(Try::Busy),
         }
     }
 
     /// Makes a grant of the server a hold, with a token if one is wanted.
-    async fn complete(self: &Rc<Self>, request: Rc<Request>) {
+    async fn complete(self: &Rc<Self>, request: Rc<Request>, tried: Option<Tried>) {
         if let Some(session) = request.held_at() {
             label::rename(&session, request.key, &request.ask).await;
         }
-        if !(request.ask.fenced && request.is_last) {
+        if !request.wants_token() {
             return Self::settle(&request, None);
         }
         let this = self.clone();
@@ -360,12 +379,12 @@ impl Locks {
             let token = tokio::select! {
                 biased;
                 error = request.withdrawal() => Err(error),
-                token = this.token(&request) => token,
+                token = this.fence.token(&request, tried) => token,
             };
             match token {
                 Ok(token) => Self::settle(&request, Some(token)),
                 Err(error) => {
-                    this.give_back(&request).await;
+                    Box::pin(this.give_back(&request)).await;
                     // Unless its session has ended meanwhile.
                     if request.is_asking() {
                         request.enters(Phase::Refused(error.into()));
@@ -373,15 +392,6 @@ impl Locks {
                 }
             }
         });
-    }
-
-    /// A token that was drawn while the lock was held: one of later would be larger than that of the next holder.
-    async fn token(&self, request: &Rc<Request>) -> Result<u64> {
-        let token = self.tokens.next(request.key, request.clone()).await?;
-        if let Some(session) = request.held_at() {
-            session.confirm().await?;
-        }
-        Ok(token)
     }
 
     fn settle(request: &Request, token: Option<u64>) {
@@ -414,7 +424,7 @@ impl Locks {
         {
             label::rename(&session, claim.key, &other.ask).await;
             // Who asks after the release sees that.
-            let _ = session.ping().await;
+            let _ = Box::pin(session.ping()).await;
         }
         match session.is_open() {
             true => Phase::Over(Released::Freed),
@@ -442,7 +452,7 @@ impl Locks {
 
     /// Whether the session had the lock, which it has no more. `None`: the session has ended.
     async fn free(&self, session: &Rc<Session>, claim: &Claim) -> Option<bool> {
-        let free = async |again| Ok(self.batches.unlock(session, claim.mode, claim.key).await? || again);
+        let free = async |again| Ok(self.unlocking.call(session, claim.mode, claim.key).await? || again);
         let is_other_hold = |other: &Claim| other.state() == State::Held && other.is_at(session);
         loop {
             // If it was cancelled after it had done its work, the next one finds nothing.

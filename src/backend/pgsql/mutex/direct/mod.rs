@@ -15,8 +15,8 @@
 //!    which each session sets for itself (`session::sql::settings`), come later than ours.
 //!
 //! What is free when it is asked for is held on the main session, one for all locks of the process, where no statement waits. Who finds a lock
-//! taken waits for it on a session of its own, and holds it there ([`waiting`]). Fencing tokens are transaction ids, taken after the lock, on
-//! yet another session, because a commit may take long ([`super::tokens`]). Sessions are opened when they are needed, and closed when nobody holds or waits.
+//! taken waits for it on a session of its own, and holds it there ([`waiting`]). Fencing tokens are transaction ids, drawn on
+//! yet another session, because a commit may take long ([`fence`]). Sessions are opened when they are needed, and closed when nobody holds or waits.
 //!
 //! Nobody can take a lock from a session but by ending it, and with it other locks. So a thief stands at the head of the queue, and whoever has the
 //! lock looks with each heartbeat whether there is one, and lets go.
@@ -24,6 +24,7 @@
 mod allowance;
 mod batch;
 mod calls;
+mod fence;
 mod locks;
 mod permits;
 mod request;
@@ -193,7 +194,7 @@ impl Direct {
     /// Releases a request that has nothing on the sessions that are open.
     async fn clear(&self, ask: &LockRequest) -> Result<Released> {
         if ask.was_sent() {
-            self.locks.control.end_left_behind().await?;
+            Box::pin(self.locks.control.end_left_behind()).await?;
         }
         Ok(Released::NotHeld)
     }
@@ -255,7 +256,7 @@ impl Backend for Direct {
         ask.explain(collision);
         match ask.attempt {
             Attempt::Wait | Attempt::Steal => self.take_keys(&ask, keys).await,
-            Attempt::Try => timeout(limit, self.try_keys(&ask, keys))
+            Attempt::Try => Box::pin(timeout(limit, self.try_keys(&ask, keys)))
                 .await
                 .map_err(|_| fault::timed_out(&self.locks.group.login))?,
         }

@@ -72,6 +72,10 @@ impl Request {
         self.phase.borrow().clone()
     }
 
+    pub fn wants_token(&self) -> bool {
+        self.ask.fenced && self.is_last
+    }
+
     pub fn is_asking(&self) -> bool {
         matches!(*self.phase.borrow(), Phase::Asking)
     }
@@ -258,6 +262,10 @@ impl Claim {
             State::Waiting => request.has_to_wait(),
             State::Trying | State::Ending => {}
         }
+    }
+
+    pub fn first(&self) -> Option<Rc<Request>> {
+        self.members.borrow().first().cloned()
     }
 
     pub fn members(&self) -> Vec<Rc<Request>> {

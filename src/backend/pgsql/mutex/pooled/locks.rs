@@ -186,7 +186,7 @@ impl Locks {
                 Some(hold) if member.request.fenced => hold,
                 other => return Ok(other.map(|hold| (hold, None))),
             };
-            let token = self.tokens.next(member.lock.keys.first, hold.clone());
+            let token = self.tokens.order(member.lock.keys.first, hold.clone()).token();
             if let Ok(token) = timeout_at(deadline, self.through_pool(member, token)).await {
                 return Ok(Some((hold, Some(token?))));
             }
@@ -270,7 +270,7 @@ impl Locks {
     async fn complete(&self, member: &Member, hold: Rc<Hold>, mut token: Option<u64>) -> Result<Grant> {
         // A reader that has joined others.
         if member.request.fenced && token.is_none() {
-            let drawn = self.tokens.next(member.lock.keys.first, hold.clone());
+            let drawn = self.tokens.order(member.lock.keys.first, hold.clone()).token();
             token = Some(self.through_pool(member, drawn).await?);
         }
         if token.is_some() || clock::now().since(hold.transaction.confirmed()) > SLOW {

@@ -1,0 +1,149 @@
+//! Gives a grant a token that is larger than those of earlier holders, and smaller than those of later ones.
+//!
+//! A token that is drawn after the grant is such a token if a heartbeat then finds the lock still held. With the try, that makes three round trips.
+//!
+//! For a free lock, one is usually enough. The commit is sent just ahead of the try, and the try reads the server's next transaction id once it has
+//! the lock. If the token was the newest id at that moment, it is as good as one that was drawn then: no id lies between the two.
+
+use super::request::{Claim, Request, State};
+use crate::backend::pgsql::mutex::sql::OLDEST_ID;
+use crate::backend::pgsql::mutex::tokens::{Ticket, Tokens};
+use crate::backend::pgsql::session::control::Control;
+use crate::backend::pgsql::session::dedicated::Session;
+use crate::error::Result;
+use std::cell::Cell;
+use std::rc::Rc;
+use tokio::task::yield_now;
+
+/// After an early token was drawn in vain, so many tries go without one. This bounds the wasted commits on a busy server or a contended lock.
+const PAUSE: u8 = 8;
+
+/// A token that was ordered before its request's try.
+pub struct EarlyToken {
+    request: Rc<Request>,
+    /// The session for tokens. If it outlasts the try and the commit, no crash lies between them, after which the server would repeat ids.
+    session: Rc<Session>,
+    ticket: Ticket,
+}
+
+/// An early token whose try has got the lock.
+pub struct Tried {
+    pub early: EarlyToken,
+    /// The try's answer: how far the next transaction id was from [`OLDEST_ID`].
+    pub age: i32,
+}
+
+impl Tried {
+    pub fn is_for(&self, request: &Rc<Request>) -> bool {
+        Rc::ptr_eq(&self.early.request, request)
+    }
+}
+
+/// Where a token lies in relation to a grant.
+#[derive(Debug, PartialEq, Eq)]
+enum Position {
+    /// An earlier holder may have a larger token.
+    Before,
+    /// The newest id at the grant.
+    Adjacent,
+    /// A later holder may have a smaller token, if the lock was lost meanwhile.
+    After,
+}
+
+impl Position {
+    /// Without their epoch, ids have 32 bits and wrap around.
+    fn of(token: u64, age: i32) -> Self {
+        let next = OLDEST_ID.wrapping_add_signed(age);
+        match token.wrapping_sub(next.into()) & 0xffff_ffff {
+            0xffff_ffff => Self::Adjacent,
+            0..0x8000_0000 => Self::After,
+            _ => Self::Before,
+        }
+    }
+}
+
+pub struct Fence {
+    control: Rc<Control>,
+    tokens: Rc<Tokens<Rc<Control>>>,
+    /// What is left of a [`PAUSE`].
+    pause: Cell<u8>,
+}
+
+impl Fence {
+    pub fn new(control: &Rc<Control>) -> Self {
+        Self {
+            control: control.clone(),
+            tokens: Tokens::new(control.clone()),
+            pause: Cell::new(0),
+        }
+    }
+
+    /// Orders the token of the claim's first request, if that is likely to pay.
+    pub async fn before_try(&self, claim: &Claim) -> Option<EarlyToken> {
+        // Polling for a taken lock must not write to the server's log.
+        let expects_grant = claim.state() == State::Trying && claim.waits();
+        let request = claim.first().filter(|first| expects_grant && first.wants_token())?;
+        let session = self.control.tokens.current()?;
+        if self.pause.replace(self.pause.get().saturating_sub(1)) > 0 {
+            return None;
+        }
+        let ticket = self.order(&request);
+        // Lets the commit leave first.
+        yield_now().await;
+        Some(EarlyToken {
+            request,
+            session,
+            ticket,
+        })
+    }
+
+    /// An early token was of no use.
+    pub fn missed(&self) {
+        self.pause.set(PAUSE);
+    }
+
+    /// The token of a request that has been granted its lock.
+    pub async fn token(&self, request: &Rc<Request>, tried: Option<Tried>) -> Result<u64> {
+        let (token, position) = self.draw(request, tried).await?;
+        // The heartbeat also waits for the session's new name, so that other processes see the label of a hold from its start.
+        if let Some(session) = request.held_at()
+            && (position != Position::Adjacent || session.is_named_for(request.key.bits()))
+        {
+            Box::pin(session.confirm()).await?;
+        }
+        Ok(token)
+    }
+
+    /// A token that is not [`Position::Before`] the grant.
+    async fn draw(&self, request: &Rc<Request>, tried: Option<Tried>) -> Result<(u64, Position)> {
+        if let Some(Tried { early, age }) = tried {
+            let token = early.ticket.token().await;
+            if early.session.is_of_use() {
+                let token = token?;
+                match Position::of(token, age) {
+                    Position::Before => self.missed(),
+                    position @ (Position::Adjacent | Position::After) => return Ok((token, position)),
+                }
+            }
+        }
+        Ok((self.order(request).token().await?, Position::After))
+    }
+
+    fn order(&self, request: &Rc<Request>) -> Ticket {
+        self.tokens.order(request.key, request.clone())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Position::{Adjacent, After, Before};
+    use super::*;
+
+    #[test]
+    fn only_the_newest_id_at_a_grant_is_adjacent_in_any_epoch() {
+        for (next, age) in [(1003, 1000), (0x7_8000_0003, i32::MIN), (0x7_ffff_ffff, -4)] {
+            let positions = [next - 2, next - 1, next, next + 1, next + 9].map(|token| Position::of(token, age));
+            assert_eq!(positions, [Before, Adjacent, After, After, After], "{next}");
+        }
+    }
+}
