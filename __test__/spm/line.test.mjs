@@ -172,3 +172,19 @@ test("behind a handle, release() in the step of an acquire() means that call", a
     await Promise.all([ mutex.acquire(), mutex.release(), lock.release() ])
     assert.deepEqual(await mutex.query(), { held: [], pending: [] })
 })
+
+test("the time of a handle does not come from a fake clock that is gone", async () => {
+    const worker = new Worker(`
+        const { parentPort, workerData } = require("node:worker_threads")
+        const { now } = Date
+        Date.now = () => 5000
+        const mutex = new (require(workerData.main))(workerData.url)
+        mutex.open().then(async () => {
+            Date.now = now
+            const { held } = await mutex.withLock(() => mutex.query())
+            await mutex.close()
+            parentPort.postMessage(held[0].since)
+        })`, { eval: true, workerData: { main, url: `spm:${freshId()}` } })
+    const [ [ since ] ] = await Promise.all([ once(worker, "message"), once(worker, "exit") ])
+    assert.ok(since > new Date("2020"), String(since))
+})

@@ -6,10 +6,6 @@ const native = require("../../addon/native.js")
 /** The fields of a stamp, eight bytes each. */
 const HANDLE = 0, SINCE = 1, TOKEN = 2, FIELDS = 3
 
-// For people to read, so by the wall clock.
-// eslint-disable-next-line no-restricted-properties
-const { now } = Date
-
 /** Token and time of holds by the word, where `query()` of any thread finds them. See `src/local/stamps.rs`. */
 class Stamps {
     #numbers
@@ -35,7 +31,8 @@ class Stamps {
         const at = offset * FIELDS
         const token = fenced ? BigInt.asUintN(64, Atomics.add(this.#lastToken, 0, 1n) + 1n) : undefined
         this.#tokens[at + TOKEN]   = token ?? 0n
-        this.#numbers[at + SINCE]  = now()
+        // eslint-disable-next-line no-restricted-properties -- people read this time
+        this.#numbers[at + SINCE]  = Date.now()
         this.#numbers[at + HANDLE] = handle
         return token
     }
