@@ -95,6 +95,17 @@ test("in a cluster, the lane goes to each lock's primary and follows its slot", 
     assert.equal(await holdsOn(to, id), 1)
 })
 
+test("a request that was withdrawn from a silent primary does not block its lock at the successor", async (t) => {
+    const server = await redisCluster(t)
+    const mutex = await opened(t, server.url("foo", { ...PATIENT, connect_timeout: 600 }))
+    await warm(mutex)
+    await server.replicated("foo")
+    await (await server.primary("foo")).pause()
+    await assert.rejects(mutex.lock({ timeout: 100 }), { code: "ERR_TIMEOUT" })
+    const { next } = await server.failover("frozen", "foo")
+    assert.equal(await mutex.withLock({ timeout: 60_000 }, () => holdsOn(next, "foo")), 1)
+})
+
 test("behind Sentinels, the lane leaves an old primary that still accepts writes", async (t) => {
     const server = await redisSentinel(t, { sentinels: 1 })
     const mutex = await opened(t, server.url("foo", PATIENT))

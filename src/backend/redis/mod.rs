@@ -123,13 +123,8 @@ impl Backend for Locks {
         }
     }
 
-    /// A connection to another node than the lock's present primary can take nothing that counts.
     async fn cut(&self, id: &str, line: &Name) -> Result<()> {
-        let node = self.node_for(id);
-        Ok(node
-            .kill(line)
-            .await
-            .inspect_err(|fault| self.client.failed(&node, fault))?)
+        Ok(self.client.kill(&mutex::main_key(id), line).await?)
     }
 
     fn express_router(&self) -> Option<Box<dyn Router>> {

@@ -28,6 +28,7 @@ use self::routing::Routing;
 use self::script::Call;
 use self::sentinel::Sentinels;
 use crate::backend::Context;
+use crate::backend::express::Name;
 use crate::clock;
 use crate::core::lease::LeaseConfig;
 use crate::core::time::Moment;
@@ -248,6 +249,17 @@ impl Client {
             }
             sleep(pause).await;
             pause = (pause * 2).clamp(PAUSES.0, PAUSES.1);
+        }
+    }
+
+    /// Makes the primary of `key` drop a connection of the express lane. What arrives at a former primary does not count.
+    pub async fn kill(&self, key: &str, line: &Name) -> Result<(), Fault> {
+        let deadline = Instant::now() + self.peer.timeout();
+        let (node, _) = self.connection_for(key, deadline).await?;
+        tokio::select! {
+            biased;
+            killed = node.kill(line) => killed.inspect_err(|fault| self.failed(&node, fault)),
+            () = self.vanished(&node, key, deadline) => Ok(()),
         }
     }
 
