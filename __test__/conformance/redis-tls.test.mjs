@@ -1,10 +1,13 @@
-// Redis over TLS, where nothing goes by the express lane: all of it by the addon's own connections.
+// Redis over TLS, with the express lane switched off: everything goes by the addon's own connections.
 // time limit: 900 s
 import { after } from "node:test"
 import { watchLeaks } from "../support/leaks.mjs"
 import { noLeftovers, redis } from "../support/servers.mjs"
-import { conformance } from "./suite.mjs"
-import { PATIENT } from "./world.mjs"
+
+// Read when the package is loaded.
+process.env.IPC_MUTEX_LANE = "off"
+const { conformance } = await import("./suite.mjs")
+const { PATIENT } = await import("./world.mjs")
 
 // What is left behind may be waited for after the last test.
 watchLeaks({ grace: 120_000 })
