@@ -103,6 +103,8 @@ test("JavaScript that finds an addon of another protocol says so, at load or at 
         const Mutex = require(A), addon = require(A + "/../lib/addon/native.js")
         const show = ({ code, message }) => console.log(code, /restart the process/.test(message))
         addon.protocol = () => -1
+        // On Node.js 18, it has been loaded with the package.
+        delete require.cache[require.resolve(A + "/../lib/addon/port.js")]
         await new Mutex("spm:x").open().catch(show)
         delete addon.protocol
         Object.keys(require.cache).filter((path) => !path.endsWith(".node")).forEach((path) => delete require.cache[path])
