@@ -1,5 +1,5 @@
 // Measures ipc-mutex against its peers and against the floor, the least that any library must spend.
-//   npm run bench                      everything; about 15 minutes
+//   npm run bench                      everything; about 20 minutes
 //   npm run bench -- --quick           fewer and shorter rounds; about 5 minutes
 //   npm run bench -- redis handover    only that group, and of it only that scenario; several of each may be named
 //   npm run bench -- --rounds 9        more rounds; --no-docs leaves the pages as they are
