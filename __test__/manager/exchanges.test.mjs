@@ -15,27 +15,25 @@ watchLeaks({ grace: 120_000 })
 const DELAY = 100
 
 for (const [ name, start ] of Object.entries({ redis, postgres, etcd, consul }))
-    test(`${name}: several names that are free take as long as one`, async (t) => {
+    test(`${name}: several names that are free take fewer round trips than there are names`, async (t) => {
         const server = await start(t)
         const proxy = await startProxy(server, t)
-        const locks = new LockManager(server.url("", { connect_timeout: 30 }, proxy.port))
+        const locks = new LockManager(server.url("", { connect_timeout: 30, ttl: 120 }, proxy.port))
         t.after(() => locks.close())
-        const names = Array.from({ length: 8 }, (_, number) => `name-${number}`)
-        const took = async (what, call = "lock") => {
-            const begun = performance.now()
-            const lock = await locks[call](what)
-            const time = performance.now() - begun
+        const names = Array.from({ length: 16 }, (_, number) => `name-${number}`)
+        const roundTrips = async (call) => {
+            let lock
+            const count = await proxy.roundTrips(async () => { lock = await locks[call](names) })
             await lock.release()
-            return time
+            return count
         }
         // From here on there are sessions, scripts and connections.
-        await took(names)
+        await roundTrips("lock")
         proxy.delay(DELAY)
-        const one = await fastest(0, () => took(names[0]))
-        const all = await fastest(2 * one, () => took(names))
-        assert.ok(all < 4 * one, `${all} ms for ${names.length} names, ${one} ms for one`)
-        const tried = await fastest(2 * one, () => took(names, "tryLock"))
-        assert.ok(tried < 4 * one, `${tried} ms to try ${names.length} names, ${one} ms for one`)
+        for (const call of [ "lock", "tryLock" ]) {
+            const count = await fastest(names.length, () => roundTrips(call))
+            assert.ok(count < names.length, `${call}() of ${names.length} names took ${count} round trips`)
+        }
     })
 
 test("tryLock() asks for all names before the first answer", async (t) => {

@@ -29,6 +29,8 @@ class Proxy {
     bytes = { requests: 0, replies: 0, lost: 0 }
     /** How many connections it has accepted so far. */
     accepted = 0
+    /** The longest chain so far of requests, each sent after the reply to the one before had come. */
+    #chain = { length: 0 }
     #target
     #server
     #links = new Set()
@@ -62,6 +64,16 @@ class Proxy {
     /** How many connections are open between clients and the proxy. */
     connections () {
         return this.#links.size
+    }
+
+    /**
+     * How many round trips `work` makes one after the other, over all connections. The count is too high if a reply comes before the
+     * client has sent all that it could: `delay()` makes that rare.
+     */
+    async roundTrips (work) {
+        const before = this.#chain.length
+        await work()
+        return this.#chain.length - before
     }
 
     /** Cuts all connections with a reset; new ones are treated as before. */
@@ -171,7 +183,7 @@ class Proxy {
 
     #accept (client) {
         this.accepted++
-        const link = new Link(client, this.#settings.accepting === "pass" ? this.#target : undefined, () => this.#settings, this.bytes)
+        const link = new Link(client, this.#settings.accepting === "pass" ? this.#target : undefined, () => this.#settings, this.bytes, this.#chain)
         this.#links.add(link)
         if (this.#frozen)
             link.freeze()
@@ -185,8 +197,12 @@ class Link {
     torn = false
     onend
     #ends
+    #chain
+    /** The place in the chain of the last request that the server has got. */
+    #asked = 0
 
-    constructor (client, target, settings, bytes) {
+    constructor (client, target, settings, bytes, chain) {
+        this.#chain = chain
         const server = target === undefined ? undefined : connect({ ...target, allowHalfOpen: true, noDelay: true })
         this.#ends = [ client, server ].filter(Boolean)
         client.setNoDelay(true)
@@ -230,11 +246,11 @@ class Link {
         const flush = () => {
             timer = undefined
             while (pending.length > 0 && pending[0].due <= performance.now())
-                deliver(pending.shift().data)
+                deliver(pending.shift())
             if (pending.length > 0)
                 timer = setTimeout(flush, pending[0].due - performance.now())
         }
-        const deliver = (data) => {
+        const deliver = ({ data, place }) => {
             if (to === undefined || !settings()[direction]) {
                 this.torn = true
                 bytes.lost += data?.length ?? 0
@@ -247,6 +263,10 @@ class Link {
                 return
             }
             bytes[direction] += data.length
+            if (direction === "requests")
+                this.#asked = place
+            else
+                this.#chain.length = Math.max(this.#chain.length, place)
             const lie = direction === "replies" ? settings().lie : undefined
             if (lie !== undefined)
                 this.torn = true
@@ -254,16 +274,17 @@ class Link {
         }
         const pass = (data) => {
             const { delay, slice } = settings()
+            const place = direction === "requests" ? this.#chain.length + 1 : this.#asked
             if (data?.length > slice) {
                 const due = Math.max(performance.now() + delay, pending.at(-1)?.due ?? 0)
                 for (let at = 0; at < data.length; at += slice)
-                    pending.push({ data: data.subarray(at, at + slice), due: due + 5 * at / slice })
+                    pending.push({ data: data.subarray(at, at + slice), place, due: due + 5 * at / slice })
                 timer ??= setTimeout(flush, delay)
                 return
             }
             if (delay === 0 && pending.length === 0)
-                return deliver(data)
-            pending.push({ data, due: performance.now() + delay })
+                return deliver({ data, place })
+            pending.push({ data, place, due: performance.now() + delay })
             timer ??= setTimeout(flush, delay)
         }
         from.on("data", (data) => pass(direction === "replies" && settings().translation?.(data) || data))

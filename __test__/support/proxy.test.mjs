@@ -173,3 +173,21 @@ test("what a frozen proxy keeps back is delivered later, on old and new connecti
     await waitFor(() => old.data === "onetwo" && fresh.data === "three", { what: "what was kept back" })
     assert.deepEqual([ old.error, fresh.error ], [ undefined, undefined ])
 })
+
+test("round trips count when they follow each other, on whatever connection", async (t) => {
+    const server = await echo(t), proxy = await startProxy(server, t)
+    const clients = [ await client(t, proxy.port), await client(t, proxy.port) ]
+    assert.equal(await proxy.roundTrips(async () => {
+        for (const [ at, text ] of [ ..."abc" ].entries())
+            await asked(clients[at % 2], text)
+    }), 3)
+    assert.equal(await proxy.roundTrips(async () => {
+        for (const socket of server.sockets)
+            socket.cork()
+        const answered = Promise.all(clients.map((each) => asked(each, "d")))
+        await waitFor(() => server.data === "abcdd", { what: "both requests" })
+        for (const socket of server.sockets)
+            socket.uncork()
+        await answered
+    }), 1)
+})
