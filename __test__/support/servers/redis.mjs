@@ -80,13 +80,13 @@ class RedisServer extends Server {
 }
 
 class RedisAdmin extends RespClient {
-    /** `CLIENT LIST` as objects, without the connections of the tests' own views. */
+    /** `CLIENT LIST` as objects, without the connections of the tests' own views. Oldest first: the server keeps rotating its list. */
     async clients () {
         const text = await this.command("CLIENT", "LIST")
         return text.trim().split("\n").map((line) => Object.fromEntries(line.split(" ").map((pair) => {
             const at = pair.indexOf("=")
             return [ pair.slice(0, at), pair.slice(at + 1) ]
-        }))).filter((client) => client.user !== ADMIN)
+        }))).filter((client) => client.user !== ADMIN).sort((a, b) => a.id - b.id)
     }
 
     /** Calls of each command since the start or `CONFIG RESETSTAT`: `{ set: 12, ... }`. */
