@@ -492,7 +492,7 @@ declare namespace Mutex {
          * Whether to fetch a fencing token. With `false`, the handle has no `token`, and a {@link LockSet} no `tokens`. On PostgreSQL, that saves a
          * flush of the log. Default `true`.
          */
-        token: boolean
+        token: boolean | undefined
     }
 
     /** A handle that was acquired with `token: false`. */

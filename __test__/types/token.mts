@@ -1,6 +1,6 @@
 // The option `token`, and programs that do not know it.
 import { LockManager, Mutex } from "ipc-mutex"
-import type { Lock, LockOptions, LockSet, Semaphore, TryOptions, Unfenced, WithLockOptions } from "ipc-mutex"
+import type { Lock, LockOptions, LockSet, Semaphore, TokenOption, TryOptions, Unfenced, WithLockOptions } from "ipc-mutex"
 
 const mutex = new Mutex("spm:a"), locks = new LockManager("spm:"), uploads = locks.semaphore("a", { permits: 2 })
 const widened = { timeout: 1, token: false }
@@ -17,6 +17,8 @@ void (await uploads.tryLock({ token: false }))?.token
 await locks.withLock("a", { token: false }, (lock) => lock.token)
 // @ts-expect-error: there are no tokens
 void (await locks.lock([ "a" ], { token: false })).tokens
+export const passedOn = (token?: boolean): Promise<Unfenced> => mutex.lock({ token })
+export const declared: LockOptions & TokenOption = { timeout: 1, token: false }
 // @ts-expect-error: acquire() never has one
 await mutex.acquire({ token: false })
 
