@@ -62,9 +62,13 @@ function lookAt (t, folder) {
 /** Puts another folder in the place of `folder`. */
 function replaceFolder (folder) {
     mkdirSync(`${folder}.new`)
-    // Windows renames nothing over a folder.
-    if (process.platform === "win32")
+    if (process.platform === "win32") {
+        // Only the time tells two folders apart there. A real takeover comes at least `stale` after the last update.
+        const later = new Date(statSync(folder).mtimeMs + 2000)
+        utimesSync(`${folder}.new`, later, later)
+        // Windows renames nothing over a folder.
         rmdirSync(folder)
+    }
     renameSync(`${folder}.new`, folder)
 }
 
