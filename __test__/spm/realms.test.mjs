@@ -160,6 +160,26 @@ test("copies of the package have one listener of the process's exit at most", as
     assert.deepEqual(printed, [ listeners, listeners ])
 })
 
+test("the exit listener of Windows keeps no realm alive", { skip: hasFirst }, async (t) => {
+    const printed = await run(t, `
+        createRequire(MAIN)("./lib/addon/native.js")
+        const addon = Object.values(require.cache).find(({ filename }) => filename.endsWith(".node"))
+        addon.exports.shutdown ??= () => {}
+        const ref = await (async () => {
+            const { Mutex, global } = realm()
+            const mutex = new Mutex("spm:x")
+            await mutex.open()
+            await mutex.close()
+            return new WeakRef(global)
+        })()
+        for (let tries = 0; tries < 300 && ref.deref() !== undefined; tries++) {
+            await new Promise((resolve) => setTimeout(resolve, 10))
+            gc()
+        }
+        console.log(process.listenerCount("exit"), ref.deref() === undefined)`, "--expose-gc")
+    assert.deepEqual(printed, [ "1 true" ])
+})
+
 test("a realm that was thrown away leaves its place to the next copy", { skip: hasFirst }, async (t) => {
     const printed = await run(t, `
         if (process.env.IS_WORKER) { ${WORKER} }

@@ -78,6 +78,9 @@ function answer (kind, number, a, b, c) {
     }
 }
 
+// Only Windows needs it. Not loaded later: a test runner's realm may attach when it can load nothing more.
+const { lastAtExit } = native.shutdown === undefined ? {} : require("./last-at-exit.js")
+
 /** Marks a process that gives back at its exit what it holds at servers; one listener does it for all copies of this module. */
 const EXITS = Symbol.for(`ipc-mutex: gives back at exit, protocol ${native.protocol()}`)
 
@@ -92,7 +95,7 @@ function attach () {
         // On Windows. Elsewhere the addon hears of the exit itself, when nobody can rely on a lock any more.
         if (native.shutdown !== undefined && isMainThread && process[EXITS] === undefined) {
             Object.defineProperty(process, EXITS, { value: true })
-            require("./last-at-exit.js").lastAtExit(native.shutdown)
+            lastAtExit(native.shutdown)
         }
     }
     return environment
