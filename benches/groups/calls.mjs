@@ -2,6 +2,7 @@
 import { tlsFiles } from "../../__test__/support/servers.mjs"
 import { withAgents } from "../harness/agents.mjs"
 import { onDemand } from "../harness/servers.mjs"
+import { inSlices } from "../harness/slices.mjs"
 
 const contender = (role, label, name) => ({ role, label, file: "calls", name })
 const manager = contender("ours", "ipc-mutex", "manager")
@@ -12,15 +13,17 @@ const plain = { contenders: onRedis, where: "redis" }
 const tls = { contenders: onRedis, where: "redisTls", ca: tlsFiles.ca }
 const cluster = { contenders: onRedis, where: "redisCluster", isCluster: true }
 const postgres = { contenders: onPostgres, where: "pgsqlDurable" }
-const local = { contenders: [ contender("ours", "ipc-mutex", "mutex"), contender("peer", "async-mutex", "asyncMutex") ] }
+const local = [ contender("ours", "ipc-mutex", "mutex"), contender("peer", "async-mutex", "asyncMutex") ]
+const metrics = [ { key: "perSecond", title: "calls", unit: "/s", better: "higher" } ]
+
+const inProcess = (name, title, callers) => ({ name, title, contenders: local, metrics, runAll: inSlices({}, { kind: "calls", callers }) })
 
 const scenario = (name, title, callers, { contenders, where, ...settings }) => ({
-    name, title, contenders,
-    metrics: [ { key: "perSecond", title: "calls", unit: "/s", better: "higher" } ],
+    name, title, contenders, metrics,
     async run (each, serverOf, { milliseconds, profile }) {
-        const server = where && await serverOf(where)
-        const target = server ? { url: server.url(""), host: server.host, port: server.port, user: server.user, ...settings } : {}
-        const argument = { callers, isRemote: server !== undefined, milliseconds, profile: profile && (server?.pids ?? []) }
+        const server = await serverOf(where)
+        const target = { url: server.url(""), host: server.host, port: server.port, user: server.user, ...settings }
+        const argument = { callers, milliseconds, profile: profile && (server.pids ?? []) }
         return withAgents(1, each, target, (agent) => agent.call("calls", argument))
     }
 })
@@ -38,7 +41,7 @@ export const group = {
         scenario("pg", "PostgreSQL, one at a time", 1, postgres),
         scenario("pgnotoken", "PostgreSQL, one at a time, `token: false`", 1, { ...postgres, options: { token: false } }),
         scenario("pg64", "PostgreSQL, 64 at once", 64, postgres),
-        scenario("alone", "One process, one caller", 1, local),
-        scenario("hundred", "One process, 100 callers on one lock", 100, local)
+        inProcess("alone", "One process, one caller", 1),
+        inProcess("hundred", "One process, 100 callers on one lock", 100)
     ]
 }

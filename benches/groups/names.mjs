@@ -3,6 +3,7 @@ import { existsSync } from "node:fs"
 import { fileURLToPath } from "node:url"
 import { withAgents } from "../harness/agents.mjs"
 import { TITLES, onDemand } from "../harness/servers.mjs"
+import { inSlices } from "../harness/slices.mjs"
 
 /** Node.js 24, where there is one for this platform: it has `worker_threads.locks`. All contenders run in the same. */
 const NODE = fileURLToPath(new URL("../node_modules/node24/bin/node", import.meta.url))
@@ -21,12 +22,12 @@ const redisPeers = [ contender("peer", "redlock 5", "redlock5"), contender("peer
 const firstUse = [ local[0], contender("floor", "100 open Mutexes", "openMutexes") ]
 const metrics = [ { key: "perSecond", title: "calls", unit: "/s", better: "higher" } ]
 
-const rate = (names, quickly, fully, { where } = {}) => async (each, serverOf, { quick }) => {
-    const isRemote = where !== undefined
-    const server = isRemote ? await serverOf(where) : undefined
-    const target = isRemote ? { url: server.url(""), host: server.host, port: server.port } : { url: "spm:" }
-    const { each: time } = await withAgents(1, each, target, (agent) => agent.call("records", { names, isRemote, count: quick ? quickly : fully }))
-    return { perSecond: 1e9 / time }
+const inProcess = (names) => inSlices({ url: "spm:" }, { kind: "calls", names })
+
+const onServer = (where, quickly, fully) => async (each, serverOf, { quick }) => {
+    const server = await serverOf(where)
+    const target = { url: server.url(""), host: server.host, port: server.port }
+    return withAgents(1, each, target, (agent) => agent.call("records", { count: quick ? quickly : fully }))
 }
 
 export const group = {
@@ -34,12 +35,12 @@ export const group = {
     title: "One lock per record (spm, servers)",
     start: onDemand,
     scenarios: [
-        { name: "hot", title: "100 names in turn", contenders: local, metrics, run: rate(100, 50_000, 300_000) },
-        { name: "fresh", title: "A new name each time", contenders: local, metrics, run: rate(0, 50_000, 300_000) },
+        { name: "hot", title: "100 names in turn", contenders: local, metrics, runAll: inProcess(100) },
+        { name: "fresh", title: "A new name each time", contenders: local, metrics, runAll: inProcess(Infinity) },
         { name: "freshredis", title: "A new name each time, on Redis", contenders: [ ...firstUse, ...redisPeers ],
-            run: rate(0, 3000, 10_000, { where: "redis" }), metrics },
+            run: onServer("redis", 3000, 10_000), metrics },
         ...[ "pgsql", "etcd", "consul" ].map((name) => ({
-            name: `fresh${name}`, title: `A new name each time, on ${TITLES[name]}`, contenders: firstUse, run: rate(0, 500, 1000, { where: name }),
+            name: `fresh${name}`, title: `A new name each time, on ${TITLES[name]}`, contenders: firstUse, run: onServer(name, 500, 1000),
             metrics
         }))
     ]

@@ -1,7 +1,7 @@
 // Semaphores, within one process and on Redis.
-import { withAgents } from "../harness/agents.mjs"
 import { alone, handOver } from "../harness/handover.mjs"
 import { onDemand } from "../harness/servers.mjs"
+import { inSlices } from "../harness/slices.mjs"
 
 const contender = (role, label, name) => ({ role, label, file: "permits", name })
 const ours = contender("ours", "ipc-mutex", "ours")
@@ -9,11 +9,7 @@ const ours = contender("ours", "ipc-mutex", "ours")
 const inProcess = (callers) => ({
     contenders: [ ours, contender("peer", "async-mutex", "asyncMutex"), contender("peer", "p-limit", "pLimit") ],
     metrics: [ { key: "perSecond", title: "calls", unit: "/s", better: "higher" } ],
-    async run (each, _, { quick }) {
-        const count = quick ? 50_000 : 300_000
-        const { each: time } = await withAgents(1, each, { url: "spm:", permits: 5 }, (agent) => agent.call("limited", { callers, count }))
-        return { perSecond: 1e9 / time }
-    }
+    runAll: inSlices({ url: "spm:", permits: 5 }, { kind: "permits", callers })
 })
 
 const onRedis = (permits, measure) => ({

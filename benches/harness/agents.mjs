@@ -67,8 +67,11 @@ export class Agent {
 }
 
 /** Runs `action` with so many fresh processes that have connected, and ends them. */
-export async function withAgents (count, contender, target, action) {
-    const agents = Array.from({ length: count }, () => new Agent(contender, target))
+export const withAgents = (count, contender, target, action) => withAgentsOf(Array(count).fill(contender), target, action)
+
+/** As `withAgents()`, with one process for each contender. */
+export async function withAgentsOf (contenders, target, action) {
+    const agents = contenders.map((contender) => new Agent(contender, target))
     try {
         await Promise.all(agents.map((agent) => agent.call("open")))
         const result = await action(...agents)

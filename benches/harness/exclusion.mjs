@@ -50,3 +50,19 @@ export function occupancy (holds, permits, from, until) {
     const count = holds.filter(([ , left ]) => left >= from && left < until).length
     return { perSecond: count / (until - from) * 1e9, inUse: held / (until - from) }
 }
+
+/**
+ * Apart from the clock, with holds into which others could fall: fails if two are inside at once.
+ * @param {{ under: (name: string, fn: () => Promise<void>) => Promise<unknown> }} client
+ */
+export async function prove (client, callers = 50, rounds = 1) {
+    const inside = new Inside()
+    await Promise.all(Array.from({ length: callers }, async () => {
+        for (let round = 0; round < rounds; round++)
+            await client.under("proof", async () => {
+                inside.enter()
+                await null
+                inside.leave()
+            })
+    }))
+}

@@ -21,9 +21,11 @@ import { added } from "./profile.mjs"
 export async function measure (scenario, target, budget) {
     const results = scenario.contenders.map((contender) => ({ contender, rounds: [] }))
     const rounds = Math.min(budget.rounds, scenario.rounds ?? Infinity)
-    for (let round = 0; round < rounds; round++)
-        for (const result of round % 2 === 0 ? results : [ ...results ].reverse())
-            result.rounds.push(await scenario.run(result.contender, target, { ...budget, round }))
+    for (let round = 0; round < rounds; round++) {
+        const order = round % 2 === 0 ? results : [ ...results ].reverse()
+        const values = await runRound(scenario, order.map(({ contender }) => contender), target, { ...budget, round })
+        order.forEach((result, at) => result.rounds.push(values[at]))
+    }
     return results.map(({ contender, rounds: measured }) => ({
         contender,
         usage: added(measured.map(({ usage }) => usage)),
@@ -32,6 +34,19 @@ export async function measure (scenario, target, budget) {
             return [ key, { rounds: values, ...summary(values) } ]
         }))
     }))
+}
+
+/**
+ * A scenario has either `run` for one contender, or `runAll` for all of them.
+ * @returns {Promise<object[]>} the values of each contender
+ */
+async function runRound (scenario, contenders, target, budget) {
+    if (scenario.runAll !== undefined)
+        return scenario.runAll(contenders, budget)
+    const values = []
+    for (const contender of contenders)
+        values.push(await scenario.run(contender, target, budget))
+    return values
 }
 
 /** The median over the rounds of one contender's value by the other's of the same round. */

@@ -1,8 +1,7 @@
-// Callers that run an async function under a lock, again and again.
+// Callers that run an async function under a lock on a server, again and again.
 import { now } from "../harness/clock.mjs"
+import { prove } from "../harness/exclusion.mjs"
 import { counting } from "../harness/profile.mjs"
-import { spent } from "./local.mjs"
-import { prove } from "./names.mjs"
 
 /** Shared out among the callers, so that no caller waits for another's name. */
 const NAMES = 128
@@ -10,25 +9,19 @@ const NAMES = 128
 const WARM_UP = 5000
 const nothing = async () => {}
 
-/**
- * Without a server, the time is processor time, as in local.mjs.
- * @returns functions per second, of all callers together
- */
-export async function calls ({ client, callers, isRemote, milliseconds, warmUp = WARM_UP, profile }) {
-    const time = isRemote ? now : spent
-    // Reading the clock costs a tenth of a call without a server.
-    const batch = isRemote ? 1 : 100
+/** @returns functions per second, of all callers together */
+export async function calls ({ client, callers, milliseconds, warmUp = WARM_UP, profile }) {
     const run = async (span) => {
-        const begun = time(), deadline = now() + span * 1e6
+        const begun = now(), deadline = begun + span * 1e6
         let count = 0
         await Promise.all(Array.from({ length: callers }, async (_, caller) => {
             const names = Array.from({ length: Math.ceil(NAMES / callers) }, (_, at) => `order:${at * callers + caller}`)
             let done = 0
-            while (done % batch !== 0 || now() < deadline)
+            while (now() < deadline)
                 await client.under(names[done++ % names.length], nothing)
             count += done
         }))
-        return { count, perSecond: count / (time() - begun) * 1e9 }
+        return { count, perSecond: count / (now() - begun) * 1e9 }
     }
     await prove(client, 5)
     let warmed = 0

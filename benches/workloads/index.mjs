@@ -1,8 +1,7 @@
 // What an agent can be asked to do. Every workload gets `{ client, contender, target }` and its own arguments.
-export { burst, waiters } from "./local.mjs"
+export { prepareSlices, slice, finishSlices } from "./local.mjs"
 export { calls } from "./calls.mjs"
 export { records } from "./names.mjs"
-export { limited } from "./permits.mjs"
 export { threads } from "./threads.mjs"
 export { workers } from "./cluster.mjs"
 export { pairs, many, crowd } from "./remote.mjs"
