@@ -1,6 +1,6 @@
 // Measures ipc-mutex against its peers and against the floor, the least that any library must spend.
-//   npm run bench                      everything; about 20 minutes
-//   npm run bench -- --quick           fewer and shorter rounds; about 5 minutes
+//   npm run bench                      everything; up to an hour
+//   npm run bench -- --quick           fewer and shorter rounds
 //   npm run bench -- redis handover    only that group, and of it only that scenario; several of each may be named
 //   npm run bench -- --rounds 9        more rounds; --no-docs leaves the pages as they are
 //   npm run bench -- --against ../old redis  ours and that of another clone, which has been built: is a change faster or slower?
