@@ -38,7 +38,9 @@ jobs:
               with:
                   node-version: 22
                   package-manager-cache: false
-            - run: rustup toolchain install stable --profile minimal --component clippy --target ${{ matrix.target }}
+            - uses: ./.github/actions/rust
+              with:
+                  target: ${{ matrix.target }}
             - if: inputs.cache
               uses: Swatinem/rust-cache@6323deb102c322ba6fcbdcafc7e3dddab59af2b6 # v2.9.2
               with:

@@ -43,6 +43,7 @@ jobs:
               with:
                   node-version: 24
                   package-manager-cache: false
+            - uses: ./.github/actions/rust
             - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
             - name: 2.0.0-beta.1
               run: npm run test:upgrade -- 3ddc72f
