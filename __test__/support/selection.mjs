@@ -5,7 +5,7 @@ export const EXTENDED_SERVERS = [ "mariadb", "mysql", "kubernetes" ]
 
 /** The files of `npm test`, which has ten minutes on two cores. */
 const STANDARD_FILES = [
-    /^__test__\/(architecture|package\/(surface|version)|support\/systems)\./,
+    /^__test__\/(architecture|package\/(protocol|surface|version)|support\/systems)\./,
     /^__test__\/model\/(calls|churn-map|local|remote-calls|transitions)\./,
     /^__test__\/(adapters|testing|url)\//,
     /^__test__\/frameworks\/(nestjs|node-cron)\./,
@@ -20,7 +20,7 @@ const STANDARD_FILES = [
 
 /** The files of `npm run test:quick`, unless they need a server. */
 const QUICK_FILES = [
-    /^__test__\/(architecture|examples\/api|package\/surface|model\/transitions|leaders\/(calls|local))\./,
+    /^__test__\/(architecture|examples\/api|package\/(protocol|surface)|model\/transitions|leaders\/(calls|local))\./,
     /^__test__\/conformance\/(spm|mpm|lpm)\./,
     /^__test__\/manager\/(?!(memory|workers|mpm|lpm)\.)/,
     /^__test__\/(testing|url)\//

@@ -5,9 +5,10 @@ use ipc_mutex_local::addon_file::is_copy;
 use napi::bindgen_prelude::{Either, Undefined};
 use napi_derive::napi;
 
-/// Copies with the same number share the addon that was loaded first, whatever their versions. A release raises the number only if one addon
+/// Copies with the same number share the addon that was loaded first, whatever their versions. A release raises the number if one addon
 /// cannot serve the JavaScript of both: a function, a code or a URL that it accepts has changed. `checkProtocol` in `lib/addon/` expects it.
-const PROTOCOL: i32 = 3;
+/// `scripts/protocol.mjs` records the functions and codes of this number.
+const PROTOCOL: i32 = 4;
 
 // No function may be called `version`: 2.0.0-beta.1 adopts an addon by that function's result.
 /// See `PROTOCOL` in `src/binding/copies.rs`.

@@ -1,0 +1,61 @@
+// Records the addon's interface under its protocol number, which decides whether two copies of the package in a process share one addon:
+//   node scripts/protocol.mjs
+// It refuses to change the record of a number that has been released. __test__/package/protocol.test.mjs fails while the record is out of date.
+import { existsSync, readFileSync, realpathSync, writeFileSync } from "node:fs"
+import { join } from "node:path"
+import { fileURLToPath } from "node:url"
+import { root } from "./cargo.mjs"
+
+const RECORD = "__test__/package/protocol.txt"
+/** Tests compare each of these with the addon. */
+const SOURCES = [ "lib/addon/generated.d.ts", "lib/addon/native.d.ts", "lib/addon/codes.js" ]
+
+const read = (file) => readFileSync(join(root, file), "utf8")
+
+/** @typedef {{ protocol: number, version: string, lines: string[] }} Interface `version` is the first that has this protocol */
+
+/** The lines of a source, without comments and indentation. */
+const codeLines = (text) => text.replace(/\/\*.*?\*\/|\/\/[^\n]*/gs, "").split("\n").map((line) => line.trim().replace(/\s+/g, " ")).filter(Boolean)
+
+/** @returns {Interface} */
+export function currentInterface () {
+    const protocol = Number(read("src/binding/copies.rs").match(/^const PROTOCOL: i32 = (\d+);/m)[1])
+    return { protocol, version: JSON.parse(read("package.json")).version, lines: SOURCES.map(read).flatMap(codeLines) }
+}
+
+/** @returns {Interface & { isReleased: boolean }} */
+export function recordedInterface () {
+    const [ header, ...lines ] = read(RECORD).trim().split(/\r?\n/)
+    const [ , protocol, version ] = header.match(/^Protocol (\d+), since (\S+)\. /)
+    // Not every release has a tag. But its stored formats are recorded before it goes out, and the version moves on afterwards.
+    const isReleased = version !== currentInterface().version || existsSync(join(root, "__test__/upgrade/recordings", version))
+    return { protocol: Number(protocol), version, lines, isReleased }
+}
+
+export const isSame = (recorded, current) => recorded.protocol === current.protocol && recorded.lines.join("\n") === current.lines.join("\n")
+
+/** Why `current`, which differs from `recorded`, must not replace it, or `undefined`. */
+export function objection (recorded, current) {
+    if (current.protocol > recorded.protocol || current.protocol === recorded.protocol && !recorded.isReleased)
+        return undefined
+    return `${recorded.version} has protocol ${recorded.protocol}, and its copies would share an addon with this other interface. ` +
+        `Set PROTOCOL in src/binding/copies.rs and the argument of each checkProtocol() in lib/addon/ to ${recorded.protocol + 1}`
+}
+
+function record () {
+    const recorded = recordedInterface(), current = currentInterface()
+    if (isSame(recorded, current))
+        return
+    const problem = objection(recorded, current)
+    if (problem === undefined) {
+        const header = `Protocol ${current.protocol}, since ${current.version}. Written by \`node scripts/protocol.mjs\`. Do not edit.`
+        writeFileSync(join(root, RECORD), [ header, ...current.lines, "" ].join("\n"))
+    }
+    else {
+        console.error(`protocol: ${problem}`)
+        process.exitCode = 1
+    }
+}
+
+if (process.argv[1] && realpathSync(process.argv[1]) === fileURLToPath(import.meta.url))
+    record()
