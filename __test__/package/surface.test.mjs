@@ -46,6 +46,13 @@ for (const [ entry, names ] of Object.entries({
         assertMethods(required, words(names))
     })
 
+test("ipc-mutex/nestjs exports its module and decorators to require and import", async () => {
+    for (const entry of [ require("ipc-mutex/nestjs"), await import("ipc-mutex/nestjs") ]) {
+        assertMethods(entry, words("LocksModule Locked Once Leader currentLock"))
+        assertMethods(entry.LocksModule, words("forRoot forRootAsync"))
+    }
+})
+
 test("the classes and adapters have their methods", () => {
     assertMethods(Mutex.prototype, [ ...words("open close acquire tryAcquire release lock tryLock withLock isHeld query"), DISPOSE ])
     assertMethods(LockManager.prototype, [ ...words("open close lock tryLock withLock request isHeld query semaphore lead leader once shutdown"), DISPOSE ])
@@ -217,6 +224,27 @@ test("once() keeps its periods in a time zone, and shutdown() lets a job finish"
     await assert.rejects(locks.lock("late"), { code: "ERR_CLOSED" })
 })
 
+test("a re-entrant manager, isLocked() and extend() keep their results", async (t) => {
+    const locks = new LockManager("spm:", { reentrant: true }), other = new LockManager("spm:")
+    t.after(() => Promise.all([ locks.close(), other.close() ]))
+    assert.equal(await locks.withLock("again", (outer) => locks.withLock("again", (inner) => inner.token === outer.token)), true)
+    for (const names of [ "limited", [ "limited", "too" ] ]) {
+        const hold = await locks.lock(names, { maxHold: 600_000 })
+        assert.deepEqual([ await hold.extend(900_000), await other.isLocked("limited") ], [ undefined, true ])
+        await hold.release()
+        assert.equal(await other.isLocked("limited"), false)
+    }
+})
+
+test("once() takes a limit, and can reject at a loss", async (t) => {
+    const warn = t.mock.method(process, "emitWarning", () => {}), locks = new LockManager("spm:")
+    t.after(() => locks.close())
+    const stolen = async () => (await locks.lock("fragile", { steal: true })).release()
+    assert.deepEqual(await locks.once("sturdy", { every: 1000, maxHold: 600_000, rejectOnLoss: true }, () => 7), { ran: true, value: 7 })
+    await assert.rejects(locks.once("fragile", { every: 1000, rejectOnLoss: true }, stolen), { code: "ERR_LOCK_LOST" })
+    assert.deepEqual(warn.mock.calls.map((call) => call.arguments), [])
+})
+
 test("the test server keeps its methods", async () => {
     assert.equal(require("ipc-mutex/testing").createServer, createServer)
     const server = createServer()
@@ -228,6 +256,7 @@ test("the test server keeps its methods", async () => {
     await server.lose("uploads", { permits: 3, weight: 2 })
     assert.equal(permits.signal.reason.code, "ERR_LOCK_LOST")
     await server.close()
+    await createServer({ fakeTimers: true }).close()
 })
 
 test("the tracing channels keep their names and fields", async (t) => {
@@ -256,7 +285,8 @@ test("the typings keep their types and error codes", () => {
     assert.deepEqual(missing("index.d.ts", `ERR_INVALID_URL ERR_ALREADY_OPEN ERR_NOT_OPEN ERR_NOT_ACQUIRED ERR_TIMEOUT ERR_CLOSED ERR_CONNECT ERR_AUTH
         ERR_TLS ERR_SERVER ERR_LOCK_LOST ERR_PRIMARY ERR_DEADLOCK ERR_QUEUE_FULL`), [])
     for (const file of [ "lib/testing/index.d.ts", "lib/testing/index.d.mts" ])
-        assert.deepEqual(missing(file, "TestServer HeldPermits"), [])
+        assert.deepEqual(missing(file, "TestServer HeldPermits TestServerOptions"), [])
+    assert.deepEqual(missing("lib/adapters/nestjs/index.d.ts", "LocksModuleOptions LocksModuleAsyncOptions AsyncMethodDecorator OnceMethodOptions"), [])
 })
 
 test("the commands keep their options, variables, exit codes and JSON", async (t) => {
@@ -268,7 +298,7 @@ test("the commands keep their options, variables, exit codes and JSON", async (t
     }
     for (const [ command, options ] of Object.entries({
         "ipc-mutex exec": `-x --exclusive -s --shared -n --nonblock -w --timeout -E --conflict-exit-code -o --close --grace -v --verbose -V --version
-            --name --permits --weight --once-every --time-zone --retry`,
+            --name --permits --weight --once-every --time-zone --retry --kill-after`,
         "ipc-mutex release": "--name",
         "ipc-mutex reset": "--name",
         "ipc-mutex status": "--json --watch --name --semaphore",
@@ -307,4 +337,13 @@ test("release, reset and the retry of a job keep their exit codes and JSON", asy
     const lock = await locks.lock("a/b")
     assert.equal(run("release").status, 0)
     await assert.rejects(lock.release(), { code: "ERR_LOCK_LOST" })
+})
+
+test("schema prints the SQL of a table without a server", () => {
+    const program = join(home, require("ipc-mutex/package.json").bin["ipc-mutex"])
+    for (const url of words("postgres+table://app@db.example/app?table=app.job_locks mysql://app@db.example/app?table=app.job_locks")) {
+        const { status, stdout } = spawnSync(process.execPath, [ program, "schema", url ], { encoding: "utf8" })
+        assert.equal(status, 0, url)
+        assert.match(stdout, /CREATE TABLE .*job_locks/, url)
+    }
 })
