@@ -2,7 +2,7 @@
 //   node scripts/build.mjs [--release | --quick | --dev] [--target <triple>] [--zig] [--if-needed]
 // --release (default) optimises across all crates and takes minutes; --quick, for an install from git, leaves that out and makes
 // a larger binary; --dev takes seconds once the dependencies are built.
-// --target is a rustc target from scripts/platforms.mjs, by default this machine's. --zig builds a Linux
+// --target is a rustc target from scripts/platforms.mjs, by default this machine's. --zig builds a Linux or macOS
 // target with cargo-zigbuild; with glibc, against version 2.17, so that the binary runs on older systems than this one.
 // --if-needed does nothing when the binary that is there is newer than every source.
 // A release binary is also put into its platform package under npm/.
@@ -34,8 +34,8 @@ const started = new Date()
 const platform = options.target ? platforms.find(({ target }) => target === options.target) : undefined
 if (options.target && !platform)
     fail(`unknown target ${options.target}; known are ${platforms.map(({ target }) => target).join(", ")}`)
-if (options.zig && platform?.os !== "linux")
-    fail("--zig needs --target with a Linux target")
+if (options.zig && ![ "linux", "darwin" ].includes(platform?.os))
+    fail("--zig needs --target with a Linux or macOS target")
 const id = platform?.id ?? platformId()
 const destination = join(root, binaryName(id))
 

@@ -17,27 +17,35 @@ const C_RUNTIME = {
     msvc: "+crt-static"
 }
 
-let environment
+/**
+ * macOS 27 refuses some libraries that rustc has stripped (rust-lang/rust#157750), be it the addon or a macro that the compiler loads.
+ * Cargo also strips where a profile has `debug = false`. All other profiles inherit from these two.
+ */
+const UNSTRIPPED = { CARGO_PROFILE_DEV_STRIP: "none", CARGO_PROFILE_RELEASE_STRIP: "none" }
+
+let protoc
 
 /** The environment in which cargo can build every dependency for platform `id`. The first call may compile for a moment. */
 export function cargoEnvironment (id = platformId()) {
-    environment ??= process.env.PROTOC ? process.env : withProtoc()
+    const env = { ...process.env, ...(id.startsWith("darwin-") && UNSTRIPPED) }
+    protoc ??= env.PROTOC ? {} : bundledProtoc(env)
     const feature = C_RUNTIME[id.split("-").at(-1)]
-    return feature === undefined ? environment : { ...environment, RUSTFLAGS: `${environment.RUSTFLAGS ?? ""} -C target-feature=${feature}`.trim() }
+    return { ...env, ...protoc, ...(feature && { RUSTFLAGS: `${env.RUSTFLAGS ?? ""} -C target-feature=${feature}`.trim() }) }
 }
 
-function withProtoc () {
+function bundledProtoc (env) {
     let out
     try {
-        out = execFileSync("cargo", [ "run", "--quiet", "--package", "protoc-path" ], { cwd: root, encoding: "utf8", stdio: [ "ignore", "pipe", "inherit" ] })
+        const args = [ "run", "--quiet", "--package", "protoc-path" ]
+        out = execFileSync("cargo", args, { cwd: root, env, encoding: "utf8", stdio: [ "ignore", "pipe", "inherit" ] })
     }
     catch (error) {
         if (error.code === "ENOENT")
             throw new Error("cargo was not found: ipc-mutex needs a Rust toolchain, 1.89 or newer, to build from source or from git; see https://rustup.rs")
         throw error
     }
-    const [ protoc, include ] = out.trim().split(/\r?\n/)
-    return { ...process.env, PROTOC: protoc, PROTOC_INCLUDE: include }
+    const [ program, include ] = out.trim().split(/\r?\n/)
+    return { PROTOC: program, PROTOC_INCLUDE: include }
 }
 
 export function cargo (args, options = {}) {

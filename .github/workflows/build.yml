@@ -73,6 +73,11 @@ jobs:
                   newest=$(objdump -T "ipc-mutex.$ID.node" | grep -o 'GLIBC_[0-9.]*' | sort -uV | tail -1)
                   echo "needs $newest"
                   [ "$(printf '%s\nGLIBC_2.17\n' "$newest" | sort -V | tail -1)" = GLIBC_2.17 ]
+            - name: Check that macOS 27 would load it
+              if: startsWith(matrix.id, 'darwin-')
+              env:
+                  ID: ${{ matrix.id }}
+              run: node scripts/mach-o.mjs "ipc-mutex.$ID.node"
             - name: Check that it needs no library of the C runtime
               if: endsWith(matrix.id, '-msvc')
               shell: bash
