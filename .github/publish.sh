@@ -1,33 +1,30 @@
 #!/usr/bin/env bash
-# Publishes the platform packages and the main package, from addons/addon-<platform>/:
-#   .github/publish.sh [--dry-run]
-# The manifests get the repository's address from GITHUB_SERVER_URL and GITHUB_REPOSITORY.
-# A second run of a release that broke off continues where the first one stopped.
+# Publishes the platform packages and the main package:
+#   .github/publish.sh --run <id> [options of npm]            what that run of the release workflow has packed; needs gh
+#   .github/publish.sh --tarballs <folder> [options of npm]   what `scripts/pack.mjs --release` has put there
+#   .github/publish.sh [options of npm]                       packs first, with the binaries in addons/addon-<platform>/
+# It leaves out what the registry has, so a second run finishes a publication that broke off.
 set -euo pipefail
-cd "$(dirname "$0")/.."
-options=("$@")
+root=$(cd "$(dirname "$0")/.." && pwd)
+temporary=$(mktemp -d)
+trap 'rm -rf "$temporary"' EXIT
 
-version=$(node -p 'require("./package.json").version')
-case "$version" in *-*) tag=next ;; *) tag=latest ;; esac
+tarballs=$temporary
+case "${1:-}" in
+    --run)      (cd "$root" && gh run download "$2" --name tarballs --dir "$tarballs"); shift 2 ;;
+    --tarballs) tarballs=$(cd "$2" && pwd); shift 2 ;;
+    *)          node "$root/scripts/pack.mjs" --release "$tarballs" ;;
+esac
 
-publish () {
-    package=$(node -p 'const { name, version } = require(process.argv[1]); `${name}@${version}`' "$PWD/$1/package.json")
-    if [ -n "$(npm view "$package" version 2>/dev/null)" ]; then
-        echo "$package is published already"
-        return
-    fi
-    npm publish "./$1" --access public --tag "$tag" ${GITHUB_ACTIONS:+--provenance} ${options[@]+"${options[@]}"}
-}
-
-node scripts/platforms.mjs --check
-node scripts/platforms.mjs --publish
-for folder in npm/*/; do
-    id=$(basename "$folder")
-    cp "addons/addon-$id/ipc-mutex.$id.node" "$folder"
-    node scripts/pack.mjs --complete "$id"
-done
 # The platform packages come first: the main package must never name one that does not exist.
-for folder in npm/*/; do
-    publish "$folder"
+for tarball in "$tarballs"/platforms/*.tgz "$tarballs"/*.tgz; do
+    package=$(tar -xzOf "$tarball" package/package.json | node -p 'const { name, version } = JSON.parse(fs.readFileSync(0)); `${name}@${version}`')
+    case "${package##*@}" in *-*) tag=next ;; *) tag=latest ;; esac
+    if [ -n "$(npm view "$package" version "$@" 2>/dev/null)" ]; then
+        echo "$package is published already"
+    elif ! npm publish "$tarball" --access public --tag "$tag" "$@"; then
+        echo "$package was not published. Remove the cause, and run this again to publish the rest." >&2
+        echo "For a package that is new to the registry, see \"The first release\" in CONTRIBUTING.md." >&2
+        exit 1
+    fi
 done
-publish .

@@ -9,7 +9,7 @@ export const GIT_SCRIPTS = [ "prepare", "prepack" ]
  * @param {string[]} [kept]
  */
 export function withoutScripts (manifest, kept = []) {
-    const scripts = Object.entries(manifest.scripts).filter(([ name ]) => kept.includes(name))
+    const scripts = Object.entries(manifest.scripts ?? {}).filter(([ name ]) => kept.includes(name))
     return { ...manifest, scripts: scripts.length > 0 ? Object.fromEntries(scripts) : undefined }
 }
 
@@ -21,4 +21,9 @@ export function repositoryUrl ({ GITHUB_SERVER_URL: server, GITHUB_REPOSITORY: r
 /** The fields of a manifest that lead to the repository. npm rejects a provenance statement unless `repository` names the workflow's own. */
 export function repositoryFields (url = repositoryUrl()) {
     return url === undefined ? {} : { repository: { type: "git", url: `git+${url}.git` }, bugs: { url: `${url}/issues` }, homepage: `${url}#readme` }
+}
+
+/** `manifest` as the registry gets it. In the repository each is private, so that npm publishes none without its binary, even with --ignore-scripts. */
+export function forRegistry (manifest) {
+    return { ...withoutScripts(manifest), private: undefined, ...repositoryFields() }
 }

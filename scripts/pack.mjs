@@ -1,19 +1,18 @@
-// Packs the main package and this machine's platform package:
-//   node scripts/pack.mjs [folder]     default: the top folder
+// Packs the main package and platform packages:
+//   node scripts/pack.mjs [folder]                with this machine's binary; default: the top folder
+//   node scripts/pack.mjs --release <folder>      for the registry, with the binaries in addons/addon-<platform>/
 //   node scripts/pack.mjs --complete <platform>   puts the licences beside a binary that is in its package folder already
-// Both tarballs together install without a registry: npm install ./ipc-mutex-*.tgz
+// The two tarballs of the first form install without a registry: npm install ./ipc-mutex-*.tgz
 import { execFileSync } from "node:child_process"
-import { createRequire } from "node:module"
-import { copyFileSync, cpSync, existsSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs"
+import { copyFileSync, cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { dirname, join, resolve } from "node:path"
 import { fileURLToPath } from "node:url"
+import { platformId, platformPackage } from "../lib/addon/platform.js"
 import { root } from "./cargo.mjs"
-import { withoutScripts } from "./manifest.mjs"
+import { forRegistry, withoutScripts } from "./manifest.mjs"
 import { notices } from "./notices.mjs"
-import { LICENCES, binaryName, packageFolder, platforms } from "./platforms.mjs"
-
-const { platformId } = createRequire(import.meta.url)("../lib/addon/platform.js")
+import { LICENCES, binaryName, disagreements, packageFolder, platforms } from "./platforms.mjs"
 
 /** Packs both into `folder`, by default with the binary that is built now. Returns the paths of the two tarballs. */
 export function pack (folder, binary = join(root, binaryName(platformId()))) {
@@ -22,27 +21,50 @@ export function pack (folder, binary = join(root, binaryName(platformId()))) {
         throw new Error(`${binary} is not built; run: npm run build`)
     if (!existsSync(packageFolder(id)))
         throw new Error(`there is no platform package for ${id}, only for those in npm/`)
-    // In a copy: test files pack at the same time, and one must not rewrite what another reads.
-    const copy = mkdtempSync(join(tmpdir(), "ipc-mutex-pack-"))
+    // Only an install from git needs "prepare", and npm warns of it in a tarball.
+    return [ packCopy(folder, copyMain, withoutScripts), packCopy(folder, (copy) => copyPlatform(id, binary, copy), withoutScripts) ]
+}
+
+/** Packs the main package into `folder`, and every platform package into its subfolder "platforms". */
+function packRelease (folder) {
+    const binary = (id) => join(root, "addons", `addon-${id}`, binaryName(id))
+    const missing = platforms.map(({ id }) => binary(id)).filter((file) => !existsSync(file))
+    const problems = [ ...disagreements(), ...missing.map((file) => `${file} is missing`) ]
+    if (problems.length > 0)
+        throw new Error(`cannot pack a release; see Releases in CONTRIBUTING.md\n${problems.join("\n")}`)
+    mkdirSync(join(folder, "platforms"), { recursive: true })
+    for (const { id } of platforms)
+        packCopy(join(folder, "platforms"), (copy) => copyPlatform(id, binary(id), copy), forRegistry)
+    // The repository's manifest lacks these, or `npm install` in a clone would ask the registry for a version that is not published yet.
+    const optional = (version) => Object.fromEntries(platforms.map(({ id }) => [ platformPackage(id), version ]))
+    packCopy(folder, copyMain, (main) => ({ ...forRegistry(main), optionalDependencies: optional(main.version) }))
+}
+
+/**
+ * Packs what `fill` puts into an empty folder, with the manifest that `rewrite` returns. Returns the tarball's path in `folder`.
+ * The clone stays as it is: test files pack at the same time, and a release may be packed again.
+ */
+function packCopy (folder, fill, rewrite) {
+    const copy = mkdtempSync(join(tmpdir(), "ipc-mutex-pack-")), manifest = join(copy, "package.json")
     try {
-        const main = join(copy, "main"), platform = join(copy, "platform")
-        copyMain(main)
-        cpSync(packageFolder(id), platform, { recursive: true })
-        copyFileSync(binary, join(platform, binaryName(id)))
-        complete(id, platform)
-        return [ main, platform ].map((source) => join(folder, npmPack([ "--pack-destination", folder ], source).filename))
+        fill(copy)
+        writeFileSync(manifest, JSON.stringify(rewrite(JSON.parse(readFileSync(manifest, "utf8"))), null, 4) + "\n")
+        return join(folder, npmPack([ "--pack-destination", folder ], copy).filename)
     }
     finally {
         rmSync(copy, { recursive: true, force: true })
     }
 }
 
-/** Copies the main package without its scripts. Only an install from git needs "prepare", and npm warns of it in a tarball. */
 function copyMain (folder) {
     for (const { path } of npmPack([ "--dry-run" ], root).files)
         cpSync(join(root, path), join(folder, path))
-    const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8"))
-    writeFileSync(join(folder, "package.json"), JSON.stringify(withoutScripts(manifest), null, 4) + "\n")
+}
+
+function copyPlatform (id, binary, folder) {
+    cpSync(packageFolder(id), folder, { recursive: true })
+    copyFileSync(binary, join(folder, binaryName(id)))
+    complete(id, folder)
 }
 
 /** Puts the licences into the package of platform `id`. */
@@ -69,6 +91,8 @@ export function npmPack (args, cwd) {
 if (process.argv[1] && realpathSync(process.argv[1]) === fileURLToPath(import.meta.url))
     if (process.argv[2] === "--complete")
         complete(process.argv[3])
+    else if (process.argv[2] === "--release")
+        packRelease(resolve(process.argv[3]))
     else
         for (const tarball of pack(resolve(process.argv[2] ?? root)))
             console.log(tarball)

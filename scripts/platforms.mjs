@@ -1,14 +1,11 @@
 // The one table of prebuilt platforms, and the packages made from it:
 //   node scripts/platforms.mjs             writes npm/<platform>/ for every row
 //   node scripts/platforms.mjs --check     fails if npm/, package.json and Cargo.toml do not agree
-//   node scripts/platforms.mjs --publish   rewrites all manifests for the registry
-// The last is for the release workflow only. It adds the workflow's repository to each manifest, and the platform packages to package.json as
-// optionalDependencies. With those, `npm install` in a fresh clone would ask the registry for a version that is not published yet.
 import { existsSync, mkdirSync, readFileSync, readdirSync, realpathSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
+import { platformPackage } from "../lib/addon/platform.js"
 import { root } from "./cargo.mjs"
-import { repositoryFields, withoutScripts } from "./manifest.mjs"
 
 /** Every platform with a prebuilt binary: `id` as in lib/addon/platform.js, `target` as rustc calls it. */
 export const platforms = [
@@ -39,16 +36,14 @@ function generated () {
     const main = JSON.parse(read("package.json"))
     const files = new Map()
     for (const { id, target, os, cpu, libc } of platforms) {
-        const name = `${main.name}-${id}`
+        const name = platformPackage(id)
         files.set(`npm/${id}/package.json`, json({
             name,
             version: main.version,
+            private: true,
             description: `The native core of ${main.name} for ${target}`,
             license: main.license,
             author: main.author,
-            repository: main.repository,
-            bugs: main.bugs,
-            homepage: main.homepage,
             engines: main.engines,
             os: [ os ],
             cpu: [ cpu ],
@@ -87,16 +82,7 @@ function write () {
     }
 }
 
-function writeMainForRegistry () {
-    const main = JSON.parse(read("package.json"))
-    const optionalDependencies = Object.fromEntries(platforms.map(({ id }) => [ `${main.name}-${id}`, main.version ]))
-    writeFileSync(join(root, "package.json"), json({ ...withoutScripts(main), ...repositoryFields(), optionalDependencies }))
-}
-
 if (process.argv[1] && realpathSync(process.argv[1]) === fileURLToPath(import.meta.url)) {
-    // The platform packages copy their fields from the main manifest, so that one comes first.
-    if (process.argv.includes("--publish"))
-        writeMainForRegistry()
     if (!process.argv.includes("--check"))
         write()
     const found = disagreements()

@@ -4,8 +4,9 @@
 import { spawnSync } from "node:child_process"
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, realpathSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
-import { basename, join } from "node:path"
+import { join } from "node:path"
 import { parseArgs } from "node:util"
+import { platformPackage } from "../lib/addon/platform.js"
 import { root } from "./cargo.mjs"
 import { npm, pack } from "./pack.mjs"
 
@@ -22,7 +23,7 @@ const INSTALL = {
 function project (manager, folder, tarballs) {
     const path = join(folder, manager)
     mkdirSync(path)
-    const dependencies = Object.fromEntries(tarballs.map((file) => [ basename(file).replace(/-\d.*/, ""), `file:${file}` ]))
+    const dependencies = { "ipc-mutex": `file:${tarballs[0]}`, [platformPackage()]: `file:${tarballs[1]}` }
     writeFileSync(join(path, "package.json"), JSON.stringify({ name: "user", version: "1.0.0", private: true, dependencies }))
     console.log(npm(INSTALL[manager], path))
     for (const part of [ "conformance", "support" ])

@@ -1,4 +1,4 @@
-# A tag such as v2.0.0 publishes the main package and all platform packages in that version, once all checks have passed.
+# A tag such as v2.1.0 publishes the main package and all platform packages in that version, once all checks have passed.
 # It then publishes the site on GitHub Pages. A version with a hyphen goes to the distribution tag "next", and leaves the site as it is.
 name: release
 
@@ -51,19 +51,18 @@ jobs:
               run: npm run test:upgrade -- 5c4a07a
             - name: 2.0.0-beta.3
               run: npm run test:upgrade -- b8e25b0
+            - name: 2.0.0
+              run: npm run test:upgrade -- d8f5137
             - name: The latest release since then
               run: |
-                  previous=$(git tag --list 'v*' --contains b8e25b0 --merged HEAD^ --sort=-creatordate | head -n 1)
+                  previous=$(git tag --list 'v*' --contains d8f5137 --merged HEAD^ --sort=-creatordate | head -n 1)
                   if [ -n "$previous" ]; then npm run test:upgrade -- "$previous"; fi
 
-    publish:
+    # The first publication, by hand, takes this job's artifact too.
+    pack:
         needs: [ version, ci, upgrade ]
         runs-on: ubuntu-24.04
-        environment: npm
-        permissions:
-            contents: read
-            # For npm's statement of where a package was built.
-            id-token: write
+        timeout-minutes: 15
         steps:
             - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
               with:
@@ -76,12 +75,36 @@ jobs:
               with:
                   pattern: addon-*
                   path: addons
-            - name: Publish
-              run: |
-                  npm config set "$(npm config get registry | sed 's/^https://'):_authToken" "$NPM_TOKEN"
-                  .github/publish.sh
-              env:
-                  NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
+            - run: node scripts/pack.mjs --release tarballs
+            - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
+              with:
+                  name: tarballs
+                  path: tarballs
+                  if-no-files-found: error
+
+    # npm trusts this file's name and this job's environment, so no token is stored. That needs npm 11.5.1, which Node.js 22 lacks.
+    publish:
+        needs: pack
+        runs-on: ubuntu-24.04
+        timeout-minutes: 15
+        environment: npm
+        permissions:
+            contents: read
+            # For trusted publishing, and npm's statement of where a package was built.
+            id-token: write
+        steps:
+            - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+              with:
+                  persist-credentials: false
+            - uses: actions/setup-node@249970729cb0ef3589644e2896645e5dc5ba9c38 # v6.5.0
+              with:
+                  node-version: 24
+                  package-manager-cache: false
+            - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
+              with:
+                  name: tarballs
+                  path: tarballs
+            - run: .github/publish.sh --tarballs tarballs
 
     # The build runs the site's dependencies, so it has a job of its own without the right to publish.
     build-site:

@@ -44,7 +44,7 @@ function install (version) {
     writeFileSync(placeholder, "")
     tarballs ??= pack(folder, placeholder)
     npm([ "install", "--no-audit", "--no-fund", version === 12 ? "--prefer-offline" : "--offline", ...tarballs ], path)
-    cpSync(join(root, binaryName(id)), join(path, "node_modules", `ipc-mutex-${id}`, binaryName(id)))
+    cpSync(join(root, binaryName(id)), join(path, "node_modules", `@ipc-mutex/${id}`, binaryName(id)))
     for (const name of [ "@nestjs", "@types/node" ].filter((each) => !existsSync(join(path, "node_modules", each)))) {
         mkdirSync(join(path, "node_modules/@types"), { recursive: true })
         symlinkSync(join(root, "node_modules", name), join(path, "node_modules", name))

@@ -31,7 +31,7 @@ before(() => {
     const id = platform.platformId(), placeholder = join(folder, "placeholder")
     writeFileSync(placeholder, "")
     npm([ "install", "--offline", "--no-audit", "--no-fund", ...pack(folder, placeholder) ], user)
-    cpSync(join(root, binaryName(id)), join(user, "node_modules", `ipc-mutex-${id}`, binaryName(id)))
+    cpSync(join(root, binaryName(id)), join(user, "node_modules", `@ipc-mutex/${id}`, binaryName(id)))
     for (const [ , file, code ] of files) {
         mkdirSync(dirname(join(user, file)), { recursive: true })
         writeFileSync(join(user, file), code)
@@ -51,14 +51,15 @@ function project (manager) {
     const path = mkdtempSync(join(folder, `${manager}-`))
     cpSync(user, path, { recursive: true })
     if (manager === "pnpm") {
-        const modules = join(path, "node_modules"), binary = `ipc-mutex-${platform.platformId()}`
-        const stored = (name) => `.pnpm/${name}@2/node_modules/${name}`
+        const modules = join(path, "node_modules"), binary = `@ipc-mutex/${platform.platformId()}`
+        const stored = (name) => `.pnpm/${name.replace("/", "+")}@2/node_modules/${name}`
         for (const name of [ "ipc-mutex", binary ]) {
             mkdirSync(join(modules, stored(name), ".."), { recursive: true })
             renameSync(join(modules, name), join(modules, stored(name)))
         }
         symlinkSync(stored("ipc-mutex"), join(modules, "ipc-mutex"))
-        symlinkSync(`../../../${stored(binary)}`, join(modules, stored("ipc-mutex"), "..", binary))
+        mkdirSync(join(modules, stored("ipc-mutex"), "../@ipc-mutex"))
+        symlinkSync(`../../../../${stored(binary)}`, join(modules, stored("ipc-mutex"), "..", binary))
     }
     return path
 }

@@ -9,7 +9,7 @@ import { join } from "node:path"
 import { after, before, describe, test } from "node:test"
 import { pathToFileURL } from "node:url"
 import { root } from "../../scripts/cargo.mjs"
-import { binaryName, platforms } from "../../scripts/platforms.mjs"
+import { binaryName } from "../../scripts/platforms.mjs"
 
 const require = createRequire(import.meta.url)
 const { platformId } = require("../../lib/addon/platform.js")
@@ -116,18 +116,5 @@ describe("the repository", () => {
         assert.equal(status, 0, stderr)
         assert.ok(existsSync(join(sources, binaryName(platformId()))))
         assert.equal(existsSync(join(sources, "target")), false)
-    })
-
-    test("is published without scripts, and with the workflow's repository in each manifest", () => {
-        const sources = unpack(project("publisher").path)
-        const env = { GITHUB_SERVER_URL: "https://git.example", GITHUB_REPOSITORY: "team/locks" }
-        execFileSync(process.execPath, [ "scripts/platforms.mjs", "--publish" ], { cwd: sources, env })
-        const manifests = [ ".", ...platforms.map(({ id }) => `npm/${id}`) ].map((path) => require(join(sources, path, "package.json")))
-        for (const { name, scripts, repository, bugs } of manifests) {
-            assert.equal(scripts, undefined, name)
-            assert.deepEqual([ repository.url, bugs.url ], [ "git+https://git.example/team/locks.git", "https://git.example/team/locks/issues" ], name)
-        }
-        const [ main, ...binaries ] = manifests
-        assert.deepEqual(main.optionalDependencies, Object.fromEntries(binaries.map(({ name, version }) => [ name, version ])))
     })
 })

@@ -15,7 +15,7 @@ import { platforms } from "../../scripts/platforms.mjs"
 const require = createRequire(import.meta.url)
 const { PLATFORMS, platformId, platformInWords } = require("../../lib/addon/platform.js")
 const { version } = require("../../package.json")
-const platformPackage = `ipc-mutex-${platformId()}`
+const platformPackage = `@ipc-mutex/${platformId()}`
 
 const ROUND_TRIP = "const mutex = new Mutex(\"spm:foo\"); await mutex.open(); await mutex.acquire(); await mutex.release(); await mutex.close()"
 
@@ -157,12 +157,12 @@ describe("the main package alone", () => {
         const elsewhere = "Object.defineProperty(process, \"platform\", { value: \"sunos\" })\n"
         assert.match(said(elsewhere + PRINT_ERROR).message, /no binary is prebuilt for this platform/)
         const other = platforms.find(({ id }) => id !== platformId()).id
-        const installed = join(alone, "node_modules", `ipc-mutex-${other}`)
-        mkdirSync(installed)
-        writeFileSync(join(installed, "package.json"), JSON.stringify({ name: `ipc-mutex-${other}`, version }))
+        const installed = join(alone, "node_modules", `@ipc-mutex/${other}`)
+        mkdirSync(installed, { recursive: true })
+        writeFileSync(join(installed, "package.json"), JSON.stringify({ name: `@ipc-mutex/${other}`, version }))
         const { message } = said()
         rmSync(installed, { recursive: true })
-        assert.ok(message.includes(`another system (it has ipc-mutex-${other}); delete node_modules`), message)
+        assert.ok(message.includes(`another system (it has @ipc-mutex/${other}); delete node_modules`), message)
     })
 
     it("names --no-addons, and a binary that cannot be loaded, where that is the reason", () => {
@@ -176,7 +176,7 @@ describe("the main package alone", () => {
 
     it("knows the platforms that have a package", () => {
         assert.deepEqual(PLATFORMS, platforms.map(({ id }) => id))
-        const named = readFileSync(join(root, "lib/addon/native.js"), "utf8").match(/(?<=require\.resolve\(`\$\{name\}-)[^`]+/g)
+        const named = readFileSync(join(root, "lib/addon/native.js"), "utf8").match(/(?<=require\.resolve\(`\$\{scope\}\/)[^`]+/g)
         assert.deepEqual(named, PLATFORMS.flatMap((id) => [ id, `${id}/package.json` ]))
     })
 

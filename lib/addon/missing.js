@@ -2,14 +2,14 @@
 
 // Why no binary could be loaded, and what to do about it. Loaded only when that happened.
 
-const { PLATFORMS, platformId, platformInWords } = require("./platform.js")
+const { PLATFORMS, platformId, platformInWords, platformPackage } = require("./platform.js")
 
 /** The first line of a message: Node.js adds the stack of requiring files to some. */
 const firstLine = ({ message }) => String(message).split("\n")[0]
 
 /** The platform packages that are installed beside this one. */
-function installed (name, fromDisk) {
-    return PLATFORMS.map((id) => `${name}-${id}`).filter((packageName) => {
+function installed (fromDisk) {
+    return PLATFORMS.map(platformPackage).filter((packageName) => {
         try {
             return fromDisk.resolve(`${packageName}/package.json`)
         }
@@ -35,15 +35,15 @@ function reason (attempts, name, fromDisk, isBundled) {
         return "no binary is prebuilt for this platform; in a clone of the repository, with Rust 1.89 or newer, run: npm install && npm run build"
     if (isBundled)
         return `it was bundled; mark ${name} as external, and install it in a node_modules beside the bundle (docs/deploy.md)`
-    const packages = installed(name, fromDisk)
-    if (packages.includes(`${name}-${platformId()}`))
-        return `${name}-${platformId()} lacks its .node file; install again, and copy the whole package when you deploy`
+    const packages = installed(fromDisk)
+    if (packages.includes(platformPackage()))
+        return `${platformPackage()} lacks its .node file; install again, and copy the whole package when you deploy`
     if (packages.length > 0)
         return `node_modules was made on another system (it has ${packages.join(", ")}); delete node_modules and run npm install here`
     // Only the published package names the platform packages.
     if (require("../../package.json").optionalDependencies === undefined)
         return "it was not built. In a clone, run: npm run build. From a git URL, allow its scripts (Bun: --trust). Both need Rust 1.89 or newer. " +
-            `From tarballs, install that of ${name}-${platformId()} too`
+            `From tarballs, install that of ${platformPackage()} too`
     return "optional dependencies were left out; run: npm install --include=optional. " +
         "If that changes nothing, the lock file was written on another system: delete it and node_modules, then run npm install"
 }

@@ -5,7 +5,7 @@
 const { existsSync } = require("node:fs")
 const { createRequire } = require("node:module")
 const path = require("node:path")
-const { platformId } = require("./platform.js")
+const { platformId, platformPackage } = require("./platform.js")
 const { checkProtocol } = require("./protocol.js")
 
 const id = platformId()
@@ -30,7 +30,7 @@ function places () {
 /** The name and version of this package, and what the one with the binary for this platform is called. */
 function names () {
     const { name, version } = require("../../package.json")
-    return { name, version, packageName: `${name}-${id}` }
+    return { name, version, packageName: platformPackage(id) }
 }
 
 /** Two versions that were never tested together must not share a lock table. */
@@ -52,26 +52,26 @@ function besideBundle () {
 /** Never called. File tracers, such as that of Next.js, deploy only the files that the source names. */
 function forTracers () { // eslint-disable-line no-unused-vars
     // Tracers work out a variable. Bun does not, and so leaves the binary out of its bundles.
-    let name = "ipc-mutex" // eslint-disable-line prefer-const
+    let scope = "@ipc-mutex" // eslint-disable-line prefer-const
     // webpack would try to parse the binary; it drops this branch.
     if (typeof __webpack_require__ !== "function")
         try {
-            require.resolve(`${name}-linux-x64-gnu`)
-            require.resolve(`${name}-linux-x64-gnu/package.json`)
-            require.resolve(`${name}-linux-x64-musl`)
-            require.resolve(`${name}-linux-x64-musl/package.json`)
-            require.resolve(`${name}-linux-arm64-gnu`)
-            require.resolve(`${name}-linux-arm64-gnu/package.json`)
-            require.resolve(`${name}-linux-arm64-musl`)
-            require.resolve(`${name}-linux-arm64-musl/package.json`)
-            require.resolve(`${name}-darwin-x64`)
-            require.resolve(`${name}-darwin-x64/package.json`)
-            require.resolve(`${name}-darwin-arm64`)
-            require.resolve(`${name}-darwin-arm64/package.json`)
-            require.resolve(`${name}-win32-x64-msvc`)
-            require.resolve(`${name}-win32-x64-msvc/package.json`)
-            require.resolve(`${name}-win32-arm64-msvc`)
-            require.resolve(`${name}-win32-arm64-msvc/package.json`)
+            require.resolve(`${scope}/linux-x64-gnu`)
+            require.resolve(`${scope}/linux-x64-gnu/package.json`)
+            require.resolve(`${scope}/linux-x64-musl`)
+            require.resolve(`${scope}/linux-x64-musl/package.json`)
+            require.resolve(`${scope}/linux-arm64-gnu`)
+            require.resolve(`${scope}/linux-arm64-gnu/package.json`)
+            require.resolve(`${scope}/linux-arm64-musl`)
+            require.resolve(`${scope}/linux-arm64-musl/package.json`)
+            require.resolve(`${scope}/darwin-x64`)
+            require.resolve(`${scope}/darwin-x64/package.json`)
+            require.resolve(`${scope}/darwin-arm64`)
+            require.resolve(`${scope}/darwin-arm64/package.json`)
+            require.resolve(`${scope}/win32-x64-msvc`)
+            require.resolve(`${scope}/win32-x64-msvc/package.json`)
+            require.resolve(`${scope}/win32-arm64-msvc`)
+            require.resolve(`${scope}/win32-arm64-msvc/package.json`)
         }
         catch {
             // Inside a try, bundlers do not warn about the packages of other platforms.

@@ -52,4 +52,10 @@ function platformInWords () {
     return platformId().replace(/-gnu$/, "-glibc").replace(/-msvc$/, "").replaceAll("-", " ")
 }
 
-module.exports = { PLATFORMS, platformId, platformInWords }
+/**
+ * The package with the binary for platform `id`. It has a scope because npm refuses new unscoped names that contain `win32`.
+ * @param {string} id
+ */
+const platformPackage = (id = platformId()) => `@ipc-mutex/${id}`
+
+module.exports = { PLATFORMS, platformId, platformInWords, platformPackage }
