@@ -179,10 +179,17 @@ impl Lease {
 
     /// Returns whether the change applied.
     fn change(&self, to: impl Fn(State) -> Option<State>) -> bool {
-        let change = |word| to(State::of(word)).map(State::word);
-        self.state
-            .fetch_update(Ordering::AcqRel, Ordering::Acquire, change)
-            .is_ok()
+        let mut seen = self.state.load(Ordering::Acquire);
+        while let Some(next) = to(State::of(seen)).map(State::word) {
+            match self
+                .state
+                .compare_exchange(seen, next, Ordering::AcqRel, Ordering::Acquire)
+            {
+                Ok(_) => return true,
+                Err(now) => seen = now,
+            }
+        }
+        false
     }
 }
 

@@ -52,13 +52,13 @@ impl Inside {
 impl Drop for Inside {
     fn drop(&mut self) {
         // A process that has left the table because its path leads elsewhere counts as dead, so another one may be inside by now.
-        let leave = |seen| (seen & !SLEEPERS == self.epoch).then_some(0);
-        if self
-            .word
-            .fetch_update(SeqCst, SeqCst, leave)
-            .is_ok_and(|seen| seen & SLEEPERS != 0)
-        {
-            system::wake_one(self.word);
+        let mut seen = self.word.load(SeqCst);
+        while seen & !SLEEPERS == self.epoch {
+            match self.word.compare_exchange(seen, 0, SeqCst, SeqCst) {
+                Ok(_) if seen & SLEEPERS != 0 => return system::wake_one(self.word),
+                Ok(_) => return,
+                Err(now) => seen = now,
+            }
         }
     }
 }

@@ -99,10 +99,6 @@ impl AtomicU32 {
         let atomic = self.atomic().expect("a word that the mutex guards needs no exchange");
         atomic.compare_exchange(from, to, success, failure)
     }
-
-    pub fn fetch_update(&self, set: Ordering, fetch: Ordering, new: impl Fn(u32) -> Option<u32>) -> Result<u32, u32> {
-        self.atomic().unwrap().fetch_update(set, fetch, new)
-    }
 }
 
 /// Has no time limit as long as the owner lives, so that a wake-up that is lost shows as a deadlock.

@@ -107,12 +107,13 @@ pub fn map(file: &File) -> io::Result<&'static [AtomicU32]> {
         if start == libc::MAP_FAILED {
             return Err(Error::last_os_error());
         }
-        let _ = MAPPED.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |last| {
-            Some(Box::leak(Box::new(Mapped(
-                AtomicUsize::new(start as usize),
-                last.as_ref(),
-            ))))
-        });
+        let entry = Box::into_raw(Box::new(Mapped(AtomicUsize::new(start as usize), None)));
+        let mut last = ptr::null_mut();
+        // No other thread sees the entry before the exchange succeeds.
+        while let Err(now) = MAPPED.compare_exchange(last, entry, Ordering::SeqCst, Ordering::SeqCst) {
+            last = now;
+            (*entry).1 = last.as_ref();
+        }
         Ok(std::slice::from_raw_parts(start.cast::<AtomicU32>(), WORDS))
     }
 }
