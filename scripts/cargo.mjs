@@ -9,28 +9,32 @@ import { platformId } from "../lib/addon/platform.js"
 
 export const root = dirname(dirname(fileURLToPath(import.meta.url)))
 
-/** How to link the C runtime where rustc's default is wrong for an addon, by the last part of a platform's id. */
-const C_RUNTIME = {
+/** Options of rustc where the default is wrong for an addon, by a part of a platform's id. */
+const RUSTFLAGS = {
     // A library that is loaded at run time cannot bring its own libc.
-    musl: "-crt-static",
+    musl: "-C target-feature=-crt-static",
     // Node.js does not install the Visual C++ Redistributable.
-    msvc: "+crt-static"
+    msvc: "-C target-feature=+crt-static",
+    // macOS 27 refuses some libraries that rustc has stripped (rust-lang/rust#157750), be it the addon or a macro that the compiler loads.
+    // `strip = "none"` in a profile is not enough: cargo still strips each package that has an override and no debug information.
+    darwin: "-C strip=none"
 }
-
-/**
- * macOS 27 refuses some libraries that rustc has stripped (rust-lang/rust#157750), be it the addon or a macro that the compiler loads.
- * Cargo also strips where a profile has `debug = false`. All other profiles inherit from these two.
- */
-const UNSTRIPPED = { CARGO_PROFILE_DEV_STRIP: "none", CARGO_PROFILE_RELEASE_STRIP: "none" }
 
 let protoc
 
 /** The environment in which cargo can build every dependency for platform `id`. The first call may compile for a moment. */
 export function cargoEnvironment (id = platformId()) {
-    const env = { ...process.env, ...(id.startsWith("darwin-") && UNSTRIPPED) }
-    protoc ??= env.PROTOC ? {} : bundledProtoc(env)
-    const feature = C_RUNTIME[id.split("-").at(-1)]
-    return { ...env, ...protoc, ...(feature && { RUSTFLAGS: `${env.RUSTFLAGS ?? ""} -C target-feature=${feature}`.trim() }) }
+    const env = { ...process.env }
+    // With --target, RUSTFLAGS do not reach macros.
+    if (id.startsWith("darwin-"))
+        env.CARGO_PROFILE_RELEASE_STRIP = "none"
+    protoc ??= env.PROTOC ? {} : bundledProtoc(withFlags(env, platformId()))
+    return { ...withFlags(env, id), ...protoc }
+}
+
+function withFlags (env, id) {
+    const flags = id.split("-").map((part) => RUSTFLAGS[part]).find(Boolean)
+    return flags === undefined ? env : { ...env, RUSTFLAGS: `${env.RUSTFLAGS ?? ""} ${flags}`.trim() }
 }
 
 function bundledProtoc (env) {

@@ -10,10 +10,10 @@ import { root } from "../../scripts/cargo.mjs"
 test("cargo is told not to strip for macOS, and only there", () => {
     const code = `import { cargoEnvironment } from "./scripts/cargo.mjs"
         for (const env of [ "darwin-x64", "darwin-arm64", "linux-x64-gnu" ].map((id) => cargoEnvironment(id)))
-            console.log(env.CARGO_PROFILE_DEV_STRIP, env.CARGO_PROFILE_RELEASE_STRIP)`
-    const env = { ...process.env, PROTOC: "protoc", CARGO_PROFILE_DEV_STRIP: undefined, CARGO_PROFILE_RELEASE_STRIP: undefined, FORCE_COLOR: "0" }
+            console.log(env.RUSTFLAGS, env.CARGO_PROFILE_RELEASE_STRIP)`
+    const env = { ...process.env, PROTOC: "protoc", RUSTFLAGS: "-g", CARGO_PROFILE_RELEASE_STRIP: "symbols" }
     const printed = execFileSync(process.execPath, [ "--input-type=module", "--eval", code ], { cwd: root, env, encoding: "utf8" })
-    assert.equal(printed, "none none\nnone none\nundefined undefined\n")
+    assert.equal(printed, "-g -C strip=none none\n-g -C strip=none none\n-g symbols\n")
 })
 
 test("the workflow's check passes only a Mach-O file whose string table is aligned to 8 bytes", (t) => {
