@@ -9,16 +9,20 @@
 //   node scripts/test.mjs --without-servers     leaves out what starts a server
 //   node scripts/test.mjs --without-rust        leaves out the lint and the tests of the Rust code
 // __test__/support/selection.mjs assigns the files to the runs, and systems.mjs beside it says what macOS and Windows leave out.
+// A run first installs the servers that its files need. It leaves out the files of a server that it cannot get, and says how to install it.
 // A failing step does not stop the others. At the end each failed test stands once more with its reason, and the last
 // line counts the tests of all steps: "N passed, N failed".
 import { existsSync, readdirSync } from "node:fs"
 import { join } from "node:path"
 import { parseArgs } from "node:util"
 import { spawn } from "node:child_process"
+import { describe, provide, requiresAll, wantedSoftware, whyLeftOut } from "../__test__/support/install.mjs"
+import { serversOf } from "../__test__/support/needs.mjs"
 import { EXTENDED_SERVERS, isQuick, isStandard } from "../__test__/support/selection.mjs"
 import { whyNot } from "../__test__/support/systems.mjs"
 import { cargoEnvironment, root } from "./cargo.mjs"
 import { runFiles } from "./run-files.mjs"
+import { whyNotWith } from "./toolchain.mjs"
 
 const { values: options } = parseArgs({
     options: {
@@ -49,14 +53,15 @@ const WITH_SERVERS = "with_servers"
 const LINTED_TARGETS = process.platform === "linux" ? [ "--lib", "--bins", "--tests" ] : []
 
 /** The runs that have a step. */
-const ALWAYS = [ "quick", "standard", "extended" ], QUICK = [ "quick", "standard" ], FULL = [ "standard", "extended" ]
+const ALWAYS = [ "quick", "standard", "extended" ], QUICK = [ "quick", "standard" ]
 const STANDARD = [ "standard" ], EXTENDED = [ "extended" ]
 const thisRun = options.extended ? "extended" : options.quick ? "quick" : "standard"
 
 /**
  * Phases one after another; the lanes of a phase run side by side, the steps of a lane in order. The JavaScript tests wait only for
- * the addon and the servers, and the compiler fills the cores while tests wait for leases to end.
+ * the addon, and the compiler fills the cores while tests wait for leases to end.
  * Each step gives what it counted; a step that is one command counts as one test unless its output says better.
+ * A step runs its `files`, or else calls `run`. `component` is the part of the Rust toolchain that it needs.
  */
 const allPhases = [
     [
@@ -64,19 +69,18 @@ const allPhases = [
     ],
     [
         [
-            { name: "servers for the tests", runs: FULL, run: () => beside(node, "__test__/support/install.mjs") },
-            { name: "javascript: tests", runs: ALWAYS, run: () => runFiles(testFiles().filter(isInThisRun).filter(admit)) }
+            { name: "javascript: tests", runs: ALWAYS, files: () => testFiles().filter(isInThisRun) }
         ],
         [
             { name: "addon: generated declarations", runs: STANDARD, run: () => beside(node, "scripts/declarations.mjs", "--check") },
-            { name: "rust: build and lint", runs: STANDARD, run: () => cargo("build", ...WORKSPACE, ...LINTED_TARGETS) },
+            { name: "rust: build and lint", runs: STANDARD, component: "clippy", run: () => cargo("build", ...WORKSPACE, ...LINTED_TARGETS) },
             { name: "rust: tests without servers", runs: STANDARD, run: () => cargo("test", ...WORKSPACE, "--no-fail-fast", "--", "--skip", WITH_SERVERS) },
             { name: "rust: every interleaving (loom)", runs: EXTENDED, run: () => cargo("test", "--package", "ipc-mutex-loom") },
             { name: "rust: tests with servers", runs: EXTENDED, run: () => cargo("test", ...WORKSPACE, "--no-fail-fast", "--", WITH_SERVERS) }
         ],
         [
             { name: "versions and platform packages", runs: QUICK, run: () => beside(node, "scripts/platforms.mjs", "--check") },
-            { name: "rust: format", runs: QUICK, run: () => beside("cargo", "fmt", "--all", "--check") },
+            { name: "rust: format", runs: QUICK, component: "rustfmt", run: () => beside("cargo", "fmt", "--all", "--check") },
             { name: "javascript: lint", runs: QUICK, run: () => beside(...tool("eslint/bin/eslint.js"), "--max-warnings", "0", ".") },
             { name: "typescript: typings", runs: QUICK, run: () => beside(...tool("typescript/bin/tsc"), "--project", "__test__/types/tsconfig.json") },
             { name: "typescript: checked JavaScript", runs: QUICK, run: () => beside(...tool("typescript/bin/tsc"), "--project", "jsconfig.json") }
@@ -100,9 +104,28 @@ const knownFiles = () => testFiles().filter((path) => coversAll || isInThisRun(p
 /** The names of steps and files, by the reason for which they did not run. */
 const leftOut = new Map()
 
+const whyNotHere = (name) => whyNot(name, { withoutServers: options["without-servers"], withoutRust: options["without-rust"] })
+
+/** Installs the servers of the steps that will run, and returns those that are still missing. */
+async function provideServers (steps) {
+    const names = steps.flatMap(({ name, files }) => files?.() ?? [ name ]).filter((name) => whyNotHere(name) === undefined)
+    const needed = [ ...new Set(names.flatMap(serversOf)) ]
+    if (needed.length === 0)
+        return []
+    // A whole run also has single tests on servers that their files can do without.
+    const servers = options.only ? needed : wantedSoftware()
+    console.log(`=== servers: ${servers.join(", ")} ===`)
+    return await provide(servers)
+}
+
+function whyNoServer (name) {
+    const missing = serversOf(name).filter(whyLeftOut)
+    return missing.length > 0 ? `needs ${missing.join(", ")}` : undefined
+}
+
 /** Whether a step or a test file runs here. One that does not is noted for the summary. */
-function admit (name) {
-    const reason = whyNot(name, { withoutServers: options["without-servers"], withoutRust: options["without-rust"] })
+function admit (name, component) {
+    const reason = whyNotHere(name) ?? whyNoServer(name) ?? (component && whyNotWith(component))
     if (reason !== undefined)
         leftOut.set(reason, [ ...leftOut.get(reason) ?? [], name ])
     return reason === undefined
@@ -129,7 +152,9 @@ function testFiles () {
 
 /** Clippy compiles the crates of this repository, and so lints them on the way: `cargo clippy` would go through all dependencies once more. */
 function cargo (...args) {
-    return run("cargo", args, true, { ...cargoEnvironment(), RUSTC_WORKSPACE_WRAPPER: "clippy-driver", CARGO_TERM_COLOR: "never" })
+    const lints = whyNotWith("clippy") === undefined
+    const env = { ...cargoEnvironment(), ...(lints ? { RUSTC_WORKSPACE_WRAPPER: "clippy-driver" } : {}), CARGO_TERM_COLOR: "never" }
+    return run("cargo", args, { behind: true, env, failsOnWarning: lints })
 }
 
 function command (program, ...args) {
@@ -138,11 +163,11 @@ function command (program, ...args) {
 
 /** The output comes in one piece, at the end. */
 function beside (program, ...args) {
-    return run(program, args, true)
+    return run(program, args, { behind: true })
 }
 
-/** Runs a command with its output passed on. cargo's own counts are read from the output, and its warnings are failures. */
-function run (program, args, behind = false, env = process.env) {
+/** Runs a command with its output passed on. cargo's own counts are read from the output. */
+function run (program, args, { behind = false, env = process.env, failsOnWarning = false } = {}) {
     return new Promise((resolve) => {
         const child = spawn(program, args, { cwd: root, env, stdio: [ "ignore", "pipe", "pipe" ] })
         let output = ""
@@ -160,7 +185,7 @@ function run (program, args, behind = false, env = process.env) {
         child.on("close", (code) => {
             if (behind)
                 process.stdout.write(`\n${[ program, ...args ].join(" ")}\n${output}`)
-            const hasWarned = program === "cargo" && /^warning: .* generated \d+ warning/m.test(output)
+            const hasWarned = failsOnWarning && /^warning: .* generated \d+ warning/m.test(output)
             resolve(counted(output, code === 0 && !hasWarned))
         })
     })
@@ -193,7 +218,7 @@ function chosen () {
             console.error(`neither a step nor a test file is called ${text}; see --list`)
             process.exit(1)
         }
-        return [ { name: `javascript: ${text}`, run: () => runFiles(files.filter(admit)) } ]
+        return [ { name: `javascript: ${text}`, files: () => files } ]
     })
     return [ [ [ ...new Set(found) ] ] ]
 }
@@ -218,17 +243,21 @@ function printSlowest (durations) {
 async function main () {
     const started = Date.now()
     const rows = []
+    const plan = chosen()
+    const missing = await provideServers(plan.flat(2))
+    if (requiresAll() && missing.length > 0)
+        rows.push({ name: "servers", passed: 0, failed: missing.length, ms: Date.now() - started })
     const runLane = async (lane) => {
-        for (const { name, run: runStep } of lane) {
-            if (!admit(name))
+        for (const { name, component, files, run: runStep } of lane) {
+            if (!admit(name, component))
                 continue
             console.log(`\n=== ${name} ===`)
             const begun = Date.now()
-            const counts = await runStep()
+            const counts = await (files ? runFiles(files().filter((path) => admit(path))) : runStep())
             rows.push({ name, ...counts, ms: Date.now() - begun })
         }
     }
-    for (const lanes of chosen())
+    for (const lanes of plan)
         await Promise.all(lanes.map(runLane))
     for (const [ reason, names ] of leftOut)
         console.log([ `\nleft out: ${reason}`, ...names ].join("\n    "))
@@ -240,6 +269,8 @@ async function main () {
     }
     for (const { name, reason } of rows.flatMap(({ failures }) => failures ?? []))
         console.log(`\nfailed: ${name}\n${indented(reason)}`)
+    if (missing.length > 0)
+        console.log(`\n=== missing servers${requiresAll() ? "" : ", whose tests were left out"} ===\n${missing.map(describe).join("\n")}\n`)
     const sum = (key) => rows.reduce((total, row) => total + row[key], 0)
     console.log(`${sum("passed")} passed, ${sum("failed")} failed`)
     process.exitCode = sum("failed") > 0 || sum("passed") === 0 ? 1 : 0

@@ -1,5 +1,5 @@
 // Patience for tests that say what happens and in which order, not how fast: a machine may stand still for seconds, anywhere.
-import * as servers from "../support/servers.mjs"
+import { noLeftovers as hasNoLeftovers, pgbouncer as plainPgbouncer, postgres as plainPostgres } from "../support/servers.mjs"
 import * as waiting from "../support/waiting.mjs"
 
 /** No session is given up, and no heartbeat sent, before a test is over. Where a test is about either, its URLs say so. */
@@ -8,11 +8,11 @@ const PATIENCE = { ttl: 60, connect_timeout: 30 }
 const LONGEST = 60_000
 
 /** As `postgres` of servers.mjs. */
-export const postgres = (t, options) => servers.postgres(t, { ...options, parameters: PATIENCE })
+export const postgres = (t, options) => plainPostgres(t, { ...options, parameters: PATIENCE })
 /** As `pgbouncer` of servers.mjs. */
-export const pgbouncer = (t, server, options) => servers.pgbouncer(t, server, { ...options, parameters: PATIENCE })
+export const pgbouncer = (t, server, options) => plainPgbouncer(t, server, { ...options, parameters: PATIENCE })
 /** As in servers.mjs. */
-export const noLeftovers = (server, options) => servers.noLeftovers(server, { timeout: LONGEST, ...options })
+export const noLeftovers = (server, options) => hasNoLeftovers(server, { timeout: LONGEST, ...options })
 /** As in waiting.mjs. */
 export const waitFor = (condition, options) => waiting.waitFor(condition, { timeout: LONGEST, ...options })
 

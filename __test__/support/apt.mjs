@@ -1,134 +1,164 @@
-// Debian's package tools as the tests use them: to install servers, and to unpack one from an older release into a cache.
+// The package tools of Debian and Ubuntu as the tests use them: root installs servers, and every user can unpack them into a cache.
+// Call these functions inside `alone()`.
 import { execFile } from "node:child_process"
-import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs"
-import { homedir, tmpdir } from "node:os"
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs"
+import { homedir } from "node:os"
 import { join } from "node:path"
 import { promisify } from "node:util"
 import { alive } from "./processes.mjs"
 import { waitFor } from "./waiting.mjs"
 
-const run = promisify(execFile)
-const KEYS = "/usr/share/keyrings/debian-archive-keyring.gpg"
+const run = (program, args, options) => promisify(execFile)(program, args, { maxBuffer: 1 << 26, ...options })
 const POLICY = "/usr/sbin/policy-rc.d"
 /** How apt-get treats a network that fails for a moment. */
 const NETWORK = [ "-o", "Acquire::Retries=5" ]
+
+/**
+ * The last release of each distribution that has Consul (1.8.7). `archive` has the release when the mirrors have dropped it.
+ * `keys` sign it, and are part of the distribution's later releases too.
+ */
+const LAST_WITH_CONSUL = {
+    debian: { release: "bullseye main", archive: "http://archive.debian.org/debian", keys: "/usr/share/keyrings/debian-archive-keyring.gpg" },
+    ubuntu: { release: "jammy universe", archive: "http://old-releases.ubuntu.com/ubuntu", keys: "/usr/share/keyrings/ubuntu-archive-keyring.gpg" }
+}
 
 /** Where unpacked programs are kept: IPC_MUTEX_TEST_CACHE, or a folder in the user's cache. */
 export function cacheFolder () {
     return process.env.IPC_MUTEX_TEST_CACHE || join(process.env.XDG_CACHE_HOME || join(homedir(), ".cache"), "ipc-mutex-test")
 }
 
-/**
- * Installs the packages that `wanted()` names, once no other test process is doing so. Needs root.
- * The system does not start what was installed (PostgreSQL's package makes an empty cluster of its own, which
- * stays unused).
- */
-export async function install (wanted) {
-    await alone(async () => {
-        const names = wanted()
-        if (names.length === 0)
-            return // another process has done it
-        const options = [ "--yes", "--no-install-recommends", ...NETWORK, "-o", "DPkg::Lock::Timeout=300", "-o", "Dpkg::Use-Pty=0" ]
-        const env = { ...process.env, DEBIAN_FRONTEND: "noninteractive" }
-        const attempt = () => run("apt-get", [ "install", ...options, ...names ], { env, maxBuffer: 1 << 26 })
-        // the one place where Debian asks whether a service may be started; an administrator's own answer stays
-        const forbid = !existsSync(POLICY)
-        if (forbid)
-            writeFileSync(POLICY, "#!/bin/sh\n# temporary, of the tests of ipc-mutex\nexit 101\n", { mode: 0o755 })
-        try {
-            await attempt().catch(async () => {
-                // lists that are missing or out of date are the usual reason; one broken source must not matter
-                await run("apt-get", [ "update", ...NETWORK, "-o", "DPkg::Lock::Timeout=300" ], { env, maxBuffer: 1 << 26 }).catch(() => {})
-                await attempt()
-            })
-        }
-        finally {
-            if (forbid)
-                rmSync(POLICY, { force: true })
-        }
-    })
+/** The folder with a script for each program of an unpacked server. The script runs the program with the unpacked libraries. */
+export function launchers (server) {
+    return join(cacheFolder(), server, "launchers")
 }
 
 /**
- * Puts Debian's last Consul (1.8.7, of the release "bullseye") into the cache folder, unless `there()` says that it is.
- * The system's package sources, lists and state are only read; what is downloaded is verified with Debian's keys. Needs no root.
+ * Installs packages. Needs root.
+ * The system does not start what was installed (PostgreSQL's package makes an empty cluster of its own, which stays unused).
  */
-export async function unpackConsul (there) {
-    await alone(async () => {
-        if (there())
-            return
-        const folder = mkdtempSync(join(tmpdir(), "imt-apt-"))
-        try {
-            const options = privateApt(folder, await mirror(), "bullseye")
-            const settings = { cwd: folder, maxBuffer: 1 << 26 }
-            await run("apt-get", [ ...options, "update" ], settings)
-            await run("apt-get", [ ...options, "download", "consul" ], settings)
-            const { stdout } = await run("sh", [ "-c", "ls consul_*.deb" ], settings)
-            await run("dpkg-deb", [ "-x", stdout.trim(), "unpacked" ], settings)
-            // named only when it is whole, as another process may look for it at any time
-            const copy = join(cacheFolder(), `consul.${process.pid}`)
-            copyFileSync(join(folder, "unpacked/usr/bin/consul"), copy)
-            renameSync(copy, join(cacheFolder(), "consul"))
-        }
-        finally {
-            rmSync(folder, { recursive: true, force: true })
-        }
-    })
-}
-
-/**
- * Puts MariaDB and the libraries that few systems have into the cache's folder "mariadb", unless `there()` says that it is.
- * Installing the package would remove an installed MySQL. Needs root only where the package lists are out of date.
- */
-export async function unpackMariadb (there) {
-    await alone(async () => {
-        if (there())
-            return
-        const folder = mkdtempSync(join(cacheFolder(), "mariadb."))
-        try {
-            const settings = { cwd: folder, maxBuffer: 1 << 26 }
-            const download = () => run("apt-get", [ ...NETWORK, "download", "mariadb-server-core", "liburing2", "libnuma1" ], settings)
-            await download().catch(async () => {
-                await run("apt-get", [ "update", ...NETWORK ], settings).catch(() => {})
-                await download()
-            })
-            for (const file of readdirSync(folder))
-                await run("dpkg-deb", [ "-x", file, "unpacked" ], settings)
-            renameSync(join(folder, "unpacked/usr"), join(cacheFolder(), "mariadb"))
-        }
-        finally {
-            rmSync(folder, { recursive: true, force: true })
-        }
-    })
-}
-
-/** The options that make apt-get use one release only, with lists, cache and state in `folder`. */
-function privateApt (folder, uri, release) {
-    for (const name of [ "lists/partial", "cache/archives/partial" ])
-        mkdirSync(join(folder, name), { recursive: true })
-    const sources = join(folder, "sources.list")
-    writeFileSync(sources, `deb [signed-by=${KEYS}] ${uri} ${release} main\n`)
-    writeFileSync(join(folder, "status"), "")
-    const values = {
-        "Dir::Etc::sourcelist": sources, "Dir::Etc::sourceparts": "/dev/null", "Dir::State::lists": join(folder, "lists"),
-        "Dir::State::status": join(folder, "status"), "Dir::Cache": join(folder, "cache"),
-        // root's own downloads may not be readable for apt's user, in a folder that only root can enter
-        ...(process.getuid() === 0 ? { "APT::Sandbox::User": "root" } : {}),
-        "Acquire::IndexTargets::deb::DEP-11::DefaultEnabled": "false", "Acquire::Languages": "none"
+export async function install (packages) {
+    const options = [ "--yes", "--no-install-recommends", ...NETWORK, "-o", "DPkg::Lock::Timeout=300", "-o", "Dpkg::Use-Pty=0" ]
+    const env = { ...process.env, DEBIAN_FRONTEND: "noninteractive" }
+    const attempt = () => run("apt-get", [ "install", ...options, ...packages ], { env })
+    // the one place where Debian asks whether a service may be started; an administrator's own answer stays
+    const forbid = !existsSync(POLICY)
+    if (forbid)
+        writeFileSync(POLICY, "#!/bin/sh\n# temporary, of the tests of ipc-mutex\nexit 101\n", { mode: 0o755 })
+    try {
+        await attempt().catch(async () => {
+            // lists that are missing or out of date are the usual reason; one broken source must not matter
+            await run("apt-get", [ "update", ...NETWORK, "-o", "DPkg::Lock::Timeout=300" ], { env }).catch(() => {})
+            await attempt()
+        })
     }
-    return [ ...NETWORK, ...Object.entries(values).flatMap(([ name, value ]) => [ "-o", `${name}=${value}` ]) ]
+    finally {
+        if (forbid)
+            rmSync(POLICY, { force: true })
+    }
 }
 
-/** The address of the Debian archive that this system is configured to use. */
-async function mirror () {
-    const codename = /^VERSION_CODENAME=(\w+)/m.exec(readFileSync("/etc/os-release", "utf8"))?.[1]
-    const { stdout } = await run("apt-get", [ "--print-uris", "update" ], { maxBuffer: 1 << 26 })
-    // others may have a release of the same name, so the usual end of the address comes first
-    const found = [ ...stdout.matchAll(/^'(\S+)\/dists\/(\w+)\/(?:In)?Release'/gm) ].filter(([ , , release ]) => release === codename)
-        .map(([ , uri ]) => uri).sort((a, b) => b.endsWith("/debian") - a.endsWith("/debian"))
-    if (found.length === 0)
-        throw new Error("this system has no Debian archive among its package sources")
-    return found[0]
+/** Puts packages, and those of their dependencies that the system lacks, into the cache's folder `server`. Needs no root. */
+export async function unpack (server, packages) {
+    await inScratchFolder(async (folder) => {
+        const apt = privateApt(folder, { "Dir::State::lists": lists(cacheFolder()) })
+        const download = () => apt("install", "--download-only", "--reinstall", "--yes", "--no-install-recommends", ...packages)
+        await download().catch(async () => {
+            // As in `install()`. But if the download fails again, a failed update is the better explanation.
+            const failure = await apt("update").then(() => undefined, (error) => error)
+            await download().catch((error) => Promise.reject(failure ?? error))
+        })
+        const top = await extract(join(folder, "cache/archives")), usr = join(top, "usr")
+        mkdirSync(join(usr, "lib"), { recursive: true })
+        if (existsSync(join(top, "lib")))
+            await run("cp", [ "-a", join(top, "lib"), usr ])
+        writeLaunchers(usr)
+        // named only when it is whole, as another process may look for it at any time
+        rmSync(join(cacheFolder(), server), { recursive: true, force: true })
+        renameSync(usr, join(cacheFolder(), server))
+    })
+}
+
+function writeLaunchers (usr) {
+    const below = (folder) => existsSync(join(usr, folder)) ? readdirSync(join(usr, folder)).map((name) => `${folder}/${name}`) : []
+    const libraries = below("lib").filter((path) => path.includes("-linux-")).map((path) => `$usr/${path}`).join(":")
+    mkdirSync(join(usr, "launchers"))
+    // PostgreSQL's programs come last, to replace the wrappers in bin/, which look for an installed server.
+    for (const path of [ "bin", "sbin", ...below("lib/postgresql").map((version) => `${version}/bin`) ].flatMap(below))
+        writeFileSync(join(usr, "launchers", path.split("/").at(-1)),
+            `#!/bin/sh\nusr=\${0%/launchers/*}\nLD_LIBRARY_PATH="${libraries}" exec "$usr/${path}" "$@"\n`, { mode: 0o755 })
+}
+
+/** Puts the program `consul` into the cache folder. The download is verified with the distribution's keys. Needs no root. */
+export async function unpackConsul () {
+    const { stdout } = await run("apt-get", [ "--print-uris", "update" ])
+    const [ first, second ] = consulSources(readFileSync("/etc/os-release", "utf8"), stdout)
+    const from = (source) => inScratchFolder(async (folder) => {
+        writeFileSync(join(folder, "sources.list"), `${source}\n`)
+        const apt = privateApt(folder, {
+            "Dir::Etc::sourcelist": join(folder, "sources.list"), "Dir::Etc::sourceparts": "/dev/null", "Dir::State::lists": lists(folder)
+        })
+        await apt("update")
+        await apt("download", "consul")
+        renameSync(join(await extract(folder), "usr/bin/consul"), join(cacheFolder(), "consul"))
+    })
+    await from(first).catch((error) => from(second).catch(() => Promise.reject(error)))
+}
+
+/**
+ * The package sources that may have Consul: the system's mirror, then the distribution's archive.
+ *
+ * @param {string} system the text of /etc/os-release
+ * @param {string} uris the output of `apt-get --print-uris update`
+ */
+export function consulSources (system, uris) {
+    const field = (name) => new RegExp(`^${name}="?(\\w+)`, "m").exec(system)?.[1]
+    // Systems that derive from Ubuntu have this field too.
+    const distribution = field("UBUNTU_CODENAME") ? "ubuntu" : "debian"
+    const codename = field("UBUNTU_CODENAME") ?? field("VERSION_CODENAME")
+    const { release, archive, keys } = LAST_WITH_CONSUL[distribution]
+    // Other publishers use the same codenames, and some end their address as a mirror does. They do not have the suite of updates.
+    const serving = (suite) => [ ...uris.matchAll(/^'(\S+)\/dists\/([\w-]+)\/(?:In)?Release'/gm) ].find((match) => match[2] === suite)?.[1]
+    const mirror = serving(`${codename}-updates`) ?? serving(codename) ?? archive
+    return [ mirror, archive ].map((uri) => `deb [signed-by=${keys}] ${uri} ${release}`)
+}
+
+/** Unpacks the packages that are in `folder`, and returns the top of their files. */
+async function extract (folder) {
+    for (const file of readdirSync(folder).filter((name) => name.endsWith(".deb")))
+        await run("dpkg-deb", [ "-x", file, "unpacked" ], { cwd: folder })
+    return join(folder, "unpacked")
+}
+
+/** The folder is in the cache, so that its files can be renamed to their place. */
+async function inScratchFolder (action) {
+    const folder = mkdtempSync(join(cacheFolder(), "apt."))
+    try {
+        await action(folder)
+    }
+    finally {
+        rmSync(folder, { recursive: true, force: true })
+    }
+}
+
+/** Makes a folder for package lists in `parent`. */
+function lists (parent) {
+    mkdirSync(join(parent, "lists/partial"), { recursive: true })
+    return join(parent, "lists")
+}
+
+/** Returns a function that runs apt-get in `folder`. It reads the system's configuration and state, and changes neither. */
+function privateApt (folder, settings) {
+    mkdirSync(join(folder, "cache/archives/partial"), { recursive: true })
+    // The system's hooks are for the system's lists. Only a file can clear them.
+    writeFileSync(join(folder, "apt.conf"), [ "Pre-Invoke", "Post-Invoke", "Post-Invoke-Success" ].map((hook) => `#clear APT::Update::${hook};\n`).join(""))
+    const values = {
+        "Dir::Cache": join(folder, "cache"), "Dir::State::extended_states": join(folder, "states"), "Debug::NoLocking": "true",
+        // root's own downloads may not be readable for apt's user, in a folder that only root can enter
+        "APT::Sandbox::User": "root",
+        "Acquire::IndexTargets::deb::DEP-11::DefaultEnabled": "false", "Acquire::Languages": "none", "APT::Update::Error-Mode": "any", ...settings
+    }
+    const options = [ "-c", join(folder, "apt.conf"), ...NETWORK, ...Object.entries(values).flatMap(([ name, value ]) => [ "-o", `${name}=${value}` ]) ]
+    return (...args) => run("apt-get", [ ...args, ...options ], { cwd: folder })
 }
 
 /** Runs `action` while no other test process is in here. */

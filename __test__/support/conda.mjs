@@ -3,7 +3,7 @@ import { execFile } from "node:child_process"
 import { existsSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { promisify } from "node:util"
-import { alone, cacheFolder } from "./apt.mjs"
+import { cacheFolder } from "./apt.mjs"
 
 /** An environment contains its own path, so it cannot be renamed when it is whole. This file says that it is. */
 const COMPLETE = ".complete"
@@ -15,17 +15,13 @@ export function condaFolder (spec) {
     return existsSync(join(environment(spec), COMPLETE)) ? join(environment(spec), "bin") : undefined
 }
 
-/** Installs `spec` with the program `micromamba`, unless another test process has done so. */
+/** Installs `spec` with the program `micromamba`. Call it inside `alone()` of apt.mjs. */
 export async function condaInstall (micromamba, spec) {
-    await alone(async () => {
-        if (condaFolder(spec) !== undefined)
-            return
-        const folder = environment(spec)
-        const attempt = () => {
-            rmSync(folder, { recursive: true, force: true })
-            return promisify(execFile)(micromamba, [ "create", "--prefix", folder, "--quiet", "--yes", "--override-channels", "-c", "conda-forge", spec ])
-        }
-        await attempt().catch(attempt)
-        writeFileSync(join(folder, COMPLETE), "")
-    })
+    const folder = environment(spec)
+    const attempt = () => {
+        rmSync(folder, { recursive: true, force: true })
+        return promisify(execFile)(micromamba, [ "create", "--prefix", folder, "--quiet", "--yes", "--override-channels", "-c", "conda-forge", spec ])
+    }
+    await attempt().catch(attempt)
+    writeFileSync(join(folder, COMPLETE), "")
 }

@@ -1,192 +1,144 @@
-// Finds the servers that the tests start, and installs what is missing: from Debian's packages, as root. What they install
-// is never started by the system. Off by IPC_MUTEX_TEST_INSTALL=never. Folders in IPC_MUTEX_TEST_PATH come before all
-// others, so that the tests run against another version of a server.
-// Some servers come from conda-forge. Without micromamba their tests are left out, unless IPC_MUTEX_TEST_REQUIRE=all.
-// The servers in IPC_MUTEX_TEST_EXCLUDE, which `npm test` sets, are neither installed nor started.
+// Installs the servers of software.mjs that are missing, and says how to get those that it cannot install.
 //
-//     node __test__/support/install.mjs [redis postgres etcd consul pgbouncer]
-import { accessSync, constants, readdirSync, realpathSync, statSync } from "node:fs"
-import { delimiter, dirname, join, relative } from "node:path"
+//     node __test__/support/install.mjs [redis postgres etcd consul pgbouncer mariadb mysql kubernetes]
+//
+// IPC_MUTEX_TEST_INSTALL      "never" installs nothing; "always" also allows Homebrew, which changes the system
+// IPC_MUTEX_TEST_REQUIRE      "all" makes the tests of a missing server fail; otherwise they are left out
+// IPC_MUTEX_TEST_EXCLUDE      servers that are neither installed nor started; `npm test` sets it
+// IPC_MUTEX_TEST_UNAVAILABLE  servers whose installation has failed in this run, so that no child process tries again
+import { execFile } from "node:child_process"
+import { realpathSync } from "node:fs"
+import { relative } from "node:path"
 import { fileURLToPath } from "node:url"
-import { cacheFolder, install, unpackConsul, unpackMariadb } from "./apt.mjs"
-import { condaFolder, condaInstall } from "./conda.mjs"
+import { promisify } from "node:util"
+import { alone, cacheFolder, install, unpack, unpackConsul } from "./apt.mjs"
+import { condaInstall } from "./conda.mjs"
+import { SOFTWARE, inPath } from "./software.mjs"
 
 const self = fileURLToPath(import.meta.url)
 
-/** What there is, the programs it has, and how Debian and Homebrew call it. */
-const SOFTWARE = {
-    redis: { packages: [ "redis-server" ], formula: "redis", find: findRedis },
-    postgres: { packages: [ "postgresql" ], formula: "postgresql@17", find: findPostgres },
-    etcd: { packages: [ "etcd-server", "etcd-client" ], formula: "etcd", find: () => need({ etcd: inPath("etcd"), etcdctl: inPath("etcdctl") }) },
-    consul: { unpack: unpackConsul, formula: "hashicorp/tap/consul", find: findConsul },
-    kubernetes: fromConda("kubernetes-server=1.34.3", "kube-apiserver"),
-    mariadb: { unpack: unpackMariadb, formula: "mariadb", find: findMariadb },
-    mysql: fromConda("mysql-server=9.6.0", "mysqld"),
-    pgbouncer: { packages: [ "pgbouncer" ], formula: "pgbouncer", find: () => need({ pgbouncer: inPath("pgbouncer") }) }
-}
+const listed = (variable) => process.env[variable]?.split(",").filter(Boolean) ?? []
+const isExcluded = (name) => listed("IPC_MUTEX_TEST_EXCLUDE").includes(name)
+const isMissing = (name) => SOFTWARE[name].find() === undefined
 
-/** The path is not searched: a `mysqld` there may be MariaDB. */
-function fromConda (spec, program) {
-    return { spec, find: () => need({ [program]: inFolders([ ...preferredFolders(), condaFolder(spec) ].filter(Boolean), program) }) }
-}
+/** Whether nothing may be left out, as in .ci/run and the workflows. */
+export const requiresAll = () => process.env.IPC_MUTEX_TEST_REQUIRE === "all"
 
-const isExcluded = (name) => process.env.IPC_MUTEX_TEST_EXCLUDE?.split(",").includes(name)
-const wantedSoftware = () => Object.keys(SOFTWARE).filter((name) => !isExcluded(name))
+/** The servers that this run may start. */
+export const wantedSoftware = () => Object.keys(SOFTWARE).filter((name) => !isExcluded(name))
 
 /** Why the tests of a server are left out, or undefined if they run. */
 export function whyLeftOut (name) {
-    const { spec, find } = SOFTWARE[name]
-    if (spec === undefined || process.env.IPC_MUTEX_TEST_REQUIRE === "all" || find() !== undefined || inPath("micromamba") !== undefined)
-        return undefined
-    return `needs micromamba, to install ${spec} from conda-forge`
+    return !requiresAll() && isMissing(name) && obstacle(name) !== undefined ? `needs ${name}` : undefined
 }
 
 /**
  * Makes sure that the named servers are there.
  *
- * @param {(keyof SOFTWARE)[]} [names] by default, all that are not left out
- * @returns {Promise<{ redis?: string, postgres?: string, initdb?: string, etcd?: string, etcdctl?: string, consul?: string,
- *   pgbouncer?: string }>} the paths of their programs
- * @throws {Error} when one is missing and could not be installed; the message says how to install it
+ * @param {(keyof SOFTWARE)[]} names
+ * @returns {Promise<Record<string, string>>} the paths of their programs
+ * @throws {Error} with the code ERR_NO_SERVER when one is missing and could not be installed; the message says how to install it
  */
-export async function ensureServers (names = wantedSoftware().filter((name) => !whyLeftOut(name))) {
+export async function ensureServers (names) {
+    const missing = await provide(names)
+    if (missing.length > 0)
+        throw Object.assign(new Error(missing.map(describe).join("\n")), { code: "ERR_NO_SERVER" })
+    return Object.assign({}, ...names.map((name) => SOFTWARE[name].find()))
+}
+
+/**
+ * Installs the named servers where they are missing. The failure of one does not stop the others.
+ *
+ * @param {(keyof SOFTWARE)[]} names
+ * @returns {Promise<{ name: string, reason: string }[]>} those that are still missing
+ */
+export async function provide (names) {
     for (const name of names)
         if (!(name in SOFTWARE))
             throw new Error(`unknown server software "${name}"`)
     if (names.some(isExcluded))
         throw new Error(`${names.find(isExcluded)} is for the extended tests only; assign this file to them in __test__/support/selection.mjs`)
-    const missing = () => names.filter((name) => SOFTWARE[name].find() === undefined)
-    if (missing().length > 0) {
-        const reason = process.env.IPC_MUTEX_TEST_INSTALL === "never" ? "IPC_MUTEX_TEST_INSTALL=never" : await provide(missing)
-        if (missing().length > 0)
-            throw new Error(hint(missing()), { cause: reason })
+    const missing = []
+    for (const name of names.filter(isMissing)) {
+        const reason = obstacle(name) ?? await installOne(name).then(() => "its package lacks the program", lastWords)
+        if (isMissing(name))
+            missing.push({ name, reason })
     }
-    return Object.assign({}, ...names.map((name) => SOFTWARE[name].find()))
+    for (const { name } of missing)
+        process.env.IPC_MUTEX_TEST_UNAVAILABLE = [ ...new Set(listed("IPC_MUTEX_TEST_UNAVAILABLE")).add(name) ].join()
+    return missing
 }
 
-/** Installs what `missing()` names, as far as this user can; gives the reason of a failure. */
-async function provide (missing) {
-    try {
-        const micromamba = inPath("micromamba")
-        for (const name of missing().filter((each) => micromamba && SOFTWARE[each].spec))
-            await condaInstall(micromamba, SOFTWARE[name].spec)
-        if (missing().every((name) => SOFTWARE[name].spec))
-            return "no micromamba here"
-        if (inPath("apt-get") === undefined)
-            return "no apt-get here"
-        const unpacked = missing().filter((name) => SOFTWARE[name].unpack)
-        if (process.getuid() === 0) {
-            const packaged = () => missing().filter((name) => SOFTWARE[name].packages)
-            if (packaged().length > 0)
-                await install(() => packaged().flatMap((name) => SOFTWARE[name].packages))
-        }
-        for (const name of unpacked)
-            await SOFTWARE[name].unpack(() => SOFTWARE[name].find() !== undefined)
-    }
-    catch (error) {
-        return error
-    }
+/** Two lines about a server that `provide()` returned: why it is missing, and the command that installs it. */
+export function describe ({ name, reason }) {
+    return `${name} is missing (${reason}). To install it:\n    ${hint(name)}`
 }
 
-/** How to get `names` on this system. */
-function hint (names) {
-    const forged = names.filter((name) => SOFTWARE[name].spec), others = names.filter((name) => !SOFTWARE[name].spec)
-    return [
-        others.length > 0 && systemHint(others),
-        forged.length > 0 && `with micromamba in the path: IPC_MUTEX_TEST_INSTALL=always node ${relative(process.cwd(), self)} ${forged.join(" ")}`
-    ].filter(Boolean).join("\n")
+/** The program that installs a server on this system. */
+function installer (name) {
+    if (SOFTWARE[name].conda)
+        return "micromamba"
+    return process.platform === "darwin" ? "brew" : "apt-get"
 }
 
-function systemHint (names) {
+/** Why no attempt is made to install a server, or undefined. */
+function obstacle (name) {
+    if (process.env.IPC_MUTEX_TEST_INSTALL === "never")
+        return "IPC_MUTEX_TEST_INSTALL=never"
+    if (inPath(installer(name)) === undefined)
+        return `no ${installer(name)} here`
+    if (installer(name) === "brew" && process.env.IPC_MUTEX_TEST_INSTALL !== "always")
+        return "the tests do not call brew unasked"
+    return listed("IPC_MUTEX_TEST_UNAVAILABLE").includes(name) ? "its installation has failed in this run" : undefined
+}
+
+function installOne (name) {
+    const { apt, brew, conda } = SOFTWARE[name]
+    return alone(async () => {
+        if (!isMissing(name))
+            return // another process has done it
+        if (conda)
+            return await condaInstall(inPath("micromamba"), conda)
+        if (installer(name) === "brew")
+            return await promisify(execFile)(inPath("brew"), [ "install", brew ], { maxBuffer: 1 << 26 })
+        if (name === "consul")
+            return await unpackConsul()
+        // Root needs the account that PostgreSQL's package creates. Installing MariaDB would remove an installed MySQL.
+        return await (process.getuid() === 0 && name !== "mariadb" ? install(apt) : unpack(name, apt))
+    })
+}
+
+/** Package tools name the cause of a failure at the end of their output. */
+function lastWords (error) {
+    return (error.stderr?.trim() || error.message.trim()).split("\n").at(-1)
+}
+
+function hint (name) {
+    const { apt, dnf, brew, conda } = SOFTWARE[name]
     if (process.platform === "win32")
-        return `the tests cannot start ${names.join(", ")} on Windows; run them in WSL: wsl --install --distribution Debian`
+        return "wsl --install --distribution Debian    # the tests start servers only there"
+    if (conda)
+        return `IPC_MUTEX_TEST_INSTALL=always node ${relative(process.cwd(), self)} ${name}    # with micromamba in the path`
     if (process.platform === "darwin")
-        return `brew install ${names.map((name) => SOFTWARE[name].formula).join(" ")}`
-    if (inPath("apt-get") === undefined)
-        return `get ${names.join(", ")} with this system's package manager, or name the folders in IPC_MUTEX_TEST_PATH`
-    return aptCommand(names)
-}
-
-function aptCommand (names) {
-    const packages = names.flatMap((name) => SOFTWARE[name].packages ?? [])
-    const parts = []
-    if (packages.length > 0)
-        parts.push(`${process.getuid() === 0 ? "" : "sudo "}apt-get install --yes --no-install-recommends ${packages.join(" ")}`)
-    if (names.some((name) => SOFTWARE[name].unpack))
-        parts.push(`IPC_MUTEX_TEST_INSTALL=always node ${relative(process.cwd(), self)} ${names.filter((name) => SOFTWARE[name].unpack).join(" ")}`)
-    return parts.join(" && ")
-}
-
-function inPath (name) {
-    // administrators' programs are not in everybody's path
-    return inFolders([ ...preferredFolders(), ...foldersIn(process.env.PATH), "/usr/sbin" ], name)
-}
-
-function preferredFolders () {
-    return foldersIn(process.env.IPC_MUTEX_TEST_PATH)
-}
-
-function foldersIn (path) {
-    return (path ?? "").split(delimiter).filter(Boolean)
-}
-
-function inFolders (folders, name) {
-    return folders.map((folder) => executable(join(folder, name))).find(Boolean)
-}
-
-function executable (path) {
-    try {
-        accessSync(path, constants.X_OK)
-        return statSync(path).isFile() ? path : undefined
+        return `brew install ${brew}`
+    if (name === "consul") {
+        const zip = `consul_1.8.7_linux_${process.arch === "x64" ? "amd64" : process.arch}.zip`, folder = `'${cacheFolder()}'`
+        return `mkdir -p ${folder} && (cd ${folder} && curl -fLO https://releases.hashicorp.com/consul/1.8.7/${zip} && unzip -o ${zip} consul)`
     }
-    catch {
-        return undefined
-    }
+    const sudo = process.getuid() === 0 ? "" : "sudo "
+    if (inPath("apt-get") !== undefined)
+        return `${sudo}apt-get update && ${sudo}apt-get install --no-install-recommends ${apt.join(" ")}`
+    if (inPath("dnf") !== undefined)
+        return `${sudo}dnf install ${dnf}`
+    return `use this system's package manager, or name the folder of ${name}'s programs in IPC_MUTEX_TEST_PATH`
 }
 
-function need (programs) {
-    return Object.values(programs).every(Boolean) ? programs : undefined
+if (process.argv[1] && realpathSync(process.argv[1]) === realpathSync(self)) {
+    const names = process.argv.length > 2 ? process.argv.slice(2) : wantedSoftware()
+    const missing = await provide(names)
+    for (const [ program, path ] of names.flatMap((name) => Object.entries(SOFTWARE[name].find() ?? {})))
+        console.log(`${program.padEnd(10)} ${path}`)
+    for (const each of missing)
+        console.error(describe(each))
+    process.exitCode = missing.length > 0 ? 1 : 0
 }
-
-function findConsul () {
-    return need({ consul: inPath("consul") ?? executable(join(cacheFolder(), "consul")) })
-}
-
-function findMariadb () {
-    return need({ mariadbd: inPath("mariadbd") ?? executable(join(cacheFolder(), "mariadb/sbin/mariadbd")) })
-}
-
-/** Redis, else Valkey. */
-function findRedis () {
-    const names = [ "redis-server", "valkey-server" ]
-    const preferred = names.map((name) => inFolders(preferredFolders(), name))
-    return need({ redis: [ ...preferred, ...names.map(inPath) ].find(Boolean) })
-}
-
-/** The preferred one, else the newest version that Debian's layout has, else the one whose initdb is in the path, else Homebrew's. */
-function findPostgres () {
-    const root = "/usr/lib/postgresql"
-    let versions = []
-    try {
-        versions = readdirSync(root).filter((name) => /^\d+$/.test(name)).sort((a, b) => b - a)
-    }
-    catch { /* not Debian's layout */ }
-    const initdb = inPath("initdb")
-    const folders = [ ...preferredFolders(), ...versions.map((version) => join(root, version, "bin")), ...(initdb ? [ dirname(realpathSync(initdb)) ] : []) ]
-    folders.push(...[ "/opt/homebrew", "/usr/local" ].map((prefix) => join(prefix, "opt", SOFTWARE.postgres.formula, "bin")))
-    return folders.map((folder) => need({ postgres: executable(join(folder, "postgres")), initdb: executable(join(folder, "initdb")) })).find(Boolean)
-}
-
-if (process.argv[1] && realpathSync(process.argv[1]) === realpathSync(self))
-    try {
-        const names = process.argv.length > 2 ? process.argv.slice(2) : wantedSoftware()
-        const leftOut = names.filter((name) => name in SOFTWARE && whyLeftOut(name))
-        for (const name of leftOut)
-            console.log(`left out: ${name}: ${whyLeftOut(name)}`)
-        for (const [ name, path ] of Object.entries(await ensureServers(names.filter((each) => !leftOut.includes(each)))))
-            console.log(`${name.padEnd(10)} ${path}`)
-    }
-    catch (error) {
-        console.error(`install: ${error.message}\n(${error.cause?.message ?? error.cause ?? "no reason known"})`)
-        process.exitCode = 1
-    }

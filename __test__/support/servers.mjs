@@ -51,9 +51,10 @@ import { startMysql, store as mysqlStore } from "./servers/mysql.mjs"
 import { startKubernetes } from "./servers/kubernetes.mjs"
 import { startPgBouncer } from "./servers/pgbouncer.mjs"
 import { atEnd } from "./ending.mjs"
+import { requiresAll } from "./install.mjs"
 import { waitFor } from "./waiting.mjs"
 
-export { startRedis, startRedisCluster, startRedisSentinel, startPostgres, startEtcd, startConsul, startPgBouncer }
+export { startRedis, startRedisCluster, startRedisSentinel, startPostgres, startEtcd, startConsul, startMysql, startPgBouncer }
 export { tlsFiles } from "./servers/server.mjs"
 export { base64, text } from "./servers/etcd.mjs"
 
@@ -123,7 +124,7 @@ export const stores = Object.freeze({
 })
 
 /**
- * Where the contract suite of crates/runtime/tests/servers/with_servers/ runs. A server from conda-forge has `software`, its name in install.mjs.
+ * Where the contract suite of crates/runtime/tests/servers/with_servers/ runs. A server from conda-forge has `software`, its name in software.mjs.
  * @type {Record<string, Pick<Store, "start" | "capabilities" | "shortTtl"> & { software?: string }>}
  */
 export const contractStores = Object.freeze({
@@ -152,7 +153,12 @@ export function serversWith (capability) {
 
 function ending (start) {
     return async (t, options) => {
-        const server = await start(options)
+        const server = await start(options).catch((error) => {
+            // In a file that is run by hand, this leaves the test out: unlike `skip()`, `todo()` lets a test end by throwing.
+            if (error.code === "ERR_NO_SERVER" && !requiresAll())
+                t.todo?.("left out: a server is missing")
+            throw error
+        })
         // The function `after` of node:test for a whole file, or the context of a test.
         if (typeof t === "function")
             t(() => server.close())

@@ -1,21 +1,22 @@
 import test from "node:test"
 import assert from "node:assert/strict"
 import { spawnSync } from "node:child_process"
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { root } from "../../scripts/cargo.mjs"
 import { runFiles } from "../../scripts/run-files.mjs"
 import count from "../../scripts/test-counter.mjs"
 import { ensureServers } from "./install.mjs"
+import { serversOf } from "./needs.mjs"
 import { isStandard } from "./selection.mjs"
-import { RESTRICTED, whyNot } from "./systems.mjs"
+import { RESTRICTED, onUnix, whyNot } from "./systems.mjs"
 
 const runner = (...args) => spawnSync(process.execPath, [ "scripts/test.mjs", ...args ], { cwd: root, encoding: "utf8" })
 
-test("Linux with micromamba leaves nothing out, and each restriction applies to something", () => {
+test("Linux leaves nothing out, and each restriction applies to something", () => {
     const names = runner("--list").stdout.trim().split("\n")
-    assert.deepEqual(names.map((name) => whyNot(name, { platform: "linux" })).filter((reason) => reason && !reason.includes("micromamba")), [])
+    assert.deepEqual(names.map((name) => whyNot(name, { platform: "linux" })).filter(Boolean), [])
     assert.deepEqual(RESTRICTED.filter(([ pattern ]) => !names.some((name) => pattern.test(name))), [])
 })
 
@@ -63,9 +64,61 @@ test("macOS runs what needs servers or sh, and Windows does not", () => {
 })
 
 test("a run names what it leaves out, and fails if that is everything", () => {
-    const { status, stdout } = runner("--without-servers", "--only", "conformance/redis.test", "--only", "servers for")
-    assert.match(stdout, /left out: needs servers.*\n +__test__\/conformance\/redis\.test\.mjs\n +servers for the tests\n/)
+    const { status, stdout } = runner("--without-servers", "--only", "conformance/redis.test", "--only", "with servers")
+    assert.match(stdout, /left out: needs servers.*\n +__test__\/conformance\/redis\.test\.mjs\n +rust: tests with servers\n/)
     assert.equal(status, 1)
+})
+
+test("a file needs the servers that it imports, also through other modules", () => {
+    const of = (file) => serversOf(`__test__/${file}.test.mjs`).sort().join(" ")
+    assert.equal(of("conformance/spm"), "")
+    assert.equal(of("etcd/errors"), "etcd redis")
+    assert.equal(of("conformance/pgsql+table"), "pgbouncer postgres")
+    assert.equal(of("adapters/advisory-lock"), "pgbouncer postgres")
+    assert.equal(of("conformance/kubernetes"), "etcd kubernetes")
+    assert.equal(of("examples/readme"), "consul etcd pgbouncer postgres redis")
+    assert.match(of("cli/operators"), /consul etcd (mariadb|mysql) pgbouncer postgres redis/)
+})
+
+/** Returns a function that runs Node.js where the only programs are `scripts`, texts for sh by their names. */
+function bareMachine (t, scripts = {}) {
+    const folder = mkdtempSync(join(tmpdir(), "ipc-mutex-bare-"))
+    t.after(() => rmSync(folder, { recursive: true }))
+    for (const [ name, text ] of Object.entries(scripts))
+        writeFileSync(join(folder, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 })
+    return (args, env) => spawnSync(process.execPath, args,
+        { cwd: root, encoding: "utf8", env: { PATH: folder, IPC_MUTEX_TEST_CACHE: folder, PROTOC: "unused", ...env } })
+}
+
+test("a run leaves out the files of a missing server and ends with its command, unless all are required", onUnix, (t) => {
+    const node = bareMachine(t), args = [ "scripts/test.mjs", "--only", "consul/formats", "--only", "model/transitions" ]
+    const optional = node(args)
+    assert.match(optional.stdout, /left out: needs consul\n +__test__\/consul\/formats\.test\.mjs\n/)
+    assert.match(optional.stdout, /\nconsul is missing \(.*\)\. To install it:\n +\S.*consul.*\n\n[1-9]\d* passed, 0 failed\n$/)
+    assert.equal(optional.status, 0)
+    const required = node(args, { IPC_MUTEX_TEST_REQUIRE: "all" })
+    assert.match(required.stdout, /FAILED +__test__\/consul\/formats/)
+    assert.equal(required.status, 1)
+})
+
+test("a file that is run by hand leaves out a test whose server is missing, unless all are required", onUnix, (t) => {
+    const node = bareMachine(t), args = [ "--input-type", "module", "--eval", `
+        import test from "node:test"
+        import { consul } from "./__test__/support/servers.mjs"
+        test("on Consul", (t) => consul(t))` ]
+    const optional = node(args)
+    assert.match(optional.stdout, /left out: a server is missing/)
+    assert.deepEqual([ optional.status, node(args, { IPC_MUTEX_TEST_REQUIRE: "all" }).status ], [ 0, 1 ])
+})
+
+test("warnings and format fail a run only on the pinned Rust, and only with clippy and rustfmt", onUnix, (t) => {
+    const pinned = readFileSync(join(root, ".github/rust-version"), "utf8").trim()
+    const cargo = `echo 'warning: a crate generated 1 warning'; [ "$1" != fmt ] && { [ -z "$RUSTC_WORKSPACE_WRAPPER" ] || clippy-driver; }`
+    const run = (version, component) => bareMachine(t, { cargo, rustc: `echo rustc ${version}`, "clippy-driver": component, rustfmt: component })(
+        [ "scripts/test.mjs", "--only", "rust: build and lint", "--only", "rust: format", "--only", "loom" ]).stdout
+    assert.match(run(pinned, "echo it 1"), /\n0 passed, 3 failed\n$/)
+    assert.match(run("1.999.0", "echo it 1"), /left out: .* this is 1\.999\.0\n +rust: build and lint\n +rust: format\n[^]*\n1 passed, 0 failed\n$/)
+    assert.match(run(pinned, "exit 1"), /rustup component add clippy\n[^]*rustup component add rustfmt\n[^]*\n1 passed, 0 failed\n$/)
 })
 
 test("a skipped suite is reported, so that its file does not count as empty", async () => {

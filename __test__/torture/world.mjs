@@ -9,10 +9,11 @@ import { History, now } from "../support/history.mjs"
 import { descendants } from "../support/processes.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { startKubernetes } from "../support/servers/kubernetes.mjs"
-import { startMysql } from "../support/servers/mysql.mjs"
 import { announceProxies } from "./announced.mjs"
 import { Bystander } from "./bystander.mjs"
-import { noLeftovers, startConsul, startEtcd, startPgBouncer, startPostgres, startRedis, startRedisCluster, startRedisSentinel } from "../support/servers.mjs"
+import {
+    noLeftovers, startConsul, startEtcd, startMysql, startPgBouncer, startPostgres, startRedis, startRedisCluster, startRedisSentinel
+} from "../support/servers.mjs"
 
 /** How each server is started, and the time to live that its locks have (seconds). */
 const TARGETS = {

@@ -1,7 +1,9 @@
 // A private Consul: one server, or a cluster of several. They keep their data, unlike Consul's own development mode.
+import { execFile } from "node:child_process"
 import { rm, writeFile } from "node:fs/promises"
 import { randomUUID } from "node:crypto"
 import { join } from "node:path"
+import { promisify } from "node:util"
 import { ensureServers } from "../install.mjs"
 import { exchange, json } from "../clients/http.mjs"
 import { waitFor } from "../waiting.mjs"
@@ -12,9 +14,20 @@ const NODE = "test"
 /** The session that shows whether the server takes any; one whose end was not confirmed in time is nobody's leftover. */
 const PROBE = "support"
 
+/** The answers of `consul version`, by program. */
+const versions = new Map()
+
+/** The settings that close Consul's fixed ports. From 1.14 on a server takes port 8503 for `grpc_tls`; earlier ones refuse that key. */
+export function closedPorts (version) {
+    const [ major, minor ] = /v(\d+)\.(\d+)/.exec(version).slice(1).map(Number)
+    return { dns: -1, grpc: -1, serf_wan: -1, ...(major > 1 || minor >= 14 ? { grpc_tls: -1 } : {}) }
+}
+
 class ConsulServer extends Server {
     async prepare () {
         const { consul } = await ensureServers([ "consul" ])
+        if (!versions.has(consul))
+            versions.set(consul, (await promisify(execFile)(consul, [ "version" ])).stdout)
         const { tls, clientCert, nodes: count = 1, config = {} } = this.options
         const acl = this.options.acl ?? this.password !== undefined
         if (acl && !/^[0-9a-f-]{36}$/.test(this.password ?? ""))
@@ -47,7 +60,7 @@ class ConsulServer extends Server {
             const own = {
                 node_name: at === 0 ? NODE : `${NODE}${at}`, data_dir: join(this.folder, `data${at}`),
                 addresses: { http: tls ? `unix://${socket}` : `127.0.0.1 unix://${socket}` },
-                ports: { http: tls ? 1 : http, https: tls ? http : -1, dns: -1, grpc: -1, server, serf_lan: serf, serf_wan: -1 }
+                ports: { http: tls ? 1 : http, https: tls ? http : -1, server, serf_lan: serf, ...closedPorts(versions.get(consul)) }
             }
             await writeFile(file, JSON.stringify({ ...settings, ...own, ...config }))
             const daemon = new Daemon({ command: consul, args: [ "agent", "-config-file", file ], folder: this.folder, log: join(this.folder, `log${at}`) })

@@ -1,0 +1,58 @@
+// Which servers a test file or a step needs. A file says so by what it imports from servers.mjs, so no other place lists them.
+import { existsSync, readFileSync } from "node:fs"
+import { EXTENDED_SERVERS, isStandard } from "./selection.mjs"
+
+const SERVERS = new URL("./servers.mjs", import.meta.url).href
+const MYSQL = process.env.IPC_MUTEX_TEST_MYSQL || "mariadb"
+const OF_EVERY_STORE = [ "redis", "postgres", "pgbouncer", "etcd", "consul", MYSQL ]
+
+/** The exports of servers.mjs, and the servers that they start, by their names in software.mjs. */
+const STARTS = [
+    [ /redis/i, [ "redis" ] ],
+    [ /postgres/i, [ "postgres" ] ],
+    [ /postgresTable|pgbouncer/i, [ "pgbouncer" ] ],
+    [ /etcd|kubernetes/i, [ "etcd" ] ],
+    [ /consul/i, [ "consul" ] ],
+    [ /mysql/i, [ MYSQL ] ],
+    [ /^(servers|serversWith|stores|contractStores|\*)$/, OF_EVERY_STORE ]
+]
+
+/** These start servers without importing them. */
+const WITHOUT_IMPORTS = [ "rust: tests with servers", "__test__/support/install.test.mjs" ]
+
+/**
+ * The servers that a step or a test file may start.
+ *
+ * @param {string} name of a step, or the path of a file from the top folder
+ * @returns {string[]}
+ */
+export function serversOf (name) {
+    const imported = WITHOUT_IMPORTS.includes(name) ? [ "*" ] : importedFromServers(name)
+    const servers = new Set(STARTS.filter(([ pattern ]) => imported.some((each) => pattern.test(each))).flatMap(([ , started ]) => started))
+    // Shared modules import it for these files only.
+    if (imported.length > 0 && /\/kubernetes[./]/.test(name))
+        servers.add("kubernetes")
+    return [ ...servers ].filter((server) => !(isStandard(name) && EXTENDED_SERVERS.includes(server)))
+}
+
+/** Whether a step or a test file has to do with servers at all. Importing the certificates counts. */
+export function usesServers (name) {
+    return WITHOUT_IMPORTS.includes(name) || importedFromServers(name).length > 0
+}
+
+/** The names that a file and its modules import from servers.mjs; "*" stands for all. */
+function importedFromServers (name) {
+    if (!name.startsWith("__test__/"))
+        return []
+    const names = [], modules = new Set([ new URL(`../../${name}`, import.meta.url).href ])
+    for (const module of modules)
+        for (const [ , list, path ] of readFileSync(new URL(module), "utf8").matchAll(/(?:(?:\{([^{}]*)\} )?from |await import\()"(\.[^"]*\.mjs)"/g)) {
+            const url = new URL(path, module)
+            if (url.href === SERVERS)
+                names.push(...list?.match(/\w+/g) ?? [ "*" ])
+            // An import in a comment or in the text of a child program may lead nowhere.
+            else if (existsSync(url))
+                modules.add(url.href)
+        }
+    return names
+}

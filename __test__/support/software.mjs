@@ -1,0 +1,89 @@
+// The servers that the tests start: how each system calls them, and where their programs are.
+// Folders in IPC_MUTEX_TEST_PATH come before all others, so that the tests run against another version of a server.
+import { accessSync, constants, existsSync, readdirSync, realpathSync, statSync } from "node:fs"
+import { delimiter, dirname, join } from "node:path"
+import { cacheFolder, launchers } from "./apt.mjs"
+import { condaFolder } from "./conda.mjs"
+
+/**
+ * `apt`, `dnf` and `brew` name a server's packages, and `conda` its package on conda-forge.
+ * `find()` returns the paths of its programs, or undefined if one is missing.
+ */
+export const SOFTWARE = {
+    redis: { apt: [ "redis-server", "redis-tools" ], dnf: "redis", brew: "redis", find: findRedis },
+    postgres: { apt: [ "postgresql" ], dnf: "postgresql-server", brew: "postgresql@17", find: findPostgres },
+    etcd: { apt: [ "etcd-server", "etcd-client" ], dnf: "etcd", brew: "etcd", find: () => findAll("etcd", [ "etcd", "etcdctl" ]) },
+    consul: { brew: "hashicorp/tap/consul", find: () => need({ consul: inPath("consul") ?? inFolders([ cacheFolder() ], "consul") }) },
+    kubernetes: fromConda("kubernetes-server=1.34.3", "kube-apiserver"),
+    mariadb: { apt: [ "mariadb-server-core" ], dnf: "mariadb-server", brew: "mariadb", find: findMariadb },
+    mysql: fromConda("mysql-server=9.6.0", "mysqld"),
+    pgbouncer: { apt: [ "pgbouncer" ], dnf: "pgbouncer", brew: "pgbouncer", find: () => findAll("pgbouncer", [ "pgbouncer" ]) }
+}
+
+/** The path is not searched: a `mysqld` there may be MariaDB. */
+function fromConda (conda, program) {
+    return { conda, find: () => need({ [program]: inFolders([ ...preferredFolders(), condaFolder(conda) ].filter(Boolean), program) }) }
+}
+
+/** The file of a program, or undefined. */
+export function inPath (name) {
+    // administrators' programs are not in everybody's path
+    return inFolders([ ...preferredFolders(), ...foldersIn(process.env.PATH), "/usr/sbin" ], name)
+}
+
+function preferredFolders () {
+    return foldersIn(process.env.IPC_MUTEX_TEST_PATH)
+}
+
+function foldersIn (path) {
+    return (path ?? "").split(delimiter).filter(Boolean)
+}
+
+function inFolders (folders, name) {
+    return folders.map((folder) => executable(join(folder, name))).find(Boolean)
+}
+
+function executable (path) {
+    try {
+        accessSync(path, constants.X_OK)
+        return statSync(path).isFile() ? path : undefined
+    }
+    catch {
+        return undefined
+    }
+}
+
+function need (programs) {
+    return Object.values(programs).every(Boolean) ? programs : undefined
+}
+
+function findAll (server, programs) {
+    return need(Object.fromEntries(programs.map((name) => [ name, inPath(name) ?? inFolders([ launchers(server) ], name) ])))
+}
+
+/** Not the launcher: servers/mysql.mjs finds the libraries and the system tables beside the program. */
+function findMariadb () {
+    return need({ mariadbd: inPath("mariadbd") ?? executable(join(cacheFolder(), "mariadb/sbin/mariadbd")) })
+}
+
+/** Redis, else Valkey. */
+function findRedis () {
+    const names = [ "redis-server", "valkey-server" ]
+    const preferred = names.map((name) => inFolders(preferredFolders(), name))
+    return need({ redis: [ ...preferred, ...names.map(inPath), inFolders([ launchers("redis") ], "redis-server") ].find(Boolean) })
+}
+
+/** The preferred one, else the newest version that Debian's layout has, else the one whose initdb is in the path, else Homebrew's or the unpacked one. */
+function findPostgres () {
+    const root = "/usr/lib/postgresql"
+    const versions = existsSync(root) ? readdirSync(root).filter((name) => /^\d+$/.test(name)).sort((a, b) => b - a) : []
+    const initdb = inPath("initdb")
+    const folders = [
+        ...preferredFolders(),
+        ...versions.map((version) => join(root, version, "bin")),
+        ...(initdb ? [ dirname(realpathSync(initdb)) ] : []),
+        ...[ "/opt/homebrew", "/usr/local" ].map((prefix) => join(prefix, "opt", SOFTWARE.postgres.brew, "bin")),
+        launchers("postgres")
+    ]
+    return folders.map((folder) => need({ postgres: executable(join(folder, "postgres")), initdb: executable(join(folder, "initdb")) })).find(Boolean)
+}
