@@ -13,6 +13,10 @@ concurrency:
 permissions:
     contents: read
 
+# The tests install the servers that they start. One that is missing fails the job.
+env:
+    IPC_MUTEX_TEST_REQUIRE: all
+
 jobs:
     check:
         name: all checks, Node.js ${{ matrix.node }}
@@ -21,14 +25,11 @@ jobs:
             fail-fast: false
             matrix:
                 node: [ 18, 20, 22, 24, current ]
-        # Debian 12 is where the tests can install the servers that they start.
         container:
             image: rust:bookworm
             # Reaps the orphans of processes that the tests kill.
             options: --init
         timeout-minutes: 60
-        env:
-            IPC_MUTEX_TEST_REQUIRE: all
         steps:
             - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
               with:
@@ -37,7 +38,7 @@ jobs:
               with:
                   node-version: ${{ matrix.node }}
                   package-manager-cache: false
-            - run: rustup component add clippy rustfmt
+            - uses: ./.github/actions/rust
             # A release takes nothing from a cache.
             - if: github.ref_type != 'tag'
               uses: Swatinem/rust-cache@6323deb102c322ba6fcbdcafc7e3dddab59af2b6 # v2.9.2
@@ -67,12 +68,12 @@ jobs:
               with:
                   node-version: 22
                   package-manager-cache: false
-            - name: Build and lock
-              run: |
-                  version=$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml)
-                  rustup toolchain install "$version" --profile minimal --component clippy
-                  RUSTUP_TOOLCHAIN="$version" node scripts/build.mjs --dev
-                  node examples/spm.mjs
+            - id: declared
+              run: sed -n 's/^rust-version = "\(.*\)"$/version=\1/p' Cargo.toml >> "$GITHUB_OUTPUT"
+            - uses: ./.github/actions/rust
+              with:
+                  version: ${{ steps.declared.outputs.version }}
+            - run: node scripts/build.mjs --dev && node examples/spm.mjs
 
     crates:
         name: advisories, licences and sources of crates
@@ -152,9 +153,9 @@ jobs:
               run: node scripts/test.mjs --only __test__/ --without-servers
             - name: The commands and the adapters with servers
               if: matrix.id == 'darwin-arm64' && matrix.node == 22
-              run: |
-                  brew install redis postgresql@17 etcd pgbouncer mariadb
-                  node scripts/test.mjs --only cli/ --only adapters/
+              env:
+                  IPC_MUTEX_TEST_INSTALL: always
+              run: node scripts/test.mjs --only cli/ --only adapters/
 
     packed:
         name: installed by npm, pnpm and yarn
@@ -234,7 +235,7 @@ jobs:
             - run: npm ci --ignore-scripts
             - run: npm install --global bun deno
             - name: The examples under Bun and Deno
-              run: node __test__/support/install.mjs && node scripts/test.mjs --only examples/runtimes
+              run: node scripts/test.mjs --only examples/runtimes
             - name: The conformance suite under Bun and Deno
               run: node scripts/test-runtimes.mjs
 
@@ -326,12 +327,16 @@ jobs:
               run: |
                   sudo apt-get install --yes postgresql-common
                   sudo /usr/share/postgresql-common/pgdg/apt.postgresql.org.sh -y
-                  sudo apt-get install --yes "postgresql-$VERSION" pgbouncer
+                  sudo apt-get install --yes "postgresql-$VERSION"
                   echo "IPC_MUTEX_TEST_PATH=/usr/lib/postgresql/$VERSION/bin" >> "$GITHUB_ENV"
             - run: npm ci --ignore-scripts
+            # Otherwise the tests would install the system's version, and pass on that.
+            - name: The tests find this version
+              env:
+                  SERVER: ${{ matrix.server == 'pgsql' && 'postgres' || matrix.server }}
+              run: node __test__/support/install.mjs "$SERVER" | grep --fixed-strings "${IPC_MUTEX_TEST_PATH:?}/"
             - name: Tests on this server
               env:
-                  IPC_MUTEX_TEST_INSTALL: never
                   SERVER: ${{ matrix.server }}
               run: node scripts/test.mjs --only "__test__/$SERVER/" --only "conformance/$SERVER"
 

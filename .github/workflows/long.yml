@@ -9,6 +9,10 @@ on:
 permissions:
     contents: read
 
+# The tests install the servers that they start. One that is missing fails the job.
+env:
+    IPC_MUTEX_TEST_REQUIRE: all
+
 jobs:
     long:
         name: long walks and bursts
@@ -25,7 +29,12 @@ jobs:
               with:
                   node-version: 22
                   package-manager-cache: false
-            - run: rustup component add clippy rustfmt
+            - uses: ./.github/actions/rust
+            # For MySQL and kube-apiserver.
+            - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
+              with:
+                  micromamba-binary-path: /usr/local/bin/micromamba
+                  init-shell: none
             - run: npm ci --ignore-scripts
             - run: npm test -- --long
             - if: ${{ !cancelled() }}

@@ -9,6 +9,10 @@ on:
 permissions:
     contents: read
 
+# The tests install the servers that they start. One that is missing fails the job.
+env:
+    IPC_MUTEX_TEST_REQUIRE: all
+
 jobs:
     caught:
         name: every mutant and broken variant is caught
@@ -25,9 +29,15 @@ jobs:
               with:
                   node-version: 22
                   package-manager-cache: false
-            - run: rustup component add clippy
+            - uses: ./.github/actions/rust
+            # For MySQL and kube-apiserver.
+            - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
+              with:
+                  micromamba-binary-path: /usr/local/bin/micromamba
+                  init-shell: none
             - run: npm ci --ignore-scripts
             - run: npm run build:debug
+            # First, so that no variant counts as caught because a server is missing.
             - run: node __test__/support/install.mjs
             - name: The broken variants, then scripts/mutants.mjs
               run: npm run torture -- --broken
