@@ -3,6 +3,7 @@
 mod impostor;
 pub mod interleavings;
 mod ports;
+mod programs;
 mod stall;
 
 use ipc_mutex_backend::{
@@ -21,6 +22,7 @@ use tokio::task::{JoinHandle, LocalSet, spawn_local};
 
 pub use impostor::impostor;
 pub use ports::free_port;
+pub use programs::program;
 pub use stall::Stalls;
 
 /// How long anything may take that should happen at once, on a machine that may stand still for seconds.

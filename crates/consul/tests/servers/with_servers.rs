@@ -1,6 +1,4 @@
 //! What only the Consul backend does, against private servers. Each backend here stands for a process.
-//!
-//! The server is the one that the JavaScript tests unpack into the cache folder, or the one that `CONSUL` names.
 
 use ipc_mutex_backend::options::{Credentials, Own, RemoteOptions, Tls};
 use ipc_mutex_backend::secret::Secret;
@@ -12,33 +10,22 @@ use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind};
 use ipc_mutex_core::mode::Mode;
 use ipc_mutex_testing::{
-    LIMIT, Process, Stalls, TTL, ask_for, begin, busy, exclusive, free, free_port, granted, impostor, pending, run,
-    shared, take,
+    LIMIT, Process, Stalls, TTL, ask_for, begin, busy, exclusive, free, free_port, granted, impostor, pending, program,
+    run, shared, take,
 };
 use std::net::TcpListener;
-use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 use tokio::task::spawn_local;
 
-fn binary() -> PathBuf {
-    let variable = |name| {
-        std::env::var_os(name)
-            .filter(|value| !value.is_empty())
-            .map(PathBuf::from)
-    };
-    if let Some(path) = variable("CONSUL") {
-        return path;
-    }
-    let cache = variable("IPC_MUTEX_TEST_CACHE").unwrap_or_else(|| {
-        let caches = variable("XDG_CACHE_HOME");
-        caches
-            .unwrap_or_else(|| variable("HOME").unwrap_or_default().join(".cache"))
-            .join("ipc-mutex-test")
-    });
-    let cached = cache.join("consul");
-    if cached.exists() { cached } else { "consul".into() }
+/// From version 1.14 on, a server also listens on port 8503. Earlier ones refuse the flag that closes it.
+fn has_grpc_tls() -> bool {
+    let help = Command::new(program("consul", "consul"))
+        .args(["agent", "-help"])
+        .output()
+        .unwrap();
+    String::from_utf8_lossy(&[help.stdout, help.stderr].concat()).contains("-grpc-tls-port")
 }
 
 /// A Consul agent in development mode, killed when dropped.
@@ -50,7 +37,7 @@ struct Private {
 impl Private {
     async fn start() -> Self {
         let port = free_port();
-        let mut command = Command::new(binary());
+        let mut command = Command::new(program("consul", "consul"));
         command.args([
             "agent",
             "-dev",
@@ -71,11 +58,14 @@ impl Private {
         ] {
             command.args([flag, &port]);
         }
+        if has_grpc_tls() {
+            command.args(["-grpc-tls-port", "-1"]);
+        }
         let child = command
             .args(["-log-level", "err"])
             .stdout(Stdio::null())
             .spawn()
-            .expect("consul is needed for this test: see CONSUL");
+            .expect("consul is needed for this test");
         let mut private = Self { child, port };
         let until = Instant::now() + LIMIT;
         loop {

@@ -8,7 +8,8 @@ use ipc_mutex_core::error::{Error, Kind};
 use ipc_mutex_core::mode::Mode;
 use ipc_mutex_postgres::{STORE, connect};
 use ipc_mutex_testing::{
-    LIMIT, Process, TTL, ask_for, begin, busy, exclusive, free, free_port, granted, impostor, run, shared, take,
+    LIMIT, Process, TTL, ask_for, begin, busy, exclusive, free, free_port, granted, impostor, program, run, shared,
+    take,
 };
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -61,7 +62,7 @@ impl Private {
         let folder = std::env::temp_dir().join(format!("ipc-mutex-pgsql-{}-{port}", std::process::id()));
         std::fs::create_dir_all(&folder).unwrap();
         own(&folder);
-        let made = as_postgres(&binary("initdb"))
+        let made = as_postgres(&program("postgres", "initdb"))
             .args([
                 "-A",
                 "trust",
@@ -94,7 +95,7 @@ impl Private {
             "shared_buffers=16MB",
             "unix_socket_directories=",
         ];
-        let mut command = as_postgres(&binary("postgres"));
+        let mut command = as_postgres(&program("postgres", "postgres"));
         command
             .current_dir(folder)
             .arg("-D")
@@ -149,15 +150,6 @@ impl Drop for Private {
         self.daemon.end("-QUIT");
         let _ = std::fs::remove_dir_all(&self.folder);
     }
-}
-
-fn binary(name: &str) -> PathBuf {
-    let versions = std::fs::read_dir("/usr/lib/postgresql").expect("PostgreSQL is needed for this test");
-    let mut found: Vec<_> = versions
-        .map(|version| version.unwrap().path().join("bin").join(name))
-        .collect();
-    found.sort();
-    found.pop().expect("PostgreSQL is needed for this test")
 }
 
 fn account() -> Option<(u32, u32)> {
@@ -672,7 +664,7 @@ async fn pooler(server: &Private, mode: &str) -> (Daemon, u16) {
     // `any` sends every client to the server as one user.
     std::fs::write(&path, text.replace("port=", "user=tester port=")).unwrap();
     own(&path);
-    let daemon = Daemon::start(as_postgres(Path::new("pgbouncer")).arg(&path));
+    let daemon = Daemon::start(as_postgres(&program("pgbouncer", "pgbouncer")).arg(&path));
     let until = Instant::now() + LIMIT;
     while std::net::TcpStream::connect(("127.0.0.1", port)).is_err() {
         assert!(Instant::now() < until, "pgbouncer did not start");

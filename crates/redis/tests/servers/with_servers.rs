@@ -37,7 +37,7 @@ impl Private {
     }
 
     fn start_on(port: u16, extra: &[&str]) -> Self {
-        let child = Command::new("redis-server")
+        let child = Command::new(ipc_mutex_testing::program("redis", "redis"))
             .args([
                 "--port",
                 &port.to_string(),

@@ -53,7 +53,7 @@ impl Drop for PrivateServer {
 }
 
 fn spawn(folder: &std::path::Path, port: u16, more: &[&str]) -> Child {
-    Command::new("etcd")
+    Command::new(ipc_mutex_testing::program("etcd", "etcd"))
         .args(more)
         .args(["--data-dir", folder.to_str().unwrap()])
         .args(["--listen-client-urls", &format!("http://127.0.0.1:{port}")])
