@@ -11,6 +11,7 @@ import { startProxy } from "../support/proxy.mjs"
 import { startKubernetes } from "../support/servers/kubernetes.mjs"
 import { announceProxies } from "./announced.mjs"
 import { Bystander } from "./bystander.mjs"
+import { mayStay } from "./leftovers.mjs"
 import {
     noLeftovers, startConsul, startEtcd, startMysql, startPgBouncer, startPostgres, startRedis, startRedisCluster, startRedisSentinel
 } from "../support/servers.mjs"
@@ -236,10 +237,7 @@ export class World {
         }))
         await this.#bystander?.stop()
         await this.replica?.close()
-        // On Consul, who was killed leaves an unlocked leader key until the lock is used again (crates/consul/src/mutex/release.rs).
-        // In a table and on Kubernetes, the entries of a killed client stay until then too, or until a living process sweeps.
-        const hasDeadEntries = this.gone.length > 0 && [ "table", "mysql", "kubernetes" ].includes(this.target)
-        const ignore = hasDeadEntries ? /token|period$|^(record lock\/|lock |Lease )/ : /token|period$|\/leader$/
+        const dead = new Set(this.gone.map(({ pid }) => pid)), ignore = { test: (trace) => mayStay(trace, dead) }
         if (this.server !== undefined && stuck.length === 0)
             await noLeftovers(this.server, { timeout: (this.ttl * 3 + 30) * 1000, connections: this.pooler === undefined, ignore })
                 .catch((error) => stuck.push(error.message))

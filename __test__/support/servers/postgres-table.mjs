@@ -40,14 +40,17 @@ class TableServer extends PgBouncer {
 
     /** The keys of all records. */
     async keys () {
-        const rows = await this.admin.query("SELECT key FROM ipc_mutex.records WHERE body IS NOT NULL ORDER BY key")
+        return (await this.#records()).map(([ key ]) => key)
+    }
+
+    #records () {
+        return this.admin.query("SELECT key, body FROM ipc_mutex.records WHERE body IS NOT NULL ORDER BY key")
             .catch((error) => error.code === UNDEFINED_TABLE ? [] : Promise.reject(error))
-        return rows.flat()
     }
 
     /** Marks stay, and the heartbeat of a killed process stays until a sweep. */
     async leftovers (options = {}) {
-        const locks = (await this.keys()).filter((key) => key.startsWith("lock/")).map((key) => `record ${key}`)
+        const locks = (await this.#records()).filter(([ key ]) => key.startsWith("lock/")).map(([ key, body ]) => `record ${key}: ${body}`)
         return [ ...locks.filter((each) => !options.ignore?.test(each)), ...await super.leftovers(options) ]
     }
 }
