@@ -6,6 +6,7 @@ use super::client::Client;
 use super::format::Heartbeat;
 use super::safeguard::Safeguard;
 use super::store::{Key, Record, Version};
+use ipc_mutex_backend::{Batcher, Exchange, Part, catch_panic};
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind, Result};
 use ipc_mutex_core::lease::{Lease, LeaseConfig};
@@ -13,7 +14,6 @@ use ipc_mutex_core::time::Moment;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use tokio::sync::Mutex;
 
 /// A heartbeat meets a conflict only after a lost reply or a seal.
 const ATTEMPTS: usize = 3;
@@ -45,82 +45,97 @@ impl Drop for Ticket {
     }
 }
 
-/// What this process knows of its stored heartbeat.
-#[derive(Default)]
-struct Stored {
-    version: Option<Version>,
-    /// Until then, nobody has a reason to seal it.
-    valid_until: Option<Moment>,
-}
-
-pub struct Tickets {
-    client: Client,
-    key: Key,
-    terms: LeaseConfig,
-    issued: Cell<u64>,
-    leases: Leases,
-    /// One write is under way at a time.
-    stored: Mutex<Stored>,
-}
+/// One heartbeat is written at a time. The renewals that fall due meanwhile share the next one, so they do not pile up on a slow server.
+pub struct Tickets(Rc<Batcher<Heartbeats>>);
 
 impl Tickets {
     pub fn new(client: Client, key: Key, terms: LeaseConfig) -> Self {
-        Self {
+        let heartbeats = Heartbeats {
             client,
             key,
             terms,
             issued: Cell::new(0),
             leases: Leases::default(),
-            stored: Mutex::default(),
-        }
+            version: RefCell::default(),
+            valid_until: Cell::new(None),
+        };
+        Self(Batcher::new(heartbeats, 1))
     }
 
     /// A ticket that is valid for one lease without a heartbeat, because its entry will be younger than that.
     pub fn issue(&self) -> Ticket {
-        self.issued.update(|count| count + 1);
-        let (number, lease, now) = (self.issued.get(), Lease::new(self.terms), clock::now());
+        let Heartbeats {
+            issued, leases, terms, ..
+        } = &self.0.exchange;
+        issued.update(|count| count + 1);
+        let (number, lease, now) = (issued.get(), Lease::new(*terms), clock::now());
         lease.begin(now, now);
-        self.leases.borrow_mut().insert(number, lease.clone());
+        leases.borrow_mut().insert(number, lease.clone());
         Ticket {
             number,
             lease,
-            all: self.leases.clone(),
+            all: leases.clone(),
         }
     }
 
     pub fn is_valid(&self, number: u64) -> bool {
-        self.leases
-            .borrow()
-            .get(&number)
-            .is_some_and(|lease| lease.is_valid(clock::now()))
+        let leases = self.0.exchange.leases.borrow();
+        leases.get(&number).is_some_and(|lease| lease.is_valid(clock::now()))
     }
 
-    /// Renews the valid tickets with one write, and returns whether there were any. Without them, the heartbeat is deleted.
+    /// Renews the valid tickets with one write that leaves after this call, and returns whether there were any. Without them, the heartbeat is deleted.
     pub async fn renew(&self) -> Result<bool> {
-        let mut stored = self.stored.lock().await;
+        let unanswered = |_| Error::new(Kind::Server, "the write of the heartbeat was cut off");
+        self.0.submit(()).await.map_err(unanswered)?
+    }
+}
+
+struct Heartbeats {
+    client: Client,
+    key: Key,
+    terms: LeaseConfig,
+    issued: Cell<u64>,
+    leases: Leases,
+    /// Of the stored heartbeat, as far as this process knows.
+    version: RefCell<Option<Version>>,
+    /// Until then, nobody has a reason to seal the stored heartbeat.
+    valid_until: Cell<Option<Moment>>,
+}
+
+impl Exchange for Heartbeats {
+    type Item = ();
+    type Answer = Result<bool>;
+
+    async fn send(&self, parts: Vec<Part<Self>>) {
+        let outcome = catch_panic(self.write()).await;
+        parts.into_iter().for_each(|part| part.answer(outcome.clone()));
+    }
+}
+
+impl Heartbeats {
+    async fn write(&self) -> Result<bool> {
         for _ in 0..ATTEMPTS {
             let (numbers, leases) = self.valid();
             if numbers.is_empty() {
+                self.valid_until.set(None);
                 // If this fails, a sweep deletes the heartbeat.
-                if let Some(version) = std::mem::take(&mut *stored).version {
+                if let Some(version) = self.version.take() {
                     self.client.delete(self.key.clone(), version).await?;
                 }
                 return Ok(false);
             }
             let heartbeat = Heartbeat::new(self.terms.ttl, self.issued.get(), &numbers);
-            let reply = self
-                .client
-                .put(self.key.clone(), stored.version.clone(), heartbeat.encode())
-                .await?;
-            stored.version = reply.version();
+            let expect = self.version.borrow().clone();
+            let reply = self.client.put(self.key.clone(), expect, heartbeat.encode()).await?;
+            self.version.replace(reply.version());
             if reply.swapped {
                 let now = clock::now();
                 leases.iter().for_each(|lease| lease.confirm(reply.sent, now));
-                stored.valid_until = Some(self.terms.valid_until(reply.sent));
+                self.valid_until.set(Some(self.terms.valid_until(reply.sent)));
                 return Ok(true);
             }
             if Safeguard::SealEndsHolds.is_on() {
-                self.obey_seal(reply.record.as_ref(), &mut stored);
+                self.obey_seal(reply.record.as_ref());
             }
         }
         Err(Error::new(
@@ -130,13 +145,13 @@ impl Tickets {
     }
 
     /// Ends the tickets that another process may take for dead. Unless the server's clock has jumped, they have lapsed already.
-    fn obey_seal(&self, found: Option<&Record>, stored: &mut Stored) {
+    fn obey_seal(&self, found: Option<&Record>) {
         let up_to = match found {
             Some(record) => Heartbeat::decode(record)
                 .filter(|seal| seal.live.is_empty())
                 .map(|seal| seal.up_to),
             // An observer deletes its seal, so nothing tells how far that reached.
-            None => stored
+            None => self
                 .valid_until
                 .take()
                 .filter(|end| clock::now() < *end)
