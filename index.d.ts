@@ -39,6 +39,7 @@ declare global {
  * - `max_hold`: seconds after which a hold ends, as lost. Default: never.
  * - `tls` (`true`, `false` or `insecure`), `ca`, `crt`, `key` (paths of PEM files, which imply `tls=true`).
  *
+ * PostgreSQL and MySQL also have `idle_timeout`: seconds after which an idle process closes its connections. Default 10; 0 keeps them.
  * docs/url.md lists the parameters of each server.
  *
  * Requests are served first come, first served. A mutex is not re-entrant: a second request on the same object waits for the first hold to end.

@@ -27,7 +27,7 @@ const wrongValue = (message) => Object.assign(new TypeError(message), { code: "E
 const quotedOption = (name) => JSON.stringify(name.slice(0, 64))
 
 /** Parameters of a URL that people give as options of a manager or mutex. */
-const PARAMETERS = [ "ttl", "connect_timeout", "max_hold" ]
+const PARAMETERS = [ "ttl", "connect_timeout", "idle_timeout", "max_hold" ]
 
 /** What to write in place of an unknown option. */
 function adviceFor (name, known) {

@@ -23,6 +23,27 @@ pub enum Tls {
     Prefer,
 }
 
+/// The parameter `idle_timeout`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum IdleTimeout {
+    /// Left to the store.
+    Default,
+    After(Duration),
+    /// The value 0.
+    Never,
+}
+
+impl IdleTimeout {
+    /// How long unused connections stay open. `None` keeps them.
+    pub fn or(self, default: Duration) -> Option<Duration> {
+        match self {
+            Self::Default => Some(default),
+            Self::After(span) => Some(span),
+            Self::Never => None,
+        }
+    }
+}
+
 /// What the query of an `rpm` URL says, with every default filled in.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct RemoteOptions {
@@ -43,6 +64,8 @@ pub struct RemoteOptions {
     pub connect_timeout: Duration,
     /// Ends a hold, as lost, after this time. Default: never.
     pub max_hold: Option<Duration>,
+    /// When a process that neither calls nor holds closes its connections. Only PostgreSQL and MySQL have the parameter.
+    pub idle_timeout: IdleTimeout,
     /// Whether the client takes no locks, and must not create a table: its calls fail with `Condition::TableMissing` while there is none.
     /// No URL sets this.
     pub only_looks: bool,
@@ -69,6 +92,7 @@ impl Default for RemoteOptions {
             ttl: Duration::from_secs(10),
             connect_timeout: Duration::from_secs(5),
             max_hold: None,
+            idle_timeout: IdleTimeout::Default,
             only_looks: false,
             own: Own::default(),
         }
@@ -96,6 +120,7 @@ impl Span {
     pub const DAY_MS: u64 = 86_400_000;
 
     pub const CONNECT_TIMEOUT: Span = Span::from_ms(100, 3_600_000);
+    pub const IDLE_TIMEOUT: Span = Span::from_ms(0, 365 * Self::DAY_MS);
     pub const MAX_HOLD: Span = Span::from_ms(100, 365 * Self::DAY_MS);
 
     /// Reads a number of seconds such as `10` or `0.5`. `None` if `text` is anything else, or out of range.

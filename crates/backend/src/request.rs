@@ -6,7 +6,7 @@ use super::limit::{Limit, MaxHold};
 use super::task::latch::Latch;
 use crate::url;
 use ipc_mutex_core::attempt::Attempt;
-use ipc_mutex_core::error::Error;
+use ipc_mutex_core::error::{Error, Kind};
 use ipc_mutex_core::lease::{Lease, LeaseConfig};
 use ipc_mutex_core::mode::{Mode, SEMAPHORE};
 use ipc_mutex_core::time::Moment;
@@ -49,6 +49,7 @@ pub struct LockRequest {
     stage: Cell<Stage>,
     was_sent: Cell<bool>,
     has_waited: Cell<bool>,
+    needs_login: Cell<bool>,
     first_answer: Latch,
     is_refused: Cell<bool>,
     denied_since: Cell<Option<Moment>>,
@@ -74,6 +75,7 @@ impl LockRequest {
             stage: Cell::new(Stage::Waiting),
             was_sent: Cell::new(false),
             has_waited: Cell::new(false),
+            needs_login: Cell::new(false),
             first_answer: Latch::default(),
             is_refused: Cell::new(false),
             denied_since: Cell::new(None),
@@ -139,7 +141,19 @@ impl LockRequest {
     }
 
     pub fn explanation(&self) -> Option<Error> {
-        self.explanation.borrow().as_deref().cloned()
+        let message =
+            "the call had to log in again after an idle time: idle_timeout=0 in the URL keeps the connections open";
+        let login = || self.is_behind_login().then(|| Error::new(Kind::Connect, message));
+        self.explanation.borrow().as_deref().cloned().or_else(login)
+    }
+
+    /// The store must reopen a connection that it has closed after `idle_timeout`. That explains a timeout until the request is [answered](Self::answered).
+    pub fn needs_login(&self) {
+        self.needs_login.set(true);
+    }
+
+    pub fn is_behind_login(&self) -> bool {
+        self.needs_login.get() && !self.is_answered()
     }
 
     /// The server has answered the request, in whatever way.

@@ -8,12 +8,12 @@ mod scheme;
 mod store;
 mod watch;
 
+use futures_util::future::try_join;
 use ipc_mutex_backend::url::Server;
-use ipc_mutex_backend::{Backend, Capabilities, Context, Descriptor};
+use ipc_mutex_backend::{Capabilities, Context, Descriptor};
 use ipc_mutex_core::error::{Error, Result};
 use ipc_mutex_records::Engine;
-use ipc_mutex_records::store::Store;
-use std::rc::Rc;
+use ipc_mutex_records::store::{Channel, Store};
 
 pub static STORE: Descriptor = Descriptor {
     scheme: &scheme::SCHEME,
@@ -21,15 +21,21 @@ pub static STORE: Descriptor = Descriptor {
         login_time: config::login_time(server),
         ..Capabilities::default()
     },
-    connect: |server, context| Box::pin(connect(server, context)),
+    connect: |server, context| {
+        Box::pin(Engine::start(
+            connect(server, context.clone()),
+            &server.options,
+            context,
+        ))
+    },
 };
 
 /// Finds the cluster, and makes sure that its Leases can be read.
-async fn connect(server: &Server, context: Context) -> Result<Rc<dyn Backend>> {
+async fn connect(server: &Server, context: Context) -> Result<store::Leases> {
     let client = client::Client::new(server, context.clone()).await?;
     let advice = client.config.ignored_kubeconfig();
     let store = store::Leases::new(client);
-    let pinged = store.ping().await;
+    let pinged = try_join(store.ping(Channel::Work), store.ping(Channel::Renewal)).await;
     if let Some(advice) = advice {
         // A client that fails to connect emits no warning.
         if let Err(error) = pinged {
@@ -39,5 +45,5 @@ async fn connect(server: &Server, context: Context) -> Result<Rc<dyn Backend>> {
         context.warn("KUBECONFIG_IGNORED", advice);
     }
     pinged?;
-    Ok(Engine::start(Rc::new(store), &server.options, context))
+    Ok(store)
 }

@@ -5,7 +5,6 @@ use super::client::{Client, POOL_SIZE, Pool, Verb};
 use super::lease;
 use super::watch::Watch;
 use async_trait::async_trait;
-use futures_util::future::try_join;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use ipc_mutex_core::error::{Kind, Result};
 use ipc_mutex_records::store::{Answers, Channel, Key, Operation, Page, Seen, Space, Store, Swap, Terms, Version};
@@ -23,6 +22,7 @@ const TERMS: Terms = Terms {
     // A leader of client-go outlasts an outage of 10 to 12 s of its 15 s.
     renewals_per_ttl: 6,
     has_watch: true,
+    has_idle_timeout: false,
 };
 
 /// So many reads become one list. Fewer do not, because the server scans the namespace for a list.
@@ -42,6 +42,13 @@ impl Leases {
             work: Pool::default(),
             renewal: Pool::for_renewals(client.config.server.options.ttl),
             client,
+        }
+    }
+
+    fn pool(&self, channel: Channel) -> &Pool {
+        match channel {
+            Channel::Work => &self.work,
+            Channel::Renewal => &self.renewal,
         }
     }
 
@@ -103,10 +110,7 @@ impl Store for Leases {
 
     /// Each request has its own time limit, so a large exchange with a slow server still ends well.
     async fn exchange(&self, channel: Channel, operations: &[Operation]) -> Result<Answers> {
-        let pool = match channel {
-            Channel::Work => &self.work,
-            Channel::Renewal => &self.renewal,
-        };
+        let pool = self.pool(channel);
         let list = &self.read_together(pool, operations).await?;
         let answers = operations.iter().map(|Operation { key, swap, .. }| async move {
             match (swap, list) {
@@ -151,10 +155,8 @@ impl Store for Leases {
         self.watch.changed(key, seen.map(|version| version.number)).await;
     }
 
-    async fn ping(&self) -> Result<()> {
-        try_join(self.client.ping(&self.work), self.client.ping(&self.renewal))
-            .await
-            .map(drop)
+    async fn ping(&self, channel: Channel) -> Result<()> {
+        self.client.ping(self.pool(channel)).await
     }
 
     fn answered_recently(&self) -> bool {

@@ -24,6 +24,5 @@ pub static STORE: Descriptor = Descriptor {
 };
 
 async fn connect(server: &Server, context: Context) -> Result<Rc<dyn Backend>> {
-    let table = Table::open(server, context.clone()).await?;
-    Ok(Engine::start(Rc::new(table), &server.options, context))
+    Engine::start(Table::open(server, context.clone()), &server.options, context).await
 }

@@ -17,7 +17,7 @@ pub static SCHEME: Scheme = Scheme {
     // No database exists everywhere. Without one in the path, `table` must name it.
     default_database: Some(""),
     has_ssl_modes: true,
-    parameters: &["table"],
+    parameters: &["table", "idle_timeout"],
     read_parameter: |query, _, value| read_table(query, value),
     standard: Some(Standard {
         prefixes: &["mysql", "mariadb"],

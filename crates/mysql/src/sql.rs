@@ -6,6 +6,7 @@
 use ipc_mutex_records::splice::{Piece, splice};
 use ipc_mutex_records::store::{Key, Operation, Space};
 use sha2::{Digest, Sha256};
+use std::time::Duration;
 
 /// The start of the statement, in microseconds since 1970, in any time zone.
 const NOW: &str = "TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6))";
@@ -127,6 +128,16 @@ impl Statements {
              AND body IS NOT NULL ORDER BY digest LIMIT {PAGE}",
             self.table,
             space.name()
+        )
+    }
+
+    /// Answers a row if the oldest record of a sample is a [leftover](ipc_mutex_records::store::Store::has_leftover).
+    pub fn leftover(&self, age: Duration) -> String {
+        let (records, age) = (format!("{} WHERE deleted_at = 0", self.table), age.as_micros());
+        format!(
+            "SELECT 1 FROM (SELECT version, body FROM (SELECT version, body FROM {records} AND space < 'mark' LIMIT {PAGE}) sample \
+             ORDER BY version LIMIT 1) oldest WHERE oldest.version < {NOW} - {age} \
+             AND NOT EXISTS (SELECT 1 FROM {records} AND space = 'beat' AND LOCATE(id, oldest.body) > 0) LIMIT 1"
         )
     }
 

@@ -10,6 +10,7 @@ use async_trait::async_trait;
 use ipc_mutex_backend::Context;
 use ipc_mutex_backend::url::{Server, invalid};
 use ipc_mutex_core::error::{Error, Result};
+use ipc_mutex_records::stand_in::{Connections, StandIn};
 use ipc_mutex_records::store::{Answers, Channel, Key, Operation, Page, Record, Seen, Space, Store, Terms, Version};
 use mysql_async::{Row, Value};
 use std::cell::Cell;
@@ -17,17 +18,20 @@ use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
 
 pub struct Table {
     /// Since the last purge. A process purges more rows than it leaves, however short its life.
     deletions: Cell<usize>,
     client: Rc<Client>,
+    stand_in: StandIn,
+    has_leftover: bool,
     sql: Statements,
     creation: Creation,
 }
 
 impl Table {
-    /// Connects. Unless the client only looks, creates the table if it is missing, and purges once: a short-lived process never sweeps.
+    /// Connects. Unless the client only looks, creates the table if it is missing, purges once, and looks for a leftover.
     pub async fn open(server: &Server, context: Context) -> Result<Self> {
         let name: &str = &Options::of(&server.options).table;
         let default = server.database.as_deref().unwrap_or_default();
@@ -38,16 +42,19 @@ impl Table {
             ));
         }
         let sql = Statements::new(database, name);
-        let table = Self {
+        let mut table = Self {
             creation: Creation::new(&sql.table, server, context.clone()),
             client: Client::new(server, context),
+            stand_in: StandIn::default(),
+            has_leftover: false,
             sql,
             deletions: Cell::new(0),
         };
         if server.options.only_looks {
             table.client.ping(Channel::Work).await?;
         } else {
-            let (expired, ()) = tokio::try_join!(table.expired(), table.client.ping(Channel::Renewal))?;
+            let (expired, has_leftover) = tokio::try_join!(table.expired(), table.find_leftover(server.options.ttl))?;
+            table.has_leftover = has_leftover;
             // A user who may only read can still query.
             let _ = table.remove(&expired).await;
         }
@@ -55,9 +62,24 @@ impl Table {
         Ok(table)
     }
 
+    /// Opens the connection of renewals with this query. A server that refuses the query, as without the table, has no leftover.
+    async fn find_leftover(&self, ttl: Duration) -> Result<bool> {
+        let script = Script::new(Vec::new(), [self.sql.leftover(ttl + self.terms().slack)]);
+        match self.client.run(Channel::Renewal, &script, self.client.deadline()).await {
+            Ok(replies) => Ok(replies.iter().any(|reply| !reply.rows.is_empty())),
+            Err(Failure { code: Some(_), .. }) => self.client.ping(Channel::Renewal).await.map(|()| false),
+            Err(failure) => Err(failure.error),
+        }
+    }
+
+    /// Whose connection carries the next message of `channel`. After `deadline`, the message fails on its own connection.
+    async fn carrier(&self, channel: Channel, deadline: Instant) -> Channel {
+        let chosen = timeout_at(deadline, self.stand_in.choose(&self.client, channel)).await;
+        chosen.unwrap_or(channel)
+    }
+
     /// Creates the table only once it is missed: without the right, `CREATE TABLE IF NOT EXISTS` fails though the table exists.
-    async fn run(&self, channel: Channel, script: &Script) -> Result<Vec<Reply>, Failure> {
-        let deadline = self.client.deadline();
+    async fn run(&self, channel: Channel, script: &Script, deadline: Instant) -> Result<Vec<Reply>, Failure> {
         let mut outcome = self.client.run(channel, script, deadline).await;
         if outcome
             .as_ref()
@@ -70,6 +92,15 @@ impl Table {
             error: self.with_advice(failure.error, failure.code),
             ..failure
         })
+    }
+
+    async fn run_repeatable(
+        &self,
+        channel: Channel,
+        statements: impl IntoIterator<Item = String>,
+    ) -> Result<Vec<Reply>, Failure> {
+        let (deadline, script) = (self.client.deadline(), Script::new(Vec::new(), statements));
+        self.run(self.carrier(channel, deadline).await, &script, deadline).await
     }
 
     fn with_advice(&self, error: Error, code: Option<u16>) -> Error {
@@ -93,7 +124,9 @@ impl Table {
 
     /// Commits `writes`, and then runs `select`.
     async fn snapshot(&self, channel: Channel, writes: Vec<String>, select: String) -> Result<Snapshot, Failure> {
-        let mut writes = self.run(channel, &Script::new(writes, [sql::status(), select])).await?;
+        let (deadline, script) = (self.client.deadline(), Script::new(writes, [sql::status(), select]));
+        let channel = self.carrier(channel, deadline).await;
+        let mut writes = self.run(channel, &script, deadline).await?;
         let rows = writes.pop().ok_or_else(fault::unreadable)?.rows;
         let status = writes
             .pop()
@@ -126,8 +159,7 @@ impl Table {
 
     async fn remove(&self, digests: &[String]) -> Result<()> {
         if !digests.is_empty() {
-            self.run(Channel::Work, &Script::new(Vec::new(), [self.sql.purge(digests)]))
-                .await?;
+            self.run_repeatable(Channel::Work, [self.sql.purge(digests)]).await?;
         }
         Ok(())
     }
@@ -180,6 +212,7 @@ impl Store for Table {
             max_exchanges: 1,
             renewals_per_ttl: 3,
             has_watch: false,
+            has_idle_timeout: true,
         }
     }
 
@@ -220,9 +253,7 @@ impl Store for Table {
 
     async fn locked(&self, channel: Channel, keys: &[Key]) -> Result<Vec<Key>> {
         let digests = Vec::from_iter(keys.iter().map(sql::digest));
-        let replies = self
-            .run(channel, &Script::new(Vec::new(), self.sql.lockable(&digests)))
-            .await?;
+        let replies = self.run_repeatable(channel, self.sql.lockable(&digests)).await?;
         let found = |reply: &Reply| reply.rows.iter().map(digest).collect::<Result<HashSet<_>>>();
         let [existing, free] = &replies[..] else {
             return Err(fault::unreadable());
@@ -252,9 +283,12 @@ impl Store for Table {
         Ok(expired.len() == PAGE)
     }
 
-    async fn ping(&self) -> Result<()> {
-        let (work, renewal) = tokio::join!(self.client.ping(Channel::Work), self.client.ping(Channel::Renewal));
-        work.and(renewal)
+    fn has_leftover(&self) -> bool {
+        self.has_leftover
+    }
+
+    async fn ping(&self, channel: Channel) -> Result<()> {
+        self.client.ping(channel).await
     }
 
     fn answered_recently(&self) -> bool {

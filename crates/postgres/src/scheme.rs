@@ -23,6 +23,7 @@ pub static SCHEME: Scheme = Scheme {
     has_ssl_modes: true,
     parameters: &[
         "application_name",
+        "idle_timeout",
         "max_waiting",
         "max_connections",
         "pooler",

@@ -22,6 +22,7 @@ mod safeguard;
 mod server_clock;
 mod session;
 pub mod splice;
+pub mod stand_in;
 pub mod store;
 mod sweep;
 #[cfg(test)]
@@ -34,7 +35,7 @@ mod worker;
 use self::claim::Claim;
 use self::lock::Lock;
 use self::session::Session;
-use self::store::Store;
+use self::store::{Channel, Store};
 use self::worker::Worker;
 use async_trait::async_trait;
 use futures_util::future::{join, join_all};
@@ -64,10 +65,21 @@ pub struct Engine {
 }
 
 impl Engine {
-    /// Keeps locks in a `store` that is connected.
-    pub fn start(store: Rc<dyn Store>, options: &RemoteOptions, context: Context) -> Rc<dyn Backend> {
-        let random = Identity::of_this_process(String::new()).instance;
-        Self::of(Session::new(random[..ID_DIGITS].into(), store, options, context))
+    /// Keeps locks in the store that `connecting` gives.
+    pub async fn start(
+        connecting: impl Future<Output = Result<impl Store + 'static>>,
+        options: &RemoteOptions,
+        context: Context,
+    ) -> Result<Rc<dyn Backend>> {
+        // The runtime bounds all of this by `connect_timeout`.
+        let halfway = clock::now() + options.connect_timeout / 2;
+        let (store, random) = (
+            Rc::new(connecting.await?),
+            Identity::of_this_process(String::new()).instance,
+        );
+        let engine = Self::of(Session::new(random[..ID_DIGITS].into(), store, options, context));
+        chores::sweep_leftovers(&engine.session, halfway).await;
+        Ok(engine)
     }
 
     fn of(session: Session) -> Rc<Self> {
@@ -121,7 +133,10 @@ impl Backend for Engine {
 
     async fn ping(&self) -> Result<()> {
         let _use = self.session.activity.begin();
-        self.session.store.ping().await
+        let store = &self.session.store;
+        let (work, renewal) = join(store.ping(Channel::Work), store.ping(Channel::Renewal)).await;
+        // One connection can stand in for the other.
+        work.or_else(|error| renewal.map_err(|_| error))
     }
 
     fn answered_recently(&self) -> bool {
@@ -129,6 +144,9 @@ impl Backend for Engine {
     }
 
     async fn acquire(&self, request: Rc<LockRequest>) -> Result<Grant, AcquireError> {
+        if self.session.has_rested.get() && self.session.store.terms().has_idle_timeout {
+            request.needs_login();
+        }
         let lock = self.lock(&request.id);
         let answer = lock.acquire(request);
         self.serve(lock);

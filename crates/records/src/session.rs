@@ -8,8 +8,8 @@ use super::mark::Jobs;
 use super::server_clock::ServerClock;
 use super::store::{Channel, Space, Store};
 use super::tickets::Tickets;
-use ipc_mutex_backend::options::RemoteOptions;
-use ipc_mutex_backend::{Background, Context};
+use ipc_mutex_backend::options::{IdleTimeout, RemoteOptions};
+use ipc_mutex_backend::{Background, Context, SingleFlight, catch_panic};
 use ipc_mutex_core::lease::LeaseConfig;
 use std::cell::Cell;
 use std::rc::Rc;
@@ -26,6 +26,7 @@ pub struct Session {
     pub context: Context,
     pub terms: LeaseConfig,
     pub timeout: Duration,
+    pub idle_timeout: IdleTimeout,
     pub work: Client,
     pub renewal: Client,
     pub tickets: Tickets,
@@ -33,8 +34,9 @@ pub struct Session {
     pub background: Background,
     pub clock: Rc<ServerClock>,
     pub activity: Rc<Activity>,
-    /// Whether the connections were closed, and that of renewals has not been opened since.
+    /// Whether the connections were closed, and the login for renewals has not ended since.
     pub has_rested: Cell<bool>,
+    waking: SingleFlight<()>,
     pub jobs: Jobs,
     requests: Cell<u64>,
 }
@@ -55,6 +57,8 @@ impl Session {
             background: Background::default(),
             activity: Activity::new(),
             has_rested: Cell::new(false),
+            waking: SingleFlight::default(),
+            idle_timeout: options.idle_timeout,
             jobs: Jobs::default(),
             requests: Cell::new(0),
             clock,
@@ -69,9 +73,15 @@ impl Session {
     }
 
     /// After a rest, opens the connection of renewals. A grant waits for that: a login may need the event loop, which the holder may block.
-    pub async fn prepare_renewals(&self) {
-        if self.has_rested.get() && self.renewal.read(Space::Beat.key(self.id.clone())).await.is_ok() {
-            self.has_rested.set(false);
+    /// If the login fails, the connection that has carried the grant [stands in](crate::stand_in).
+    pub async fn prepare_renewals(self: &Rc<Self>) {
+        if self.has_rested.get() {
+            let session = self.clone();
+            let login = async move {
+                let _ = catch_panic(session.store.ping(Channel::Renewal)).await;
+                session.has_rested.set(false);
+            };
+            self.waking.join(login).await;
         }
     }
 

@@ -124,11 +124,21 @@ pub struct Page {
     pub next: Option<String>,
 }
 
-/// Which connection carries an exchange. Renewals never wait behind work, and their connection is open before it is needed.
+/// Which connection carries an exchange. Renewals do not wait behind work, and their connection is open before it is needed.
+/// If the server has room for only one connection, that one [stands in](crate::stand_in) for the other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Channel {
     Work,
     Renewal,
+}
+
+impl Channel {
+    pub const fn other(self) -> Self {
+        match self {
+            Self::Work => Self::Renewal,
+            Self::Renewal => Self::Work,
+        }
+    }
 }
 
 /// What the engine must know of a store.
@@ -146,6 +156,8 @@ pub struct Terms {
     pub renewals_per_ttl: u32,
     /// Whether the driver implements [`Store::changed`]. Waiters then poll only once per `ttl`.
     pub has_watch: bool,
+    /// Whether the store's URLs have the parameter `idle_timeout`, which the cause of a timeout may then name.
+    pub has_idle_timeout: bool,
 }
 
 /// A server that keeps records.
@@ -183,8 +195,14 @@ pub trait Store {
         Ok(false)
     }
 
-    /// Resolves when the server answers on both channels.
-    async fn ping(&self) -> Result<()>;
+    /// Whether the driver has found a *leftover* while it connected: the oldest record apart from marks is older than `ttl` and the slack, and
+    /// its body has the id of no heartbeat. This is only a hint that a sweep is worth its round trips.
+    fn has_leftover(&self) -> bool {
+        false
+    }
+
+    /// Resolves when the server answers on the channel's own connection.
+    async fn ping(&self, channel: Channel) -> Result<()>;
 
     /// See [`ipc_mutex_backend::Backend::answered_recently`].
     fn answered_recently(&self) -> bool;

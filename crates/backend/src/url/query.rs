@@ -2,7 +2,7 @@
 
 use super::protection::{self, SSL_MODES, Verdict};
 use super::{Scheme, invalid, mask::shorten};
-use crate::options::{RemoteOptions, Span, Tls};
+use crate::options::{IdleTimeout, RemoteOptions, Span, Tls};
 use ipc_mutex_core::error::Result;
 use percent_encoding::percent_decode_str;
 use std::collections::HashSet;
@@ -58,6 +58,7 @@ pub(super) fn read(scheme: &Scheme, text: &str, options: RemoteOptions) -> Resul
             "ttl" => options.ttl = span(name, &value, scheme.ttl)?,
             "connect_timeout" => options.connect_timeout = span(name, &value, Span::CONNECT_TIMEOUT)?,
             "max_hold" => options.max_hold = Some(span(name, &value, Span::MAX_HOLD)?),
+            "idle_timeout" => options.idle_timeout = idle_timeout(name, &value)?,
             _ => (scheme.read_parameter)(&mut query, name, value)?,
         }
     }
@@ -76,6 +77,14 @@ pub(super) fn read(scheme: &Scheme, text: &str, options: RemoteOptions) -> Resul
         }
     }
     Ok(query)
+}
+
+fn idle_timeout(name: &str, value: &str) -> Result<IdleTimeout> {
+    let span = span(name, value, Span::IDLE_TIMEOUT)?;
+    Ok(match span.is_zero() {
+        true => IdleTimeout::Never,
+        false => IdleTimeout::After(span),
+    })
 }
 
 /// Decides about TLS. Where our own parameters are silent, those of other clients count, and are taken out of `foreign`.

@@ -10,6 +10,7 @@ use self::script::{Interruption, Reply, Script};
 use ipc_mutex_backend::url::Server;
 use ipc_mutex_backend::{Context, Event, catch_panic};
 use ipc_mutex_core::error::{Error, Kind, Result};
+use ipc_mutex_records::stand_in::Connections;
 use ipc_mutex_records::store::Channel;
 use mysql_async::prelude::Queryable;
 use std::cell::Cell;
@@ -29,6 +30,8 @@ const CHANNELS: [Channel; 2] = [Channel::Work, Channel::Renewal];
 struct Line {
     /// A call takes the connection out, and puts it back only after a complete answer. So a dropped call closes it.
     session: Mutex<Option<Session>>,
+    /// From the start of a login until the first answer on its connection.
+    is_opening: Cell<bool>,
     /// `None` after a failure.
     answered: Cell<Option<Instant>>,
 }
@@ -130,7 +133,10 @@ impl Client {
                     );
                 }
                 Some(session) => (session, self.limit(channel, deadline)),
-                None => (self.login.connect(deadline).await?, deadline),
+                None => {
+                    line.is_opening.set(true);
+                    (self.login.connect(deadline).await?, deadline)
+                }
             };
             match self.attempt(&mut slot, session, script, limit).await {
                 Err(failure) if failure.is_blocked() => return Err(failure),
@@ -176,11 +182,6 @@ impl Client {
         };
         *slot = (is_fit && self.state.get() != State::Closed).then_some(session);
         outcome
-    }
-
-    pub async fn ping(&self, channel: Channel) -> Result<()> {
-        let outcome = self.run(channel, &Script::ping(), self.deadline()).await;
-        outcome.map(drop).map_err(|failure| failure.error)
     }
 
     /// Ends a connection whose server has become read-only, so that the next call looks for the primary.
@@ -233,6 +234,7 @@ impl Client {
 
     fn note_answer(&self, channel: Channel) {
         self.line(channel).answered.set(Some(Instant::now()));
+        self.line(channel).is_opening.set(false);
         if self.state.get() == State::Down(channel) {
             self.state.set(State::Up);
             self.context.tell(Event::Reconnected);
@@ -247,5 +249,18 @@ impl Client {
             self.state.set(State::Down(channel));
             self.context.tell(Event::Disconnected);
         }
+    }
+}
+
+impl Connections for Client {
+    fn is_open(&self, channel: Channel) -> bool {
+        let line = self.line(channel);
+        // While a call has the lock, it also has the connection.
+        !line.is_opening.get() && line.session.try_lock().map_or(true, |slot| slot.is_some())
+    }
+
+    async fn ping(&self, channel: Channel) -> Result<()> {
+        let outcome = self.run(channel, &Script::ping(), self.deadline()).await;
+        outcome.map(drop).map_err(|failure| failure.error)
     }
 }

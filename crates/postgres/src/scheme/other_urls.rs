@@ -9,7 +9,7 @@ use ipc_mutex_backend::url::{Server, query, typed};
 const TABLE: &str = "+table";
 /// The parameters whose values are shown.
 const PUBLIC: &str = "host port dbname user sslmode tls ttl connect_timeout lock_key pooler pgbouncer table marks schema \
-    max_connections target_session_attrs";
+    max_connections idle_timeout target_session_attrs";
 
 /// The kinds that the URL `given` of advisory locks does not reach.
 pub fn of_advisory(server: &Server, given: &str) -> Vec<OtherUrl> {

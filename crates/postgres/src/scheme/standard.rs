@@ -42,7 +42,7 @@ const FILES: [(&str, &str); 3] = [("sslrootcert", "ca"), ("sslcert", "crt"), ("s
 const IGNORED: &str = "client_encoding fallback_application_name keepalives keepalives_count keepalives_idle keepalives_interval \
     load_balance_hosts options tcp_user_timeout statement_timeout query_timeout idle_in_transaction_session_timeout \
     schema connection_limit pool_timeout socket_timeout statement_cache_size max_connection_lifetime max_idle_connection_lifetime \
-    search_path currentSchema timezone encoding charset serverVersion pool pool_size pool_max_conns idle_timeout prepare supa";
+    search_path currentSchema timezone encoding charset serverVersion pool pool_size pool_max_conns prepare supa";
 
 /// The names of the variables that [`translate`] reads.
 pub fn variables() -> Vec<&'static str> {

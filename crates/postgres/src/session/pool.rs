@@ -20,7 +20,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::{Instant, timeout};
 
-/// How long an unused connection stays open.
+/// How long an unused connection stays open, unless `idle_timeout` says otherwise.
 const IDLE: Duration = Duration::from_secs(10);
 /// A message waits for a session for `connect_timeout` plus `ttl`, or plus this if it is shorter. Its caller may leave sooner.
 /// PgBouncer does not notice that a queued client has closed its connection, so quick retries would use up its `max_client_conn`.
@@ -30,6 +30,8 @@ pub struct Pool {
     pub login: Rc<Login>,
     service: Arc<Semaphore>,
     idle: RefCell<Vec<(Instant, Connection)>>,
+    /// Whether a connection was closed for being idle, and no request has found enough of them since.
+    has_closed_idle: Cell<bool>,
     version: Cell<i32>,
     answered: Cell<Option<Moment>>,
     closed: Latch,
@@ -42,6 +44,7 @@ impl Pool {
             login: Rc::new(login),
             service: Arc::new(Semaphore::new(1)),
             idle: RefCell::default(),
+            has_closed_idle: Cell::new(false),
             version: Cell::new(0),
             answered: Cell::new(None),
             closed: Latch::default(),
@@ -203,9 +206,20 @@ impl Pool {
     }
 
     pub fn close_unused(&self) {
-        self.idle
-            .borrow_mut()
-            .retain(|(since, connection)| connection.is_open() && since.elapsed() < IDLE);
+        let longest = self.login.options.idle_timeout.or(IDLE);
+        self.idle.borrow_mut().retain(|(since, connection)| {
+            let is_over = longest.is_some_and(|longest| since.elapsed() >= longest);
+            self.has_closed_idle.update(|has_closed| has_closed || is_over);
+            connection.is_open() && !is_over
+        });
+    }
+
+    /// Whether a caller that needs `count` connections must reopen one that was closed for being idle.
+    pub fn needs_login(&self, count: usize) -> bool {
+        self.close_unused();
+        let is_short = self.idle.borrow().len() < count;
+        self.has_closed_idle.update(|has_closed| has_closed && is_short);
+        self.has_closed_idle.get()
     }
 
     /// Closes all connections, and with them all transactions.

@@ -1,7 +1,7 @@
 //! Records in a table. Each call is one message, unless the table must be created first.
 
 use super::creation;
-use super::line::Line;
+use super::line::{Line, Lines};
 use super::sql::{self, Statements, Write};
 use super::text::{decode, encode, fingerprint, row_key};
 use crate::client::connection::Rows;
@@ -14,6 +14,7 @@ use ipc_mutex_backend::Context;
 use ipc_mutex_backend::url::Server;
 use ipc_mutex_core::error::{Error, Kind, Result};
 use ipc_mutex_records::splice::splice;
+use ipc_mutex_records::stand_in::{Connections, StandIn};
 use ipc_mutex_records::store::{Answers, Channel, Key, Operation, Page, Record, Seen, Space, Store, Terms, Version};
 use std::cell::Cell;
 use std::collections::{HashMap, HashSet};
@@ -30,8 +31,9 @@ const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
 pub struct Driver {
     login: Rc<Login>,
     statements: Statements,
-    work: Rc<Line>,
-    renewal: Rc<Line>,
+    lines: Rc<Lines>,
+    stand_in: StandIn,
+    has_leftover: Cell<bool>,
     /// For each channel: whether its last write may be visible without being on the synchronous standby. That happens when a cancel or a restart
     /// ends the wait of a commit. The next exchange then writes a row whatever it does, because a commit waits for all earlier ones.
     is_in_doubt: [Cell<bool>; 2],
@@ -49,34 +51,50 @@ impl Driver {
         let renewal_silence = (options.ttl / 3).max(Duration::from_secs(1));
         let driver = Self {
             statements: Statements::new(&own.table, options.connect_timeout),
-            work: Line::new(&login, options.patience()),
-            renewal: Line::new(&login, options.patience().min(renewal_silence)),
+            lines: Rc::new(Lines {
+                work: Line::new(&login, options.patience()),
+                renewal: Line::new(&login, options.patience().min(renewal_silence)),
+            }),
+            stand_in: StandIn::default(),
+            has_leftover: Cell::new(false),
             login,
             is_in_doubt: Default::default(),
             deletions: Cell::new(0),
         };
-        try_join(driver.prepare(), driver.renewal.run(sql::probe())).await?;
+        try_join(driver.prepare(), driver.ping(Channel::Renewal)).await?;
         driver.login.was_in.set(true);
         Ok(driver)
     }
 
     async fn prepare(&self) -> Result<()> {
         if self.login.options.only_looks {
-            return self.work.run(sql::probe()).await.map(drop);
+            return self.ping(Channel::Work).await;
         }
-        let checked = match creation::check(&self.login, &self.work).await {
-            Err(error) if is_missing(&error) => creation::create(&self.login, &self.work, error).await,
+        let checked = match creation::check(&self.login, &self.lines.work).await {
+            Err(error) if is_missing(&error) => creation::create(&self.login, &self.lines.work, error).await,
             outcome => outcome,
         };
         checked.map_err(|error| self.with_advice(error))?;
-        self.purge().await.map(drop)
+        let leftover = self.statements.leftover(self.login.options.ttl + self.terms().slack);
+        let rows = self
+            .run_on(&self.lines.work, self.statements.purge() + &leftover)
+            .await?;
+        self.has_leftover
+            .set(rows.last().and_then(|row| number(row, 0)) == Some(1));
+        Ok(())
     }
 
     async fn run(&self, channel: Channel, sql: String) -> Result<Rows> {
-        let line = match channel {
-            Channel::Work => &self.work,
-            Channel::Renewal => &self.renewal,
-        };
+        let carrier = timeout(
+            self.login.options.patience(),
+            self.stand_in.choose(&self.lines, channel),
+        )
+        .await;
+        let carrier = carrier.map_err(|_| fault::timed_out(&self.login))?;
+        self.run_on(self.lines.of(carrier), sql).await
+    }
+
+    async fn run_on(&self, line: &Rc<Line>, sql: String) -> Result<Rows> {
         if self.login.options.only_looks {
             let found = creation::find(&self.login, line).await;
             found.map_err(|error| self.with_advice(error))?;
@@ -97,7 +115,7 @@ impl Driver {
 
     fn with_advice(&self, error: Error) -> Error {
         // A login without the right to connect has the same state.
-        let is_denied = has_state(&error, &SqlState::INSUFFICIENT_PRIVILEGE) && self.work.is_open();
+        let is_denied = has_state(&error, &SqlState::INSUFFICIENT_PRIVILEGE) && self.lines.work.is_open();
         let message = if is_denied && error.condition.is_none() {
             let grants = creation::schema(&self.login.options, &self.login.credentials).grants_in_one_line();
             format!("the role may not use the table of locks; run: {grants}")
@@ -149,6 +167,7 @@ impl Store for Driver {
             max_exchanges: 1,
             renewals_per_ttl: 3,
             has_watch: false,
+            has_idle_timeout: true,
         }
     }
 
@@ -203,27 +222,30 @@ impl Store for Driver {
         Ok(self.understood(rows.last().and_then(|row| number(row, 0)))? == sql::PURGE)
     }
 
-    async fn ping(&self) -> Result<()> {
-        let (work, renewal) = join(self.work.run(sql::probe()), self.renewal.run(sql::probe())).await;
-        work.and(renewal).map(drop)
+    fn has_leftover(&self) -> bool {
+        self.has_leftover.get()
+    }
+
+    async fn ping(&self, channel: Channel) -> Result<()> {
+        self.lines.ping(channel).await
     }
 
     fn answered_recently(&self) -> bool {
-        self.work.answered_recently() && self.renewal.is_open()
+        self.lines.work.answered_recently() && self.lines.renewal.is_open()
     }
 
     async fn rest(&self) {
-        join(self.work.rest(), self.renewal.rest()).await;
+        join(self.lines.work.rest(), self.lines.renewal.rest()).await;
     }
 
     async fn close(&self) {
-        let _ = timeout(CLOSE_TIMEOUT, join(self.work.close(), self.renewal.close())).await;
+        let _ = timeout(CLOSE_TIMEOUT, join(self.lines.work.close(), self.lines.renewal.close())).await;
     }
 }
 
 impl Drop for Driver {
     fn drop(&mut self) {
-        drop((self.work.close(), self.renewal.close()));
+        drop((self.lines.work.close(), self.lines.renewal.close()));
     }
 }
 

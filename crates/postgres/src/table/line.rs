@@ -10,6 +10,8 @@ use ipc_mutex_backend::{Event, Latch};
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind, Result};
 use ipc_mutex_core::time::Moment;
+use ipc_mutex_records::stand_in::Connections;
+use ipc_mutex_records::store::Channel;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
@@ -21,6 +23,31 @@ use tokio::time::{Instant, timeout};
 const FRESH: Duration = Duration::from_millis(500);
 /// The most that a queued message waits beyond `connect_timeout`.
 const LINGER: Duration = Duration::from_secs(30);
+
+/// The two lines of a process.
+pub struct Lines {
+    pub work: Rc<Line>,
+    pub renewal: Rc<Line>,
+}
+
+impl Lines {
+    pub fn of(&self, channel: Channel) -> &Rc<Line> {
+        match channel {
+            Channel::Work => &self.work,
+            Channel::Renewal => &self.renewal,
+        }
+    }
+}
+
+impl Connections for Lines {
+    fn is_open(&self, channel: Channel) -> bool {
+        self.of(channel).has_answered()
+    }
+
+    async fn ping(&self, channel: Channel) -> Result<()> {
+        self.of(channel).run(sql::probe()).await.map(drop)
+    }
+}
 
 pub struct Line {
     login: Rc<Login>,
@@ -139,6 +166,11 @@ impl Line {
 
     pub fn is_open(&self) -> bool {
         self.open_connection().is_some()
+    }
+
+    /// Behind a pooler, a login succeeds before there is a session that answers.
+    pub fn has_answered(&self) -> bool {
+        self.is_open() && self.answered.get().is_some()
     }
 
     pub fn answered_recently(&self) -> bool {

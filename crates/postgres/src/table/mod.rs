@@ -26,6 +26,5 @@ pub static STORE: Descriptor = Descriptor {
 };
 
 async fn connect(server: &Server, context: Context) -> Result<Rc<dyn Backend>> {
-    let driver = Driver::open(server, context.clone()).await?;
-    Ok(Engine::start(Rc::new(driver), &server.options, context))
+    Engine::start(Driver::open(server, context.clone()), &server.options, context).await
 }

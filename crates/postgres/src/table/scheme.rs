@@ -13,6 +13,7 @@ pub static SCHEME: Scheme = Scheme {
     parameters: &[
         "table",
         "application_name",
+        "idle_timeout",
         "channel_binding",
         "target_session_attrs",
         // These have no effect. A fleet that switches uses one URL for both kinds of lock.

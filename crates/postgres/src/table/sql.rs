@@ -163,6 +163,21 @@ impl Statements {
         )
     }
 
+    /// Answers 1 if the oldest record of a sample is a [leftover](ipc_mutex_records::store::Store::has_leftover), and else 0. Marks sort behind all others.
+    pub fn leftover(&self, age: Duration) -> String {
+        let Self { begin, table, .. } = self;
+        let (records, age) = (
+            format!("{table} WHERE deleted_at IS NULL AND body IS NOT NULL"),
+            age.as_millis(),
+        );
+        format!(
+            "{begin} {BY_INDEX} WITH sample AS (SELECT written_at, body FROM {records} AND key < 'mark' ORDER BY deleted_at, key LIMIT {PAGE}) \
+             SELECT pg_catalog.count(*) FROM (SELECT * FROM sample WHERE written_at = (SELECT pg_catalog.min(written_at) FROM sample) LIMIT 1) oldest \
+             WHERE written_at < {MILLISECONDS} - {age} \
+             AND NOT EXISTS (SELECT 1 FROM {records} AND key > 'beat' AND key < 'beat0' AND pg_catalog.strpos(oldest.body, id) > 0); COMMIT;"
+        )
+    }
+
     /// Answers the number of deleted rows. Waits for no row and no flush.
     pub fn purge(&self) -> String {
         let Self { begin, table, .. } = self;

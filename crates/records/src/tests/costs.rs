@@ -1,8 +1,9 @@
 //! How many round trips the engine needs.
 
-use super::world::{MODELS, Model, NEAR, World, millis, secs};
+use super::world::{MODELS, Model, NEAR, Options, World, millis, secs};
 use futures_util::future::join_all;
 use ipc_mutex_backend::Backend;
+use ipc_mutex_backend::options::IdleTimeout;
 use ipc_mutex_core::clock;
 use ipc_mutex_core::mode::Mode;
 
@@ -72,4 +73,29 @@ fn a_standby_reads_at_most_twice_a_second() {
 fn a_standby_with_a_watch_makes_less_than_one_request_a_second() {
     let (_, requests) = standby_costs(Model::Revisions);
     assert!(requests < 60, "{requests}");
+}
+
+#[test]
+fn idle_timeout_says_when_a_silent_process_closes_its_connections() {
+    let cases = [
+        (IdleTimeout::After(secs(2)), Some(2)),
+        (IdleTimeout::Default, Some(9)),
+        (IdleTimeout::After(secs(300)), Some(300)),
+        (IdleTimeout::Never, None),
+    ];
+    for (idle_timeout, seconds) in cases {
+        let world = World::new(Model::Table);
+        let process = world.start(Options { idle_timeout, ..NEAR });
+        for _ in 0..2 {
+            assert!(world.run(&process, async |process| process.is_free("a", Mode::Shared).await));
+            let mut closed_after = None;
+            for second in 0..1000 {
+                world.pass(secs(1)).unwrap();
+                closed_after = closed_after.or((!process.link.is_renewal_open.get()).then_some(second));
+                let round_trips = process.link.counts.round_trips.take();
+                assert!(second < 10 || round_trips == 0, "{idle_timeout:?} at {second} s");
+            }
+            assert_eq!(closed_after, seconds);
+        }
+    }
 }

@@ -1,6 +1,7 @@
 //! Rules of tickets whose breach a random schedule seldom shows.
 
 use super::world::{Model, NEAR, Options, World, millis, secs};
+use futures_util::future::{join, join_all};
 use ipc_mutex_backend::Backend;
 use ipc_mutex_core::clock;
 
@@ -53,4 +54,52 @@ fn an_abandoned_entry_ends_although_its_process_renews_others() {
     });
     let waiter = world.start(NEAR).spawn(async |process| process.lock("a").await);
     world.finish(NEAR.ttl, waiter).unwrap();
+}
+
+#[test]
+fn a_leader_on_kubernetes_stays_while_each_request_takes_four_seconds() {
+    for round_trip in [3000, 3500, 4000, 4400].map(millis) {
+        let world = World::new(Model::Kubernetes);
+        let [leader, standby] = [(); 2].map(|()| {
+            world.start(Options {
+                ttl: secs(15),
+                round_trip,
+                ..NEAR
+            })
+        });
+        let hold = world.run(&leader, async |leader| leader.lock("a").await);
+        let waiter = standby.spawn(async |standby| standby.lock("a").await);
+        world.pass(secs(600)).unwrap();
+        let lease = hold.lease.clone();
+        assert!(
+            world.run(&leader, async move |_| lease.is_valid(clock::now())),
+            "{round_trip:?}"
+        );
+        assert!(!waiter.is_finished());
+
+        world.run(&leader, async move |leader| leader.release(&hold).await);
+        let hold = world.finish(secs(30), waiter).unwrap();
+        world.pass(secs(600)).unwrap();
+        assert!(
+            world.run(&standby, async move |_| hold.lease.is_valid(clock::now())),
+            "{round_trip:?}"
+        );
+    }
+}
+
+#[test]
+fn renewals_that_fall_due_during_a_heartbeat_share_the_next_one() {
+    let world = World::new(Model::Table);
+    world.run(&world.start(NEAR), async |process| {
+        let (tickets, began) = (&process.engine.session.tickets, clock::now());
+        let ticket = tickets.issue();
+        let later = async || {
+            clock::sleep(NEAR.round_trip / 4).await;
+            tickets.renew().await
+        };
+        let (first, others) = join(tickets.renew(), join_all([later(), later(), later()])).await;
+        assert_eq!((first, others), (Ok(true), vec![Ok(true); 3]));
+        assert_eq!(process.link.counts.round_trips.get(), 2);
+        assert!(ticket.proven_at() > Some(began));
+    });
 }

@@ -153,6 +153,7 @@ impl Simulation {
             round_trip: millis(chance.pick(&[2, 10, 40])),
             clock_rate: chance.pick(&[slowest, 1.0, 1.0049]),
             lacks: self.lacks,
+            ..NEAR
         };
         let is_earlier = chance.happens(self.earlier_share);
         let process = self.world.start(if is_earlier { options.of_beta_3() } else { options });

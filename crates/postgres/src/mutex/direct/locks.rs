@@ -32,7 +32,7 @@ use tokio::sync::Semaphore;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 
-/// How long connections stay open when nobody holds or waits, at most.
+/// How long connections stay open when nobody holds or waits, at most, unless `idle_timeout` says otherwise.
 const IDLE: Duration = Duration::from_secs(10);
 /// The same in a template, which nobody can copy meanwhile: CREATE DATABASE waits for up to 5 s.
 const IDLE_IN_TEMPLATE: Duration = Duration::from_secs(1);
@@ -41,8 +41,10 @@ const TIDY: Duration = Duration::from_millis(500);
 
 /// Connections that nobody needs go back to the server.
 struct Idle {
-    /// How long connections stay open when nobody holds or waits.
-    longest: Duration,
+    /// How long connections stay open when nobody holds or waits. `None` keeps them.
+    longest: Option<Duration>,
+    /// Whether they were closed for that reason, and no request has found them open since.
+    has_closed: Cell<bool>,
     used: Cell<Instant>,
     is_tidying: Cell<bool>,
 }
@@ -50,10 +52,11 @@ struct Idle {
 impl Idle {
     fn new(server: &Server) -> Self {
         Self {
-            longest: match server.database.as_deref() {
+            longest: server.options.idle_timeout.or(match server.database.as_deref() {
                 None | Some("template1") => IDLE_IN_TEMPLATE,
                 Some(_) => IDLE.min(server.options.ttl),
-            },
+            }),
+            has_closed: Cell::new(false),
             used: Cell::new(Instant::now()),
             is_tidying: Cell::new(false),
         }
@@ -552,6 +555,13 @@ impl Locks {
         }
     }
 
+    /// Whether `ask` needs a connection that was closed for being idle.
+    pub fn needs_login(&self, ask: &LockRequest) -> bool {
+        let is_open = || self.main.current().is_some() && (!ask.fenced || self.control.tokens.current().is_some());
+        self.idle.has_closed.update(|has_closed| has_closed && !is_open());
+        self.idle.has_closed.get()
+    }
+
     /// Closes connections when nobody has needed them for a while.
     pub fn tidy_soon(self: &Rc<Self>) {
         self.idle.used.set(Instant::now());
@@ -564,11 +574,13 @@ impl Locks {
                 sleep(TIDY).await;
                 let Some(this) = this.upgrade() else { return };
                 let (some_idle, in_use) = (this.waiting.tidy(), !this.requests.borrow().is_empty());
-                let is_over = this.idle.used.get().elapsed() >= this.idle.longest;
-                if is_over {
+                let Idle { longest, used, .. } = &this.idle;
+                let is_over = longest.is_some_and(|longest| used.get().elapsed() >= longest);
+                if is_over && !in_use {
+                    this.idle.has_closed.set(true);
                     this.leave_if_unused();
                 }
-                if !some_idle && (in_use || is_over) {
+                if !some_idle && (in_use || is_over || longest.is_none()) {
                     return this.idle.is_tidying.set(false);
                 }
             }

@@ -154,6 +154,9 @@ impl Backend for Direct {
     }
 
     async fn acquire(&self, ask: Rc<LockRequest>) -> Result<Grant, AcquireError> {
+        if self.locks.needs_login(&ask) {
+            ask.needs_login();
+        }
         if let Some(wanted) = ask.mode.permits() {
             let permits = Box::pin(self.semaphores.acquire(&ask, wanted));
             return match ask.attempt {

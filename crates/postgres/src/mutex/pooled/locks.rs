@@ -28,6 +28,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// An answer that takes longer probably waits for a session of the pool.
 const SLOW: Duration = Duration::from_millis(250);
+const SLOW_WITH_LOGIN: Duration = Duration::from_secs(2);
 /// A lock and its token that take longer together mean that the pool is crowded.
 const CROWDED_AFTER: Duration = Duration::from_millis(500);
 const CROWDED_FOR: Duration = Duration::from_secs(60);
@@ -339,7 +340,11 @@ impl Locks {
     /// Awaits an answer that needs a session of the pool. While the answer is overdue, a timeout names the pool.
     async fn through_pool<T>(&self, member: &Member, answer: impl Future<Output = T>) -> T {
         let mut answer = pin!(answer);
-        if let Ok(answer) = timeout(SLOW, &mut answer).await {
+        let slow = match member.request.is_behind_login() {
+            true => SLOW_WITH_LOGIN,
+            false => SLOW,
+        };
+        if let Ok(answer) = timeout(slow, &mut answer).await {
             return answer;
         }
         member.explain(Some(self.pool.silence()));

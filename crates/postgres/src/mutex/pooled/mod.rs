@@ -95,6 +95,10 @@ impl Backend for Pooled {
             );
             return Err(Error::new(Kind::Server, message).into());
         }
+        // The token is drawn on a second connection.
+        if self.locks.pool.needs_login(1 + usize::from(request.fenced)) {
+            request.needs_login();
+        }
         let member = self.locks.register(request.clone());
         // A grant that came too late is taken anew: there is no place in a queue to keep.
         member.leave();

@@ -148,7 +148,9 @@ impl Store for Link {
         self.call(Server::purge).await.map(|()| false)
     }
 
-    async fn ping(&self) -> Result<()> {
+    async fn ping(&self, channel: Channel) -> Result<()> {
+        self.is_renewal_open
+            .update(|is_open| is_open || channel == Channel::Renewal);
         self.call(|_| ()).await
     }
 

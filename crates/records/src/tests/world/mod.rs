@@ -17,6 +17,7 @@ use self::machine::Machine;
 use self::server::Server;
 use crate::safeguard::Safeguard;
 use futures_util::FutureExt;
+use ipc_mutex_backend::options::IdleTimeout;
 use ipc_mutex_core::clock;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -29,6 +30,7 @@ pub const MODELS: [Model; 2] = [Model::Table, Model::Revisions];
 #[derive(Clone, Copy)]
 pub struct Options {
     pub ttl: Duration,
+    pub idle_timeout: IdleTimeout,
     pub round_trip: Duration,
     pub clock_rate: f64,
     pub lacks: &'static [Safeguard],
@@ -54,6 +56,7 @@ impl Options {
 
 pub const NEAR: Options = Options {
     ttl: secs(10),
+    idle_timeout: IdleTimeout::Default,
     round_trip: millis(2),
     clock_rate: 1.0,
     lacks: &[],

@@ -15,9 +15,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio::task::{JoinHandle, spawn_local};
+use tokio::task::{JoinHandle, JoinSet, spawn_local};
 
 const RETRY: Duration = millis(50);
+/// As in the runtime, a slow renewal does not delay the next ones.
+const RENEWALS_AT_ONCE: usize = 4;
 
 pub struct Process {
     pub engine: Rc<Engine>,
@@ -40,6 +42,7 @@ impl Process {
         let options = RemoteOptions {
             ttl,
             connect_timeout: ttl / 2,
+            idle_timeout: link.options.idle_timeout,
             ..RemoteOptions::default()
         };
         let session = Session::new(id.into(), link.clone(), &options, Context { identity, events });
@@ -124,13 +127,18 @@ impl Process {
 
     async fn renew(self: Rc<Self>) {
         let terms = self.engine.terms();
-        let mut due = clock::now() + terms.renew_every;
+        let (mut due, mut under_way) = (clock::now() + terms.renew_every, JoinSet::new());
         loop {
-            clock::sleep(due.since(clock::now())).await;
-            due = clock::now() + terms.renew_every;
-            let requests = self.active.borrow().values().cloned().collect();
-            if !matches!(within(terms.ttl, self.engine.renew(requests)).await, Some(Ok(_))) {
-                due = clock::now() + RETRY;
+            tokio::select! {
+                biased;
+                Some(outcome) = under_way.join_next() => if !matches!(outcome.unwrap(), Some(Ok(_))) {
+                    due = due.min(clock::now() + RETRY);
+                },
+                () = clock::sleep(due.since(clock::now())), if under_way.len() < RENEWALS_AT_ONCE => {
+                    due = clock::now() + terms.renew_every;
+                    let (engine, requests) = (self.engine.clone(), self.active.borrow().values().cloned().collect());
+                    under_way.spawn_local(async move { within(terms.ttl, engine.renew(requests)).await });
+                }
             }
         }
     }

@@ -21,6 +21,8 @@ pub enum Model {
     Table,
     /// One revision counts all writes. There is a watch, and the clock shows whole seconds.
     Revisions,
+    /// The same, on the terms of that driver.
+    Kubernetes,
 }
 
 /// A broken promise, which the checks must notice.
@@ -98,17 +100,19 @@ impl Server {
     }
 
     pub fn terms(&self) -> Terms {
-        let (slack, max_operations, max_exchanges, has_watch) = match self.setup.model {
-            Model::Table => (secs(2), 1000, 1, false),
-            Model::Revisions => (secs(5), 1, 8, true),
+        let (slack, max_operations, max_exchanges, renewals_per_ttl, has_watch) = match self.setup.model {
+            Model::Table => (secs(2), 1000, 1, 3, false),
+            Model::Revisions => (secs(5), 1, 8, 3, true),
+            Model::Kubernetes => (secs(30), 64, 2, 6, true),
         };
         Terms {
             slack,
             max_bytes: self.setup.max_bytes,
             max_operations,
             max_exchanges,
-            renewals_per_ttl: 3,
+            renewals_per_ttl,
             has_watch,
+            has_idle_timeout: !has_watch,
         }
     }
 
@@ -151,7 +155,7 @@ impl Server {
         self.revision.update(|revision| revision + 1);
         row.version = match self.setup.model {
             _ if is_new && self.has(Flaw::VersionsRestart) => 1,
-            Model::Revisions => self.revision.get(),
+            Model::Revisions | Model::Kubernetes => self.revision.get(),
             Model::Table if row.version == 0 => written_at * 1000,
             Model::Table => row.version + 1,
         };
