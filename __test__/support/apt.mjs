@@ -10,8 +10,8 @@ import { waitFor } from "./waiting.mjs"
 
 const run = (program, args, options) => promisify(execFile)(program, args, { maxBuffer: 1 << 26, ...options })
 const POLICY = "/usr/sbin/policy-rc.d"
-/** How apt-get treats a network that fails for a moment. */
-const NETWORK = [ "-o", "Acquire::Retries=5" ]
+/** Five retries take half a minute, for each server. A run that can do without a server does not wait so long on a machine that is offline. */
+const NETWORK = [ "-o", `Acquire::Retries=${process.env.IPC_MUTEX_TEST_REQUIRE === "all" ? 5 : 2}` ]
 
 /**
  * The last release of each distribution that has Consul (1.8.7). `archive` has the release when the mirrors have dropped it.
