@@ -1,6 +1,8 @@
 // Errors of Redis servers: each with its code, host and port, in time, and without secrets.
 import assert from "node:assert/strict"
+import { mkdir } from "node:fs/promises"
 import { createServer } from "node:net"
+import { join } from "node:path"
 import { createServer as createWeb } from "node:http"
 import { execFile } from "node:child_process"
 import { createRequire } from "node:module"
@@ -199,6 +201,27 @@ test("a server that is out of memory keeps what is held and awaited", async (t) 
     for (const mutex of [ reader, later, longer, writer ])
         await mutex.close()
 })
+
+for (const [ lack, begin ] of Object.entries({
+    "is out of memory": ({ admin }) => admin.command("CONFIG", "SET", "maxmemory", 1),
+    async "cannot save" ({ admin, folder }) {
+        // A snapshot cannot replace a folder.
+        await mkdir(join(folder, "dump.rdb"))
+        await admin.command("CONFIG", "SET", "save", "100000 1")
+        await admin.command("BGSAVE")
+        await waitFor(async () => (await admin.command("INFO", "persistence")).includes("rdb_last_bgsave_status:err"), { what: "a failed snapshot" })
+    }
+}))
+    test(`on a server that ${lack}, calls that have waited only in their process reject too`, async (t) => {
+        const server = await redis(t), locks = new LockManager(server.url("", { connect_timeout: 5 }))
+        await locks.withLock("before", () => {})
+        await begin(server)
+        const pool = locks.semaphore("pool", { permits: 1 })
+        const calls = [ 1, 2, 3 ].flatMap(() => [ locks.lock("one"), locks.lock("one", { shared: true }), pool.lock() ])
+        await Promise.all(calls.map((call) => assert.rejects(call, { code: "ERR_SERVER" })))
+        await server.admin.command("CONFIG", "SET", "save", "")
+        await locks.close()
+    })
 
 const NEEDS_REDIS_7 = "Redis up to 6.2.6 does not apply min-replicas-to-write to scripts"
 

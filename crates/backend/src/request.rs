@@ -26,6 +26,14 @@ pub enum Stage {
     Held,
 }
 
+/// How far a request has come in waiting. It never goes back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Waited {
+    No,
+    WithoutPlace,
+    WithPlace,
+}
+
 /// One request for one lock, and the hold that it becomes.
 #[derive(Debug)]
 pub struct LockRequest {
@@ -48,7 +56,7 @@ pub struct LockRequest {
     pub limit: Limit,
     stage: Cell<Stage>,
     was_sent: Cell<bool>,
-    has_waited: Cell<bool>,
+    waited: Cell<Waited>,
     needs_login: Cell<bool>,
     first_answer: Latch,
     is_refused: Cell<bool>,
@@ -74,7 +82,7 @@ impl LockRequest {
             lease,
             stage: Cell::new(Stage::Waiting),
             was_sent: Cell::new(false),
-            has_waited: Cell::new(false),
+            waited: Cell::new(Waited::No),
             needs_login: Cell::new(false),
             first_answer: Latch::default(),
             is_refused: Cell::new(false),
@@ -121,18 +129,23 @@ impl LockRequest {
 
     /// The request waits, in its process or at the server, but may have no place in the server's queue yet.
     pub fn delayed(&self) {
-        self.has_waited.set(true);
+        self.waited.update(|waited| waited.max(Waited::WithoutPlace));
     }
 
     /// A request that has waited outlives a short failure, see [`super::AcquireError::Fatal`].
     pub fn has_waited(&self) -> bool {
-        self.has_waited.get()
+        self.waited.get() != Waited::No
     }
 
     /// The request has its place in the server's queue: a query shows it from now on.
     pub fn queued(&self) {
-        self.delayed();
+        self.waited.set(Waited::WithPlace);
         self.answered();
+    }
+
+    /// Whether the request has been [queued](Self::queued) at the server, and not only in its process.
+    pub fn was_queued(&self) -> bool {
+        self.waited.get() == Waited::WithPlace
     }
 
     /// Says why the request waits, if not simply for a holder. A timeout has this as its `cause`.

@@ -48,7 +48,8 @@ pub async fn acquire(server: &RemoteServer, request: &Request) -> Result<Option<
             Err(AcquireError::Busy) if spec.attempt == Attempt::Steal => return Err(server.stolen(request)),
             Err(AcquireError::Busy) => return Ok(None),
             Err(AcquireError::Withheld(rest)) => {
-                spec.delayed();
+                // The grant is its place at the server.
+                spec.queued();
                 request.note_failure(None);
                 Box::pin(server.health.pause(rest.min(server.terms.renew_every))).await;
                 deadline = Instant::now() + server.timeout();

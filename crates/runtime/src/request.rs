@@ -144,7 +144,7 @@ impl Request {
         request.spec.sent();
         match adoption.stage {
             Stage::Asking => {}
-            Stage::Waiting => request.spec.delayed(),
+            Stage::Waiting => request.spec.queued(),
             Stage::Held | Stage::Releasing => _ = request.hold(None, None),
         }
         request

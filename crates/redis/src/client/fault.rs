@@ -17,7 +17,7 @@ const NO_HELLO: &str = "HELLO 3 was refused: a proxy must pass it on, and Redis 
 pub enum Retry {
     /// Nothing before somebody changes something.
     Never,
-    /// Memory, a disk or replicas, which the server lacks. Who waits already goes on waiting.
+    /// Memory, a disk or replicas, which the server lacks. Only a request with a place in the server's queue goes on waiting.
     IfQueued,
     /// Time.
     Later,

@@ -74,7 +74,7 @@ async fn wait_for(locks: &Locks, request: &Rc<LockRequest>, key: &str) -> Result
     // Entered before the first call: the grant may come before the answer that says to wait.
     let waiter = locks.waiting.enter(&request.owner);
     let refusal = |fault: Fault| match fault.retry {
-        Retry::IfQueued if request.has_waited() => AcquireError::Unavailable(fault.error),
+        Retry::IfQueued if request.was_queued() => AcquireError::Unavailable(fault.error),
         _ => fault.into(),
     };
     loop {
