@@ -1,5 +1,6 @@
 // `maxHold` and `extend()` as Redis stores them.
 import assert from "node:assert/strict"
+import { connect } from "node:net"
 import { after, test } from "node:test"
 import { freshId, main, managerOf } from "../conformance/world.mjs"
 import { startChild } from "../support/children.mjs"
@@ -77,6 +78,72 @@ test("a waiter outlasts its own maxHold, and gets the lock of a killed holder lo
     await holder.kill("SIGKILL")
     await waiter
 })
+
+/** Waits for `name` in place of a process, without ever asking again. Gives what is published for it: the times after which it is to ask. */
+async function silentWaiter (t, id) {
+    const key = (part) => `{${id}/lock.IPC-Mutex-rpm}:${part}`, channel = `IPC-Mutex-rpm:${id}`, socket = connect(server.port, server.host)
+    t.after(() => socket.destroy())
+    let heard = ""
+    socket.on("data", (bytes) => { heard += bytes }).write(`SUBSCRIBE ${channel}\r\n`)
+    await waitFor(() => heard.includes("subscribe"))
+    await server.admin.command("HSET", key("info"), "silent", `x 1 900000 ${channel} 1 {}`)
+    await server.admin.command("ZADD", key("beats"), Date.now() + 1000 * PATIENT.ttl, "silent")
+    await server.admin.command("ZADD", key("queue"), 1000, "silent")
+    return async () => {
+        await server.admin.command("PUBLISH", channel, "end")
+        await waitFor(() => heard.endsWith("end\r\n"))
+        return [ ...heard.matchAll(/silent after (\d+)/g) ].map(([ , after ]) => Number(after))
+    }
+}
+
+/** Each lets a hold with `options` begin or remain, after `queue()` has put the waiter behind a hold without a limit. */
+const SUCCESSIONS = {
+    async "a waiter is granted the lock" ({ first, second, name, options, queue }) {
+        const lock = await first.lock(name), next = second.lock(name, options)
+        await queue(1)
+        await lock.release()
+        await next
+    },
+    async "a waiter is granted a permit" ({ first, second, name, options, queue }) {
+        const lock = await first.semaphore(name, { permits: 1 }).lock(), next = second.semaphore(name, { permits: 1 }).lock(options)
+        await queue(1, `%permits%${name}`)
+        await lock.release()
+        await next
+    },
+    async "a thief takes the lock" ({ first, second, name, options, queue }) {
+        await first.lock(name)
+        await queue(0)
+        await second.lock(name, { ...options, steal: true })
+    },
+    async "the longest reader leaves" ({ first, second, name, options, queue }) {
+        const lock = await first.lock(name, { shared: true })
+        await second.lock(name, { ...options, shared: true })
+        await queue(0)
+        await lock.release()
+    },
+    async "the waiter before it gives up" ({ first, second, name, options, queue }) {
+        await first.lock(name, options)
+        const closed = assert.rejects(second.lock(name), { code: "ERR_CLOSED" })
+        await queue(1)
+        await second.close()
+        await closed
+    }
+}
+
+for (const [ succession, play ] of Object.entries(SUCCESSIONS))
+    test(`when ${succession}, the next waiter is told of a maxHold, and of no other expiry`, async (t) => {
+        for (const options of [ { maxHold }, {} ]) {
+            const [ first, second ] = [ managerOf(t, world), managerOf(t, world, undefined, { ttl: 901 }) ], name = freshId()
+            let told
+            const queue = async (before, id = name) => {
+                await waitFor(async () => await server.admin.command("ZCARD", `{${id}/lock.IPC-Mutex-rpm}:queue`) === before)
+                told = await silentWaiter(t, id)
+            }
+            await play({ first, second, name, options, queue })
+            const times = await told()
+            assert.deepEqual(times.map((after) => after <= maxHold && after > maxHold - MINUTE), options.maxHold ? [ true ] : [], String(times))
+        }
+    })
 
 test("an extension that does not reach the server rejects, and the hold ends as it was granted", async (t) => {
     const proxy = await startProxy(server, t), name = freshId()

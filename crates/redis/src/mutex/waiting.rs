@@ -1,6 +1,7 @@
 //! The asks of this process that wait, and what wakes them.
 //!
-//! If a holder crashes within its `maxHold`, a waiter that queued behind an earlier holder notices the expiry only at its next renewal.
+//! Only the first waiter is told that a hold expires early (`announce_expiry` in `lua/queue.lua`). If that waiter crashes as well, the others notice
+//! the expiry at their next renewal.
 
 use super::answer::{Message, Micros, Place, Standing};
 use ipc_mutex_backend::{Grant, Owner};

@@ -1,7 +1,8 @@
 -- Who waits, and who is next. Put behind state.lua and legacy.lua.
 
-local function is_dead (owner)
-    return tonumber(call('ZSCORE', BEATS, owner) or '0') <= now
+-- For how many more ms a waiter counts as alive.
+local function life_of (owner)
+    return tonumber(call('ZSCORE', BEATS, owner) or '0') - now
 end
 
 -- The last ticket in the queue, parked or not. Forgets the dead among the parked.
@@ -23,6 +24,26 @@ local function is_left_free ()
     return state == 'free' and turns() > now
 end
 
+-- In how many ms the lock may be free by itself; negative: never.
+local function time_left ()
+    if is_semaphore and state == 'shared' then
+        -- The end of any hold may make room.
+        return call('ZRANGE', READERS, 0, 0, 'WITHSCORES')[2] - now
+    end
+    -- One to whom nothing can be published while the lock is free asks again and again, but not all the time.
+    return state == 'free' and math.max(turns() - now, 20) or call('PTTL', MAIN)
+end
+
+-- The first waiter may expect the expiry of an earlier hold. If the present one can end before that waiter's next renewal, which comes within a
+-- third of its life, the waiter is told when to ask again: "<owner> after <ms>".
+local function announce_expiry ()
+    local owner, channel = first_waiter()
+    local left = owner and (state == 'exclusive' or state == 'shared') and time_left()
+    if left and left >= 0 and 2 * left < life_of(owner) then
+        publish(channel, owner .. ' after ' .. text(left))
+    end
+end
+
 -- Brings the lock up to date: readers whose time is over leave, and a free lock (unless it is left free for 1.1.2) goes to the first waiter, or
 -- to the run of shared ones at the head. Each is told over the channel of its connection: "<owner> <token> <asked>", the last being what the
 -- waiter's entry says: which of its questions this answers. Dead waiters leave the queue. One whose connection is not there at this moment is passed
@@ -38,16 +59,20 @@ local function settle ()
         -- The main key was deleted, or taken after it had run out: the readers' holds are gone with it.
         forget_readers(call('ZRANGE', READERS, 0, -1))
     end
+    -- Whether a grant has a limit. Others outlast the waiters' next renewal, and cost no look at the next waiter.
+    local is_limited = false
     while state == 'free' or state == 'shared' do
         local owner, channel, mode, fenced, ttl, asked, info = first_waiter()
         if not owner then
             return last_ticket() == 0 or not is_left_free()
         elseif is_left_free() then
             return false
-        elseif is_dead(owner) then
+        end
+        local life = life_of(owner)
+        if life <= 0 then
             forget_waiter(owner)
         elseif state == 'shared' and (mode == 'x' or not fits(info)) then
-            return false
+            break
         else
             local minted = mint(fenced)
             forget_waiter(owner)
@@ -55,7 +80,11 @@ local function settle ()
             -- Last: a message is not taken back if a write fails, as on a primary that has become a replica.
             -- A waiter of 2.0.0-alpha.1 stores no <asked>, and expects the time of the grant in its place.
             publish(channel, owner .. ' ' .. minted .. ' ' .. (asked == '-' and micros or asked))
+            is_limited = is_limited or tonumber(ttl) < life
         end
+    end
+    if is_limited then
+        announce_expiry()
     end
     return false
 end
@@ -74,14 +103,8 @@ local function rank_of (owner)
     return 4
 end
 
--- The answer to a waiter: { 'queued', rank_of(), 1 if a 1.1.2 process holds the lock, ms until the lock may be free by itself
--- (negative: never) }. Every waiter asks again then, so the lock of a holder that died needs nobody in particular to look after it.
+-- The answer to a waiter: { 'queued', rank_of(), 1 if a 1.1.2 process holds the lock, time_left() }.
+-- Every waiter asks again then, so the lock of a holder that died needs nobody in particular to look after it.
 local function place (owner)
-    -- One to whom nothing can be published while the lock is free asks again and again, but not all the time.
-    local left = state == 'free' and math.max(turns() - now, 20) or call('PTTL', MAIN)
-    if is_semaphore and state == 'shared' then
-        -- The end of any hold may make room.
-        left = call('ZRANGE', READERS, 0, 0, 'WITHSCORES')[2] - now
-    end
-    return { 'queued', rank_of(owner), state == 'foreign' and 1 or 0, left }
+    return { 'queued', rank_of(owner), state == 'foreign' and 1 or 0, time_left() }
 end

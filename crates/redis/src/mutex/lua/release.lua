@@ -17,7 +17,12 @@ else
     if state == 'free' and freed == 1 then
         make_room()
     end
+    local is_still_held = state ~= 'free'
     settle()
     call_back()
+    if is_still_held then
+        -- The waiter that knew the expiry has left, or the reader that lasted longest.
+        announce_expiry()
+    end
 end
 return freed

@@ -13,12 +13,18 @@ if state == 'shared' then
     end
     load_sum()
 end
+local has_withdrawal = false
 for at = 2, releases + 1 do
     answers[at] = leave(ARGV[at]) or 0
+    has_withdrawal = has_withdrawal or answers[at] == 0
 end
 if releases > 0 then
     follow_readers()
 end
 enter(releases + 2, answers)
+if has_withdrawal then
+    -- The waiter that knew the expiry may have left.
+    announce_expiry()
+end
 store_sum()
 return answers

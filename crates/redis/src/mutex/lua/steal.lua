@@ -19,5 +19,6 @@ if not answer then
     for _, loser in ipairs(losers) do
         publish('IPC-Mutex-rpm:ipc-mutex:' .. string.match(loser, '^[^-]*'), loser .. ' stolen')
     end
+    announce_expiry()
 end
 return { micros, answer }
