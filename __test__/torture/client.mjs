@@ -1,8 +1,8 @@
 // A client of the torture: several flows that ask, hold, release, cancel, close and reopen at random, and record what they believe.
 //   node client.mjs <settings as JSON>
 // Settings: { target, urls, flows, seed, history, register, ttl, threads, isCalm, timed, long, held }. Says "listening" once it hears its parent, who sends
-// "stop" (finish what is under way and leave) and { block: ms } (block the event loop for so long). Without a parent it goes on for a moment,
-// and leaves.
+// "stop" (finish what is under way and leave), "burst" (ask for many more locks at once) and { block: ms } (block the event loop for so long).
+// Without a parent it goes on for a moment, and leaves.
 import { parentPort, Worker, workerData, isMainThread } from "node:worker_threads"
 import { writeSync, openSync } from "node:fs"
 import { setTimeout as sleep } from "node:timers/promises"
@@ -42,6 +42,9 @@ const NEWS = settings.timed ? 300_000_000n : 2n ** 62n
 /** How often all clients call `once()` for the same job (milliseconds). */
 const PERIOD = 250
 
+/** How many locks a burst asks for. */
+const BURST = 16
+
 /** How many of the holds have a `maxHold`, how many call `extend()`, and how many of either are meant to reach their limit. */
 const LIMITED = 0.3, EXTENDED = 0.2, OVERSTAYING = 0.1
 /** How much sooner than its limit a hold may end because of it (milliseconds): the lease rule's margin, and a grant's way to its caller. */
@@ -69,11 +72,11 @@ setInterval(() => {
 }, 400).unref()
 
 class Flow {
-    constructor (number) {
+    constructor (number, takesPermits = false) {
         this.number = number
         this.owner = `${name}.${number}`
         this.grants = 0
-        this.takesPermits = number >= settings.flows + settings.held
+        this.takesPermits = takesPermits
         const draw = randomness(settings.seed + 7919 * number + (isMainThread ? 0 : 104_729))
         this.random = () => draw(1_000_000) / 1_000_000
         this.mutexes = new Map()
@@ -115,6 +118,12 @@ class Flow {
         if (lock?.signal.aborted === false)
             say("kept", { id: lock.id })
         await this.close(url)
+    }
+
+    /** One step on a lock that the same flow of each other client wants at this moment. */
+    async burst () {
+        const url = settings.urls[0].replace("torture0", `burst${this.number}`)
+        await this.opened(url).then((mutex) => this.step(mutex)).catch((error) => this.failed(error))
     }
 
     /** Races all other clients for each period of a job that does nothing else. */
@@ -295,9 +304,20 @@ class Flow {
     }
 }
 
+/** The flows that only take part in bursts, each with the end of its present step. Their numbers are beyond those of the others. */
+const bursting = new Map(Array.from({ length: BURST }, (_, at) => [ new Flow(1_000_000 + at), undefined ]))
+
+function burst () {
+    for (const [ flow, step ] of bursting)
+        if (step === undefined)
+            bursting.set(flow, flow.burst().then(() => { bursting.set(flow, undefined) }))
+}
+
 const onmessage = (message) => {
     if (message === "stop")
         stopping = true
+    else if (message === "burst" && !stopping)
+        burst()
     else if (message?.block)
         standStill(message.block)
 }
@@ -326,8 +346,11 @@ else
 
 const ended = worker === undefined ? undefined : new Promise((resolve) => worker.once("exit", resolve))
 const permitFlows = settings.urls[0].includes("pooler=transaction") ? 0 : PERMIT_FLOWS
-const flows = Array.from({ length: settings.flows + settings.held + permitFlows }, (_, number) => new Flow(number))
+const flows = Array.from({ length: settings.flows + settings.held + permitFlows }, (_, number) =>
+    new Flow(number, number >= settings.flows + settings.held))
 await Promise.all([ flows[0].tick(), ...flows.map((flow) => flow.number < settings.flows || flow.takesPermits ? flow.run() : flow.keep()) ])
+await Promise.all(bursting.values())
+await Promise.all([ ...bursting.keys() ].flatMap((flow) => [ ...flow.mutexes.keys() ].map((url) => flow.close(url))))
 await ended
 register.close()
 history.close()

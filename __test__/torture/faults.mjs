@@ -106,6 +106,21 @@ const redis = {
     }
 }
 
+/** The clients come back through a proxy that routes a script by its first key, and each asks for many names at once. */
+const sharding = {
+    async "a proxy shards the keys" (world, random) {
+        await world.behindShards(async () => {
+            for (let bursts = 4 + random() * 6; bursts > 0; bursts--) {
+                await sleep(300)
+                await Promise.all(world.clients.map((client) => client.send("burst").catch(() => {})))
+            }
+        })
+    }
+}
+
+/** That proxy has no TLS, and 2.0.0 is not safe behind it. */
+export const needsPlainFleet = (name) => name in sharding
+
 const pgsql = {
     async "sessions are terminated" ({ server: { admin } }, random) {
         const rows = await admin.query("select pid from pg_stat_activity where backend_type = 'client backend' and pid <> pg_backend_pid()")
@@ -241,7 +256,7 @@ const kubernetes = {
     }
 }
 
-const own = { redis, sentinel, cluster: redisCluster, pgsql, pgbouncer, table, mysql, etcd, consul, kubernetes }
+const own = { redis: { ...redis, ...sharding }, sentinel, cluster: redisCluster, pgsql, pgbouncer, table, mysql, etcd, consul, kubernetes }
 
 const PAGE = "<html><body>502 Bad Gateway</body></html>"
 const BAD_GATEWAY = Buffer.from(`HTTP/1.1 502 Bad Gateway\r\nContent-Type: text/html\r\nContent-Length: ${PAGE.length}\r\n\r\n${PAGE}`)

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises"
 import { now } from "../support/history.mjs"
 import { randomness } from "../model/reference.mjs"
-import { faultsOf, hitsServer } from "./faults.mjs"
+import { faultsOf, hitsServer, needsPlainFleet } from "./faults.mjs"
 import { judge } from "./judge.mjs"
 import { World } from "./world.mjs"
 
@@ -34,6 +34,7 @@ export async function torture ({ target, seed, minutes, only = "", timed = true,
     const draw = randomness(seed)
     const random = () => draw(1_000_000) / 1_000_000
     const faults = Object.entries(faultsOf(target, only)).filter(([ name ]) => timed || !SUDDEN.has(name))
+        .filter(([ name ]) => !needsPlainFleet(name) || (!tls && beside === undefined))
     const world = new World(target, seed, { longest, isCalm: faults.length === 0, timed, long, tls, jumps: faults.some(([ name ]) => name.includes("clock")),
         fails: faults.some(([ name ]) => name.includes("replica")), divides: faults.some(([ name ]) => name.includes("cut off")),
         held, beside, elects: faults.some(([ name ]) => /leader|follower/.test(name)), fills: faults.some(([ name ]) => name.includes("disk")) })

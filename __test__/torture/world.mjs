@@ -9,6 +9,7 @@ import { History, now } from "../support/history.mjs"
 import { descendants } from "../support/processes.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { startKubernetes } from "../support/servers/kubernetes.mjs"
+import { reshard, startShardingProxy } from "../support/sharding-proxy.mjs"
 import { announceProxies } from "./announced.mjs"
 import { Bystander } from "./bystander.mjs"
 import { mayStay } from "./leftovers.mjs"
@@ -148,6 +149,26 @@ export class World {
         Object.assign(this, { server: next, replica: old })
         this.#proxies.flat().forEach((proxy, at) => proxy.turnTo(next.port, { keep: at % 2 === 0 }))
         await waitFor(async () => (await old.admin.command("INFO", "replication")).includes("master_link_status:up"), { what: "the new replica" })
+    }
+
+    /** During `work`, all clients reach Redis through a proxy with two shards. The keys move to their shards and back, so nothing is lost. */
+    async behindShards (work) {
+        const turnTo = async (port, shards) => {
+            const proxies = this.clients.flatMap(({ number }) => this.#proxies[number])
+            await Promise.all(proxies.map((proxy) => proxy.refuse()))
+            proxies.forEach((proxy) => proxy.turnTo(port))
+            await reshard(this.server, shards)
+            await Promise.all(proxies.map((proxy) => proxy.pass()))
+        }
+        const sharding = await startShardingProxy(this.server)
+        try {
+            await turnTo(sharding.port, 2)
+            await work()
+            await turnTo(this.server.port, 1)
+        }
+        finally {
+            sharding.close()
+        }
     }
 
     get #accesses () {
