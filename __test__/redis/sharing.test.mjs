@@ -1,35 +1,21 @@
 // Concurrent calls for different names share a script call. crates/redis/tests/servers/with_servers/sharing.rs counts those of the general path.
 import assert from "node:assert/strict"
 import { once } from "node:events"
+import { readFileSync } from "node:fs"
 import { connect, createServer } from "node:net"
 import { test } from "node:test"
-import { ways } from "./lane.mjs"
-import { LockManager } from "../../index.mjs"
+import { PATHS, lockAll, named, onLane, releaseAll, warmed } from "./bursts.mjs"
 import { atEnd } from "../support/ending.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { redis, redisCluster } from "../support/servers.mjs"
-import { waitFor } from "../support/waiting.mjs"
 import { PATIENT } from "./topology.mjs"
 
 watchLeaks()
 
-const PATHS = { "the express lane": PATIENT, "the general path": { ...PATIENT, max_hold: 6000 } }
-const named = (count, prefix = "order") => Array.from({ length: count }, (_, at) => `${prefix}-${at}`)
 const mainKey = (name) => `${name}/lock.IPC-Mutex-rpm`
-const lockAll = (locks, names) => Promise.all(names.map((name) => locks.lock(name)))
-const releaseAll = (held) => Promise.all(held.map((lock) => lock.release()))
 
-/** A manager that has used `names`: by the express lane, unless the URL rules that out. */
-async function warmed (t, url, names) {
-    const locks = new LockManager(url)
-    atEnd(t, () => locks.close())
-    await waitFor(async () => {
-        ways.length = 0
-        await releaseAll(await lockAll(locks, names))
-        return url.includes("max_hold") || ways.every((way) => way === "lane")
-    }, { what: "the express lane", timeout: 60_000 })
-    return locks
-}
+/** The rules that the manual gives for an ACL user. */
+const DOCUMENTED = /^ACL SETUSER lock on \S+ ([^`]+)/m.exec(readFileSync(new URL("../../docs/redis.md", import.meta.url), "utf8"))[1].trim().split(/\s+/)
 
 /** A relay to `server`. Its `scripts(work)` counts the script calls that pass during `work`. */
 async function relayTo (t, server) {
@@ -50,24 +36,24 @@ async function relayTo (t, server) {
     return { port: relay.address().port, scripts }
 }
 
-test("on the express lane, 64 requests make a few script calls, and so do their releases", async (t) => {
-    const server = await redis(t)
-    const relay = await relayTo(t, server)
-    const names = named(64)
-    const locks = await warmed(t, server.url("", PATIENT, relay.port), names)
-    let counts
-    // After a pause of the machine, the runtime repeats the lane's calls. That only adds to a count, so one round within the limit proves it.
-    await waitFor(async () => {
-        let held
-        ways.length = 0
-        counts = [
-            await relay.scripts(async () => { held = await lockAll(locks, names) }),
-            await relay.scripts(() => releaseAll(held))
-        ]
-        // The first write does not wait for company, and the later ones grow.
-        return ways.every((way) => way === "lane") && counts.every((count) => count >= 1 && count <= 8)
-    }, { what: () => `a round on the lane with a few script calls, not ${counts}`, timeout: 60_000 })
-})
+for (const [ who, rules ] of Object.entries({
+    "any user": [],
+    "a user with the documented ACL": [ "-@all", "resetkeys", ...DOCUMENTED ],
+    "a user who is confined to a prefix": [ "-@all", "resetkeys", ...DOCUMENTED, "resetkeys", "~shop:*", "~{shop:*" ]
+}))
+    test(`on the express lane, 64 requests of ${who} make a few script calls, and so do their releases`, async (t) => {
+        const server = await redis(t)
+        await server.admin.command("ACL", "SETUSER", "default", ...rules)
+        const relay = await relayTo(t, server)
+        const names = named(64, "shop:order")
+        const locks = await warmed(t, server.url("", PATIENT, relay.port), names)
+        const counts = await onLane(locks, names, async () => {
+            let held
+            return [ await relay.scripts(async () => { held = await lockAll(locks, names) }), await relay.scripts(() => releaseAll(held)) ]
+        })
+        // At worst, the writes have 1, 4, 4, 8, 16 and 31 calls.
+        assert.ok(counts.every((count) => count >= 1 && count <= 6), `${counts} script calls`)
+    })
 
 for (const [ path, params ] of Object.entries(PATHS)) {
     test(`on ${path}, each of a mix of calls gets its own answer`, async (t) => {
@@ -120,23 +106,19 @@ for (const [ path, params ] of Object.entries(PATHS)) {
 
 test("in a Cluster, the names of one slot share a script call, and those of different slots do not", async (t) => {
     const server = await redisCluster(t)
-    const bySlot = new Map()
-    let pair
-    for (let at = 0; pair === undefined; at++) {
-        const name = `order-${at}`, slot = await server.nodes[0].admin.command("CLUSTER", "KEYSLOT", mainKey(name))
-        pair = bySlot.has(slot) ? [ bySlot.get(slot), name ] : undefined
-        bySlot.set(slot, name)
-    }
-    const names = [ ...named(30, "other"), ...pair ]
-    for (const params of Object.values(PATHS)) {
-        const locks = await warmed(t, server.url("", params), names)
-        let round = 0
-        // A shared call gives its locks one token. The bursts differ in length, because a write may end between the two names.
-        await waitFor(async () => {
-            const held = await lockAll(locks, names.slice(round++ % 16))
-            await releaseAll(held)
-            return held.at(-1).token === held.at(-2).token
-        }, { what: "a shared call", every: 1, timeout: 60_000 })
-    }
+    const candidates = named(10_000), bySlot = new Map()
+    const slots = await Promise.all(candidates.map((name) => server.nodes[0].admin.command("CLUSTER", "KEYSLOT", mainKey(name))))
+    slots.forEach((slot, at) => bySlot.set(slot, [ ...bySlot.get(slot) ?? [], candidates[at] ]))
+    // Only the first write of the lane has fewer than four calls, so the second and the third of these leave together.
+    const neighbours = [ ...bySlot.values() ].find((names) => names.length >= 3)
+    const names = [ ...neighbours, ...named(30, "other") ]
+    await warmed(t, server.url("", PATHS["the general path"]), names)
+    const locks = await warmed(t, server.url("", PATIENT), names)
+    const tokens = await onLane(locks, names, async () => {
+        const held = await lockAll(locks, names)
+        await releaseAll(held)
+        return held.map(({ token }) => token)
+    })
+    assert.equal(tokens[1], tokens[2], "a shared call gives its locks one token")
     assert.doesNotMatch(String(await server.onAll("INFO", "errorstats")), /CROSSSLOT/)
 })

@@ -20,14 +20,14 @@ use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Kind, Result};
 use ipc_mutex_core::lease::LeaseConfig;
 use ipc_mutex_core::time::Moment;
-#[cfg(feature = "testing")]
-pub use mutex::express;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
+#[cfg(feature = "testing")]
+pub use {client::keyspace::Keyspace, mutex::express};
 
 pub static STORE: Descriptor = Descriptor {
     scheme: &scheme::SCHEME,

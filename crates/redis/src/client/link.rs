@@ -2,6 +2,7 @@
 
 use super::connect::{self, Hello, Introduction};
 use super::fault::{Fault, Peer, Retry, Role};
+use super::keyspace::{Keyspace, Probe};
 use super::route::Route;
 use super::script::Call;
 use ipc_mutex_backend::express::Name;
@@ -55,6 +56,7 @@ pub struct Live {
     subscribing: SingleFlight<Result<(), Fault>>,
     verifying: SingleFlight<Option<()>>,
     pub hello: Hello,
+    pub keyspace: Cell<Keyspace>,
     /// When the server last answered.
     answered: Cell<Moment>,
     came: BytesRead,
@@ -146,6 +148,7 @@ impl Link {
                 channel: format!("IPC-Mutex-rpm:{}:{number}", link.context.identity.instance),
                 subscription: Cell::new(Subscription::Untried),
                 verifying: SingleFlight::default(),
+                keyspace: Cell::new(Keyspace::at_first(&link.peer.server, opened.hello.is_cluster)),
                 hello: opened.hello,
                 subscribing: SingleFlight::default(),
                 answered: Cell::new(clock::now()),
@@ -161,11 +164,31 @@ impl Link {
                     link.discard(&live);
                 }
             });
+            if link.listener.is_some() {
+                link.probe(&live, None);
+            }
             if link.opened.replace(Some(clock::now())).is_some() {
                 link.notify(Event::Reconnected);
             }
             Ok(live)
         })
+    }
+
+    /// Finds out the connection's [`Keyspace`] in the background, if that is unknown. `id` is as in [`Probe::begin`].
+    pub fn probe(self: &Rc<Self>, live: &Rc<Live>, id: Option<&str>) {
+        if live.keyspace.get() != Keyspace::Unknown {
+            return;
+        }
+        live.keyspace.set(Keyspace::Probing);
+        let (link, live, (mut probe, commands)) = (self.clone(), live.clone(), Probe::begin(id));
+        tokio::task::spawn_local(async move {
+            // A failure ends the connection.
+            if let Ok((_, answers)) = link.send(&live, &commands, link.peer.timeout()).await {
+                for answer in answers {
+                    live.keyspace.set(probe.answered(answer));
+                }
+            }
+        });
     }
 
     /// Gives up a connection: the next call opens a new one.

@@ -4,6 +4,7 @@
 //! - Renewals have a connection of their own (`node.rs`).
 //! - A failure says whether and how to retry (`fault.rs`).
 //! - The primaries come from the URL, from Sentinels (`sentinel.rs`) or from a cluster's table of slots (`cluster.rs`).
+//! - One address may hide several shards (`keyspace.rs`).
 //! - A new primary may lack the last writes (`grace.rs`).
 //! - The express lane goes only where these connections have been (`routing.rs`).
 
@@ -13,6 +14,7 @@ pub mod connect;
 pub mod fault;
 pub mod frame;
 mod grace;
+pub mod keyspace;
 pub mod link;
 pub mod node;
 pub mod route;

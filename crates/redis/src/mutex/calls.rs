@@ -8,7 +8,6 @@ use crate::client::slot::slot_of;
 use ipc_mutex_backend::url::Server;
 use ipc_mutex_backend::{Attempt, Identity, LockRequest, Owner};
 use ipc_mutex_core::clock;
-use redis::ServerError;
 use std::borrow::Cow;
 use std::cell::Cell;
 use std::iter::once;
@@ -33,8 +32,6 @@ pub(super) struct Calls {
     identity: Arc<Identity>,
     info: info::Writer,
     is_cluster: bool,
-    /// Whether a server that is no cluster has refused the keys of several slots in one call.
-    has_shards: Cell<bool>,
     /// Whether a script has found that its messages reach the waiters. Until then, each new waiter has that tested.
     has_channels: Cell<bool>,
 }
@@ -47,7 +44,6 @@ impl Calls {
             identity,
             info: info::Writer::default(),
             is_cluster: false,
-            has_shards: Cell::new(false),
             has_channels: Cell::new(false),
         }
     }
@@ -168,14 +164,7 @@ impl Calls {
 
     /// The hash slot of a lock, if only the locks of one slot may share a call.
     pub fn slot(&self, id: &str) -> Option<usize> {
-        (self.is_cluster || self.has_shards.get()).then(|| slot_of(&scripts::main_key(id)))
-    }
-
-    /// Learns from the server's refusal of a shared call. Redis Enterprise shards keys behind what looks like one server.
-    pub fn refused(&self, error: &ServerError) {
-        if error.details().is_some_and(|details| details.contains("same slot")) {
-            self.has_shards.set(true);
-        }
+        self.is_cluster.then(|| slot_of(&scripts::main_key(id)))
     }
 
     pub fn member(&self, step: Step, ask: &LockRequest) -> Member {
@@ -192,6 +181,7 @@ impl Calls {
     }
 
     /// Takes or releases each of the exclusive locks of one [slot](Self::slot) if that is the simplest case, and leaves the others as they are.
+    /// Several members need a connection with a [single keyspace](crate::client::keyspace).
     pub fn together(&self, step: Step, members: &[Member]) -> Call {
         let mut call = scripts::for_several(step).call(|command| self.write_together(step, members, command));
         call.callers = members.len() as u32;

@@ -6,12 +6,14 @@ use super::groups::{Group, Groups, Step, divide};
 use crate::client::connect;
 use crate::client::fault::{self, Retry};
 use crate::client::frame;
+use crate::client::keyspace::{Keyspace, Probe};
 use crate::client::script::Call;
 use ipc_mutex_backend::express::{Answer, Garbled, News, Question, Wire};
 use ipc_mutex_backend::url::Server;
 use ipc_mutex_backend::{Attempt, Identity, LockRequest, Owner};
 use redis::{InfoDict, PushKind, Value};
 use std::collections::VecDeque;
+use std::iter::repeat_n;
 use std::mem::take;
 use std::sync::Arc;
 
@@ -20,22 +22,25 @@ pub fn express(
     server: &Server,
     identity: &Arc<Identity>,
     is_cluster: bool,
+    keyspace: Keyspace,
     replication_id: Option<String>,
 ) -> Box<dyn Wire> {
     let calls = Calls::new(server, identity.clone()).in_cluster(is_cluster);
-    Box::new(Express::new(server, calls, replication_id))
+    Box::new(Express::new(server, calls, keyspace, replication_id))
 }
 
 struct Express {
     server: Server,
     calls: Calls,
+    keyspace: Keyspace,
+    probe: Probe,
     replication_id: Option<String>,
     /// Which of its own scripts are to be sent whole, with the next call: the server does not have them. By [`Step`].
     lacks_for_locks: [bool; 2],
     lacks_for_permits: [bool; 2],
     /// The calls that are kept back until the next departure, to share a script call.
     gathered: Groups<Member>,
-    /// How many questions each script call stands for whose answer is still to come.
+    /// How many questions each command stands for whose answer is still to come. Those of a probe stand for none.
     sizes: VecDeque<usize>,
     /// What remains of the answer to a shared call.
     divided: std::vec::IntoIter<Value>,
@@ -52,10 +57,12 @@ struct Express {
 }
 
 impl Express {
-    fn new(server: &Server, calls: Calls, replication_id: Option<String>) -> Self {
+    fn new(server: &Server, calls: Calls, keyspace: Keyspace, replication_id: Option<String>) -> Self {
         Self {
             server: server.clone(),
             calls,
+            keyspace,
+            probe: Probe::default(),
             replication_id,
             lacks_for_locks: [true; 2],
             lacks_for_permits: [true; 2],
@@ -84,8 +91,21 @@ impl Express {
             let whole = take(&mut self.lacks_for_permits[step as usize]);
             return self.alone(&self.calls.permits_simply(step, ask), whole, out);
         }
+        if !self.gathered.0.is_empty() {
+            self.probe(Some(&ask.id), out);
+        }
         let (slot, member) = (self.calls.slot(&ask.id), self.calls.member(step, ask));
         self.gathered.add(step, slot, ask, member)
+    }
+
+    /// Writes a probe if the keyspace is unknown. A question must follow, because answers are read only while one is open.
+    fn probe(&mut self, id: Option<&str>, out: &mut Vec<u8>) {
+        if self.keyspace == Keyspace::Unknown {
+            let (probe, commands) = Probe::begin(id);
+            (self.keyspace, self.probe) = (Keyspace::Probing, probe);
+            out.extend(commands.get_packed_pipeline());
+            self.sizes.extend(repeat_n(0, commands.len()));
+        }
     }
 
     /// The answer to the next question, if it has come whole.
@@ -99,10 +119,13 @@ impl Express {
                 Some(Value::Push { kind, data }) if question != Question::Greeting || kind != PushKind::Subscribe => {
                     self.pushed(&kind, &data);
                 }
+                Some(value) if self.sizes.front() == Some(&0) => {
+                    self.sizes.pop_front();
+                    self.keyspace = self.probe.answered(value);
+                }
                 Some(value) => break value,
             }
         };
-        // No script is called before the greeting has been answered.
         let Some(size @ 2..) = self.sizes.pop_front() else {
             return Ok(Some(value));
         };
@@ -180,9 +203,12 @@ impl Wire for Express {
         if self.replication_id.is_some() {
             greeting.cmd("INFO").arg("replication");
         }
-        greeting.cmd("SUBSCRIBE").arg(&self.channel);
         out.extend(greeting.get_packed_pipeline());
-        self.greetings = greeting.len();
+        self.sizes.extend(repeat_n(1, greeting.len()));
+        self.probe(None, out);
+        redis::cmd("SUBSCRIBE").arg(&self.channel).write_packed_command(out);
+        self.sizes.push_back(1);
+        self.greetings = greeting.len() + 1;
         self.greetings
     }
 
@@ -212,9 +238,15 @@ impl Wire for Express {
 
     fn depart(&mut self, out: &mut Vec<u8>) {
         for Group { step, members, .. } in self.gathered.0.drain(..) {
-            let whole = take(&mut self.lacks_for_locks[step as usize]);
-            self.calls.pack_together(step, &members, whole, out);
-            self.sizes.push_back(members.len());
+            let size = match self.keyspace {
+                Keyspace::Single => members.len(),
+                Keyspace::Unknown | Keyspace::Probing | Keyspace::Doubtful => 1,
+            };
+            for members in members.chunks(size) {
+                let whole = take(&mut self.lacks_for_locks[step as usize]);
+                self.calls.pack_together(step, members, whole, out);
+                self.sizes.push_back(members.len());
+            }
         }
     }
 
@@ -244,7 +276,7 @@ impl Wire for Express {
             };
             // The server may have forgotten the scripts.
             (self.lacks_for_locks, self.lacks_for_permits) = ([true; 2], [true; 2]);
-            self.calls.refused(&error);
+            self.keyspace = self.keyspace.after(&error);
             match fault::retry(&error.into()) {
                 Some(Retry::Reconnect) => Answer::Elsewhere,
                 _ => Answer::Unclear,

@@ -3,6 +3,7 @@
 use super::express::express;
 use super::scripts::main_key;
 use crate::client::Client;
+use crate::client::keyspace::Keyspace;
 use crate::client::routing::Routing;
 use ipc_mutex_backend::Identity;
 use ipc_mutex_backend::express::{Protocol, RouteId, Router};
@@ -45,8 +46,9 @@ impl Router for Primaries {
     fn protocol(&self, route: RouteId, server: &Server, identity: &Arc<Identity>) -> Option<Protocol> {
         let route = self.routing.route(route)?;
         let replication_id = route.proof.lock().as_ref().map(|proof| proof.replication_id.clone());
+        let keyspace = Keyspace::at_first(server, self.is_cluster);
         Some(Protocol {
-            wire: express(server, identity, self.is_cluster, replication_id),
+            wire: express(server, identity, self.is_cluster, keyspace, replication_id),
             tls: route.start_tls().ok()?,
         })
     }

@@ -8,6 +8,7 @@ use super::locks::Locks;
 use super::scripts::main_key;
 use crate::client::Reply;
 use crate::client::fault::Fault;
+use crate::client::keyspace::Keyspace;
 use futures_util::future::join_all;
 use ipc_mutex_backend::{Attempt, Batcher, Exchange, Latch, LockRequest, Owner, Part, Stage};
 use ipc_mutex_core::error::{Error, Kind};
@@ -129,6 +130,10 @@ impl Gathered {
         let Some(live) = node.foreground.current().filter(|_| members.len() > 1) else {
             return alone(members);
         };
+        if live.keyspace.get() != Keyspace::Single {
+            node.foreground.probe(&live, Some(&first.item.1.id));
+            return alone(members);
+        }
         let requests = members.iter().map(|part| &*part.item.1);
         let words = Vec::from_iter(requests.clone().map(|request| locks.calls.member(step, request)));
         let call = locks.calls.together(step, &words);
@@ -139,7 +144,7 @@ impl Gathered {
         match while_wanted(&mut members, answer).await {
             Ok((sent, value)) => {
                 if let Value::ServerError(error) = &value {
-                    locks.calls.refused(error);
+                    live.keyspace.update(|known| known.after(error));
                 }
                 for (value, part) in divide(value, members.len()).into_iter().zip(members) {
                     part.answer(Ok(Some(Reply {

@@ -15,7 +15,7 @@ fn wire(text: &str) -> Box<dyn Wire> {
         pid: 7,
         instance: "abc".into(),
     });
-    express(&remote.server, &identity, false, None)
+    express(&remote.server, &identity, false, Keyspace::Single, None)
 }
 
 fn ask(fenced: bool) -> LockRequest {
@@ -210,7 +210,7 @@ fn what_was_read_is_not_kept() {
         panic!()
     };
     let calls = Calls::new(&remote.server, Arc::new(Identity::of_this_process("here".into())));
-    let mut wire = Express::new(&remote.server, calls, None);
+    let mut wire = Express::new(&remote.server, calls, Keyspace::Single, None);
     for _ in 0..1000 {
         wire.feed(b":1\r\n");
         assert_eq!(answer(&mut wire, Question::Release), Ok(Some(Answer::Freed)));
@@ -344,10 +344,10 @@ fn a_shared_call_is_bounded_in_locks_and_in_bytes() {
 }
 
 #[test]
-fn once_a_server_has_refused_several_slots_only_the_locks_of_one_slot_share_a_call() {
+fn once_a_server_has_refused_several_slots_no_call_is_shared() {
     let (mut wire, ids) = (wire("rpm+redis://h/foo"), ["{x}a", "{y}b", "{x}c"]);
     assert_eq!(asked_together(&mut *wire, &ids), [ids]);
     wire.feed(b"-ERR CROSSSLOT Keys in request don't hash to the same slot\r\n");
     assert_eq!(answer(&mut *wire, Question::Ask), Ok(Some(Answer::Unclear)));
-    assert_eq!(asked_together(&mut *wire, &ids), [&["{x}a", "{x}c"][..], &["{y}b"]]);
+    assert_eq!(asked_together(&mut *wire, &ids), ids.map(|id| [id]));
 }

@@ -6,9 +6,11 @@ use futures_util::future::join_all;
 use ipc_mutex_backend::{AcquireError, Attempt, Grant, LockRequest, Released};
 use ipc_mutex_core::error::{Kind, Result};
 use ipc_mutex_core::mode::Mode;
-use ipc_mutex_testing::{Process, TTL, ask_for, begin, free, granted, pending, run, take};
+use ipc_mutex_redis::options::Options;
+use ipc_mutex_testing::{Process, TTL, ask_for, begin, free, free_port, granted, pending, run, take};
 use std::cell::RefCell;
 use std::rc::Rc;
+use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{spawn_local, yield_now};
@@ -101,6 +103,65 @@ fn sixty_four_calls_share_a_script_call_and_a_reading_of_the_clock() {
         assert_eq!(free_all(&a, &holds).await, vec![Ok(Released::Freed); 150]);
         assert_eq!(sent.scripts(), 4);
         assert_clean(&private).await;
+    });
+}
+
+/// Takes and frees `ids` at once, and gives the tokens.
+async fn burst(process: &Process, ids: &[&str]) -> Vec<Option<u64>> {
+    let holds = asks("a", Attempt::Wait, ids);
+    let grants = take_all(process, &holds).await;
+    assert_eq!(free_all(process, &holds).await, vec![Ok(Released::Freed); ids.len()]);
+    grants.into_iter().map(|grant| grant.unwrap().token).collect()
+}
+
+#[test]
+fn calls_are_shared_under_a_narrow_acl_and_after_a_lack_of_memory() {
+    // With the number of bursts that go unshared, because the probe of the greeting is refused.
+    for (before, after, unshared) in [
+        ("ACL SETUSER default -info resetkeys ~*lock.IPC-Mutex-rpm*", "PING", 0),
+        ("ACL SETUSER default -info resetkeys ~shop:* ~{shop:*", "PING", 1),
+        ("CONFIG SET maxmemory 1", "CONFIG SET maxmemory 0", 1),
+    ] {
+        run(async {
+            let (private, sent) = (Private::start(&[]), Sent::default());
+            command(&private, before).await;
+            let a = process(&server(relay(private.port, sent.clone()).await, TTL), "a").await;
+            command(&private, after).await;
+            let ids = ["shop:1", "shop:2", "shop:3", "shop:4"];
+            // The first shared burst loads the scripts.
+            for _ in 0..=unshared {
+                burst(&a, &ids).await;
+            }
+            sent.scripts();
+            burst(&a, &ids).await;
+            assert_eq!(sent.scripts(), 4, "{before}");
+        });
+    }
+}
+
+#[test]
+fn in_a_cluster_only_the_locks_of_one_slot_share_a_call() {
+    run(async {
+        // Redis 6.2 has its cluster bus 10,000 above its port: here between the ports of the tests and those that Linux gives out.
+        let has_bus = |port: &u16| (22_000..22_768).contains(port);
+        let port = std::iter::repeat_with(free_port).find(has_bus).unwrap();
+        let file = format!("/tmp/ipc-mutex-nodes-{}-{port}.conf", std::process::id());
+        let private = Private::start_on(port, &["--cluster-enabled", "yes", "--cluster-config-file", &file]);
+        let slots = Vec::from_iter((0..16_384).map(|slot| slot.to_string()));
+        command(&private, &format!("CLUSTER ADDSLOTS {}", slots.join(" "))).await;
+        while !format!("{:?}", command(&private, "CLUSTER INFO").await).contains("cluster_state:ok") {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        let mut cluster = private.server(TTL);
+        let no_grace = |options: &mut Options| options.grace = Some(Duration::ZERO);
+        cluster.options.own.change(no_grace);
+        let a = process(&cluster, "a").await;
+        let tokens = burst(&a, &["first", "{x}a", "{y}b", "{x}c"]).await;
+        assert_eq!(tokens[1], tokens[3], "a shared call gives its locks one token");
+        let errors = format!("{:?}", command(&private, "INFO errorstats").await);
+        assert!(!errors.contains("CROSSSLOT"), "{errors}");
+        drop(private);
+        std::fs::remove_file(file).unwrap();
     });
 }
 

@@ -41,7 +41,7 @@ impl Router for OneRoute {
     }
 
     fn protocol(&self, _route: RouteId, server: &Server, identity: &Arc<Identity>) -> Option<Protocol> {
-        let wire = ipc_mutex_redis::express(server, identity, false, None);
+        let wire = ipc_mutex_redis::express(server, identity, false, ipc_mutex_redis::Keyspace::Single, None);
         Some(Protocol { wire, tls: None })
     }
 }
