@@ -32,11 +32,12 @@ async function refusesOtherNode (t, first, second, params) {
     mutex.on("disconnect", () => { wasReplaced = true })
     await waitFor(async () => {
         await mutex.withLock(() => {})
-        return proxy.accepted >= before + 2 || "eval" in await second.admin.commandCounts()
+        return proxy.accepted >= before + 2 || "time" in await second.admin.commandCounts()
     }, { what: "the lane's second attempt", timeout: 60_000 })
     await mutex.close()
+    // Each grant reads the clock for its token. The scripts of the greeting, which probe for shards, do not.
     if (!wasReplaced)
-        return assert.equal((await second.admin.commandCounts()).eval, undefined)
+        return assert.equal((await second.admin.commandCounts()).time, undefined)
     // On a stalled machine, the runtime takes its own connection for dead, and rightly moves to `second`.
     await second.admin.command("CONFIG", "RESETSTAT")
     await first.admin.command("FLUSHALL")
