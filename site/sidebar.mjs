@@ -12,6 +12,11 @@ export const sidebar = [
         page("Examples", "/examples/"),
         page("Questions and terms", "/docs/")
     ] },
+    { text: "Operate", items: [
+        page("Install and deploy", "/docs/deploy"),
+        page("Going to production", "/docs/operations"),
+        page("Troubleshooting", "/docs/troubleshooting")
+    ] },
     { text: "Look up", items: [
         page("API", "/docs/api"),
         page("URLs", "/docs/url"),
@@ -27,11 +32,6 @@ export const sidebar = [
         page("Consul and etcd", "/docs/consul-etcd"),
         page("Kubernetes", "/docs/kubernetes"),
         page("Without a server", "/docs/local")
-    ] },
-    { text: "Operate", items: [
-        page("Install and deploy", "/docs/deploy"),
-        page("Going to production", "/docs/operations"),
-        page("Troubleshooting", "/docs/troubleshooting")
     ] },
     { text: "Switch", items: [
         page("Migration", "/docs/migration"),

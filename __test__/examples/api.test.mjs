@@ -30,8 +30,13 @@ function methods (type) {
     })
 }
 
+/** The methods that have a row in the table of a type, each with the options of its second cell. */
+const rows = (type) => [ ...section(type).matchAll(/^\| `(\w+)\(.*?\)` \|(.*?)\|/gm) ]
+    .map(([ , name, cell ]) => ({ name, options: sorted(captures(cell, /`(\w+)`/g)) }))
+
 /** The properties and methods that the page gives a type, each with its options. */
-const documented = (type) => Object.fromEntries([ ...listed(type).map((name) => [ name, [] ]), ...methods(type).map(({ name, options }) => [ name, options ]) ])
+const documented = (type) =>
+    Object.fromEntries([ ...listed(type).map((name) => [ name, [] ]), ...[ ...rows(type), ...methods(type) ].map(({ name, options }) => [ name, options ]) ])
 
 const typings = [ "index.d.ts", "lib/testing/index.d.ts" ].map((path) => join(root, path))
 const program = typescript.createProgram(typings, { lib: [ "lib.es5.d.ts" ], types: [], noResolve: true })
@@ -53,6 +58,9 @@ function declared (type) {
         const earlier = Object.hasOwn(members, name) ? members[name] : []
         members[name] = sorted([ ...earlier, ...options ? propertiesOf(checker.getTypeAtLocation(options)) : [] ])
     }
+    // It takes the manager's type of options, but only PostgreSQL has a table.
+    if (members.fromRedis !== undefined)
+        members.fromRedis = members.fromRedis.filter((option) => option !== "table")
     return members
 }
 
@@ -69,13 +77,20 @@ const TYPES = [ "LockManager", "Mutex", "Semaphore", "Lock", "LockSet", "Term", 
 for (const type of TYPES)
     test(`${type}: the page has the members and options of the typings`, () => assert.deepEqual(documented(type), declared(type)))
 
-test("each method has a signature, and an example that calls it", () => {
-    for (const type of TYPES)
-        for (const { name, text } of methods(type)) {
-            const call = name === "constructor" ? `new ${type}(` : `.${name}(`
-            for (const language of [ "typescript", "js" ])
-                assert.ok(text.split(`\`\`\`${language}\n`)[1]?.split("```")[0].includes(call), `${type}: ${name} in ${language}`)
-        }
+test("each method has a signature, and an example of its type calls it", () => {
+    const call = (type, name) => name === "constructor" ? `new ${type}(` : `.${name}(`
+    for (const type of TYPES) {
+        for (const { name, text } of methods(type))
+            assert.ok(text.split("```typescript\n")[1]?.split("```")[0].includes(call(type, name)), `${type}: the signature of ${name}`)
+        const examples = captures(section(type), /^```js\n([^]*?)^```$/gm).join("")
+        for (const { name } of [ ...rows(type), ...methods(type) ])
+            assert.ok(examples.includes(call(type, name)), `${type}: an example of ${name}`)
+    }
+})
+
+test("fromRedis() refuses the option that the page leaves out", async () => {
+    const { default: Redis } = await import("ioredis")
+    assert.throws(() => LockManager.fromRedis(new Redis({ lazyConnect: true }), { table: true }), /table/)
 })
 
 test("the page explains every option", () => {

@@ -12,6 +12,9 @@ const page = (text, link) => ({ text, link })
 const PADLOCK = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 16 16" fill="#5672cd">
     <path d="M2 7h2V5a4 4 0 0 1 8 0v2h2v8H2zm4 0h4V5a2 2 0 0 0-4 0z"/></svg>`
 
+/** Ranks the manual above the internals and the source files. VitePress sends this function to the browser as text, so it can use nothing around it. */
+const boostDocument = (id) => /\/docs\/(?!internals\/)/.test(id) ? 1 : 0.3
+
 export default defineConfig({
     title: "ipc-mutex",
     description: "Locks for Node.js: one process, a cluster, one machine, or a fleet",
@@ -30,12 +33,13 @@ export default defineConfig({
     },
     buildEnd: ({ outDir }) => checkFragments(outDir, base),
     themeConfig: {
-        search: { provider: "local" },
+        search: { provider: "local", options: { miniSearch: { searchOptions: { boostDocument } } } },
         outline: [ 2, 3 ],
         nav: [
             page("Guide", "/docs/guide"),
             page("API", "/docs/api"),
             page("Going to production", "/docs/operations"),
+            page("Troubleshooting", "/docs/troubleshooting"),
             page(version, "/CHANGELOG")
         ],
         socialLinks: repository && [ { icon: "github", link: repository } ],
