@@ -43,6 +43,7 @@ export const sidebar = [
         page("Architecture", "/docs/internals/architecture"),
         page("Protocols", "/docs/internals/protocols"),
         page("The record engine", "/docs/internals/records"),
+        page("Rare limits", "/docs/internals/limits"),
         page("Stored formats", "/docs/internals/formats"),
         page("Processes, signals and terminals", "/docs/internals/exec"),
         page("Test methods", "/docs/internals/testing"),

@@ -1,4 +1,4 @@
-// A process of the service in docs/migration.md. It records its work in a history, and can be told to stay inside its lock.
+// A process of the service in examples/redlock. It records its work in a history, and can be told to stay inside its lock.
 import { subscribe } from "node:diagnostics_channel"
 import { pathToFileURL } from "node:url"
 import Redis from "ioredis"

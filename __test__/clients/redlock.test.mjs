@@ -1,4 +1,4 @@
-// The two files in docs/migration.md that replace a lock of redlock: both deploys, with requests in flight, SIGTERM and kills.
+// The two files of examples/redlock, which replace a lock of redlock: both deploys, with requests in flight, SIGTERM and kills.
 import assert from "node:assert/strict"
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs"
 import { get } from "node:http"
@@ -22,23 +22,23 @@ watchLeaks()
 
 const root = fileURLToPath(new URL("../../", import.meta.url))
 const COPY = new URL("./redlock-copy.mjs", import.meta.url), LONG = { timeout: 120_000 }
-const PAGE = readFileSync(join(root, "docs/migration.md"), "utf8")
 const OLD_KEY = "account:1", NEW_KEY = "account:1/lock.IPC-Mutex-rpm"
 const KEYS = { redlock: [ OLD_KEY ], both: [ OLD_KEY, NEW_KEY ], new: [ NEW_KEY ] }
 
 /** So that no machine is too slow. */
 const PATIENCE = {
     "locks.mjs": [ [ "TIMEOUT = 10_000", "TIMEOUT = 600_000" ], [ "fromRedis(client)", `fromRedis(client, ${JSON.stringify(PATIENT)})` ] ],
-    "server.mjs": [ [ "25_000", "600_000" ] ]
+    "main.mjs": [ [ "25_000", "600_000" ] ]
 }
 
-/** Writes the files of the page into `folder`, with a lock of `duration` milliseconds. */
+/** Writes the files of the example into `folder`, with a lock of `duration` milliseconds. */
 function install (folder, duration) {
     mkdirSync(join(folder, "node_modules"))
     symlinkSync(root, join(folder, "node_modules/ipc-mutex"), "junction")
     for (const name of [ "ioredis", "redlock" ])
         symlinkSync(join(root, "node_modules", name), join(folder, "node_modules", name), "junction")
-    for (const [ , file, code ] of PAGE.matchAll(/^```js file=(\S+)\n([^]*?)^```$/gm)) {
+    for (const file of Object.keys(PATIENCE)) {
+        const code = readFileSync(join(root, "examples/redlock", file), "utf8")
         const changes = [ ...PATIENCE[file], ...file === "locks.mjs" ? [ [ "DURATION = 2000", `DURATION = ${duration}` ] ] : [] ]
         assert.deepEqual(changes.filter(([ old ]) => !code.includes(old)), [])
         writeFileSync(join(folder, file), changes.reduce((changed, change) => changed.replace(...change), code))
@@ -52,7 +52,7 @@ async function service (t, duration) {
     install(folder, duration)
     async function start (step) {
         const file = join(folder, `history-${copies.length}`), env = { REDIS_URL: `redis://${host}:${port}`, STEP: step, PORT: "0" }
-        const copy = Object.assign(await startChild(t, COPY, [ join(folder, "server.mjs"), file ], { env }), { file, sent: 0 })
+        const copy = Object.assign(await startChild(t, COPY, [ join(folder, "main.mjs"), file ], { env }), { file, sent: 0 })
         copies.push(copy)
         copy.port = await waitFor(() => /listening on (\d+)/.exec(copy.stdout)?.[1], { ...LONG, what: () => `the start: ${copy.stderr}` })
         return copy

@@ -2,6 +2,7 @@
 // cli/examples.test.mjs runs cron.mjs and leader.mjs in several processes, and mysql/examples.test.mjs has MySQL, which `npm test` does not start.
 import assert from "node:assert/strict"
 import { readdirSync } from "node:fs"
+import { isBuiltin } from "node:module"
 import { after, test } from "node:test"
 import { startChild } from "../support/children.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
@@ -35,6 +36,8 @@ test("table.mjs on postgres://, directly and behind a pooler", async (t) => {
     for (const name of [ "pgsql", "pgsql+table" ])
         await runExample(t, "table.mjs", standardUrl(server(name)).replace("+table", ""))
 })
+
+test("executable/main.cjs runs before it is packed", { skip: !isBuiltin("node:sea") }, (t) => runExample(t, "executable/main.cjs"))
 
 test("an example fails, and says why, where no server listens", async (t) => {
     const port = await takePort()

@@ -1,10 +1,10 @@
-// The bundlers' recipes of docs/deploy.md, run with the packages that a user has: the tarballs, installed in an empty folder.
+// The bundlers' recipes of docs/deploy.md and examples/bundlers, run with the packages that a user has: the tarballs, installed in an empty folder.
 // Vite, Bun and Next.js are large, so their recipes run only if they are on the PATH, as in the job "bundlers" of the workflow.
 // time limit: 600 s
 import { after, before, test } from "node:test"
 import assert from "node:assert/strict"
 import { execFileSync } from "node:child_process"
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, realpathSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { delimiter, dirname, join } from "node:path"
 import platform from "../../lib/addon/platform.js"
@@ -17,7 +17,9 @@ import { installed } from "../support/runtime.mjs"
 
 const page = readFileSync(join(root, "docs/deploy.md"), "utf8").split(/^## /m).find((section) => section.startsWith("Bundlers"))
 const files = [ ...page.matchAll(/^```js file=(\S+)\n([^]*?)^```$/gm) ]
-const recipes = [ ...page.matchAll(/^```sh\n([^]*?)^```$/gm) ]
+const example = join(root, "examples/bundlers")
+/** The commands of each paragraph after the first. */
+const recipes = readFileSync(join(example, "recipes.sh"), "utf8").split("\n\n").slice(1).map((text) => text.replace(/^#.*\n/gm, ""))
 
 const folder = realpathSync(mkdtempSync(join(tmpdir(), "ipc-mutex-bundlers-")))
 const user = join(folder, "user")
@@ -32,6 +34,7 @@ before(() => {
     writeFileSync(placeholder, "")
     npm([ "install", "--offline", "--no-audit", "--no-fund", ...pack(folder, placeholder) ], user)
     cpSync(join(root, binaryName(id)), join(user, "node_modules", `@ipc-mutex/${id}`, binaryName(id)))
+    cpSync(example, user, { recursive: true })
     for (const [ , file, code ] of files) {
         mkdirSync(dirname(join(user, file)), { recursive: true })
         writeFileSync(join(user, file), code)
@@ -71,12 +74,16 @@ function run (commands, cwd) {
     return execFileSync("sh", [ "-ec", `exec 2>&1\n${commands}` ], { cwd, encoding: "utf8", env })
 }
 
-test("the page has a recipe for each bundler", () => {
-    for (const bundler of [ "esbuild", "webpack", "rollup", "vite", "bun" ])
-        assert.ok(recipes.some(([ , commands ]) => commands.startsWith(`${bundler} `)), bundler)
+test("each bundler has a recipe, which uses the setting of the page", () => {
+    for (const bundler of [ "esbuild", "webpack", "rollup", "vite", "bun" ]) {
+        const [ , setting ] = new RegExp(`^\\| ${bundler} \\| \`(.+)\` \\|$`, "im").exec(page)
+        const configs = readdirSync(example).filter((file) => file.startsWith(`${bundler}.config.`)).map((file) => readFileSync(join(example, file), "utf8"))
+        const recipe = recipes.find((commands) => commands.startsWith(`${bundler} `))
+        assert.ok(recipe !== undefined && [ recipe, ...configs ].some((text) => text.includes(setting)), bundler)
+    }
 })
 
-for (const [ , commands ] of recipes)
+for (const commands of recipes)
     test(commands.split("\n")[0], { skip: lacks(commands.split(" ")[0]) }, () => {
         const printed = run(`rm -rf dist\n${commands}`, user)
         assert.match(printed, /^exclusive\n$/m)

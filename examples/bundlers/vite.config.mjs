@@ -1,0 +1,4 @@
+export default {
+    build: { ssr: "main.mjs" },
+    ssr: { external: [ "ipc-mutex" ] }
+}
