@@ -39,7 +39,6 @@ export default defineConfig({
             page("Guide", "/docs/guide"),
             page("API", "/docs/api"),
             page("Going to production", "/docs/operations"),
-            page("Troubleshooting", "/docs/troubleshooting"),
             page(version, "/CHANGELOG")
         ],
         socialLinks: repository && [ { icon: "github", link: repository } ],
