@@ -26,7 +26,7 @@ import { patience } from "./world.mjs"
 const SUBJECTS = {
     contract, early, handles, cancel, signals, closing, shared, tokens, query, events, loss, lifecycle, contention, permits, prefix, maxHold, extend, looking
 }
-/** No store can change these. */
+/** No server can change these. */
 const REFERENCE_SUBJECTS = { listeners, deadlocks }
 
 /**
@@ -35,7 +35,8 @@ const REFERENCE_SUBJECTS = { listeners, deadlocks }
  */
 export function conformance (world) {
     const clean = () => world.clean?.(patience())
-    const subjects = world.isReference ? { ...SUBJECTS, ...REFERENCE_SUBJECTS } : SUBJECTS
+    // A model without a server has a fast path of its own, which a listener must turn off.
+    const subjects = { ...SUBJECTS, ...world.model !== "rpm" && { listeners }, ...world.isReference && REFERENCE_SUBJECTS }
     for (const [ subject, declare ] of Object.entries(subjects))
         // Inside describe(), Deno never runs what t.after() is given.
         if (runtime === "deno") {
