@@ -57,6 +57,7 @@ pub struct LockRequest {
     stage: Cell<Stage>,
     was_sent: Cell<bool>,
     waited: Cell<Waited>,
+    was_robbed: Cell<bool>,
     needs_login: Cell<bool>,
     first_answer: Latch,
     is_refused: Cell<bool>,
@@ -83,6 +84,7 @@ impl LockRequest {
             stage: Cell::new(Stage::Waiting),
             was_sent: Cell::new(false),
             waited: Cell::new(Waited::No),
+            was_robbed: Cell::new(false),
             needs_login: Cell::new(false),
             first_answer: Latch::default(),
             is_refused: Cell::new(false),
@@ -251,5 +253,15 @@ impl LockRequest {
     /// The hold is over for good.
     pub fn ended(&self) {
         self.lease.end();
+    }
+
+    /// The release has found that somebody took the hold away. That is a loss, however late the answer is.
+    pub fn robbed(&self) {
+        self.was_robbed.set(true);
+        self.ended();
+    }
+
+    pub fn was_robbed(&self) -> bool {
+        self.was_robbed.get()
     }
 }

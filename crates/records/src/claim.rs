@@ -240,8 +240,10 @@ impl Claim {
 
     fn lose(&mut self, session: &Session, place: Option<Place>) {
         self.is_granted = false;
-        if matches!(self.state, State::Releasing(_)) {
-            self.request.ended();
+        match (&self.state, place) {
+            (State::Releasing(_), Some(Place::Robbed)) => self.request.robbed(),
+            (State::Releasing(_), _) => self.request.ended(),
+            _ => {}
         }
         match place {
             Some(Place::Robbed) => session.context.tell(Event::Stolen(self.request.owner.clone())),

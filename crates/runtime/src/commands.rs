@@ -7,6 +7,7 @@ use ipc_mutex_backend::{Attempt, MaxHold, Owner, Snapshot, Snapshots, Warning};
 use ipc_mutex_core::error::Error;
 use ipc_mutex_core::lease::Lease;
 use ipc_mutex_core::mode::Mode;
+use ipc_mutex_core::time::Moment;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
@@ -78,8 +79,8 @@ pub enum Command {
     Cancel { request: Call, call: Call },
     /// `call` hears `Done` once `request` has heard its first answer, has or had to wait, or has asked for a quarter of `connect_timeout`.
     Answered { request: Call, call: Call },
-    /// Frees what `request` holds; it hears `Done` or `Failed`.
-    Release { request: Call },
+    /// Frees what `request` holds; it hears `Done` or `Failed`. The hold has ended in time if it lasted when JavaScript `called`.
+    Release { request: Call, called: Moment },
     /// The hold of `request` ends `length` from now, or never. `call` hears `Done` once the server's expiry suits that, or `Failed`.
     Limit {
         request: Call,

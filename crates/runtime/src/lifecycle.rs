@@ -162,9 +162,9 @@ pub fn wake_renewer_for(server: &RemoteServer, request: &Request) {
     }
 }
 
-/// The caller releases its hold.
-pub fn release(server: Rc<RemoteServer>, request: Rc<Request>) {
-    if !expire_if_due(&server, &request, clock::now()) && request.release() {
+/// The caller has released its hold at the moment `called`.
+pub fn release(server: Rc<RemoteServer>, request: Rc<Request>, called: Moment) {
+    if !expire_if_due(&server, &request, called) && request.release() {
         let deadline = Instant::now() + server.timeout();
         spawn_local(run_release(server, request, deadline, false));
     }

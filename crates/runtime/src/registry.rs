@@ -13,6 +13,7 @@ use ipc_mutex_backend::{Background, Identity, LockRequest, Owner};
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind};
 use ipc_mutex_core::spread::BuildSpread;
+use ipc_mutex_core::time::Moment;
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::fmt::Write;
@@ -107,7 +108,7 @@ impl Registry {
             Command::Stolen(owner) => self.stolen(&owner),
             Command::Cancel { request, call } => self.cancel(request, call),
             Command::Answered { request, call } => self.answered(request, call),
-            Command::Release { request } => self.release(request),
+            Command::Release { request, called } => self.release(request, called),
             Command::Limit { request, length, call } => self.limit(request, length, call),
             Command::Query { lock, call } => self.answer(lock, call, async |server, id| {
                 let answer = timeout(server.timeout(), query::one(server, id)).await;
@@ -279,9 +280,9 @@ impl Registry {
         Some((request, server))
     }
 
-    fn release(&self, call: Call) {
+    fn release(&self, call: Call, called: Moment) {
         match self.find(call) {
-            Some((request, server)) if request.phase() == Phase::Held => lifecycle::release(server, request),
+            Some((request, server)) if request.phase() == Phase::Held => lifecycle::release(server, request, called),
             // A loss was told, or is about to be: that answers the call.
             _ => {
                 let error = Error::new(Kind::NotAcquired, "still not acquired");

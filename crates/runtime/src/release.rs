@@ -17,8 +17,11 @@ const LONGEST_ATTEMPT: u32 = 16;
 
 /// Frees the lock. After any failure, the server is asked again until `deadline`.
 ///
-/// A hold that the server no longer knows was lost, unless an earlier attempt went `unanswered`: that attempt may have freed it.
+/// The caller has released the hold in time. A hold that the server no longer knows was lost, unless something later explains that: the lease has run
+/// out since the call, or an `unanswered` attempt may have freed the lock.
 pub async fn release(server: &RemoteServer, request: &Request, deadline: Instant, mut unanswered: bool) -> Result<()> {
+    let spec = request.spec();
+    let lease_end = spec.lease.valid_until();
     // A release that is refused does not wait behind others.
     let end = |error: &Error| match error.kind {
         Kind::Connect => server.health.extend(deadline),
@@ -29,9 +32,11 @@ pub async fn release(server: &RemoteServer, request: &Request, deadline: Instant
         match attempt(server, request, deadline, failure.take()).await {
             Ok(Released::Freed) => return Ok(()),
             Ok(Released::NotHeld) => {
+                let now = clock::now();
+                let is_explained = lease_end.is_none_or(|end| end <= now) || unanswered && spec.lease.is_valid(now);
                 return match request.take_loss() {
                     Some(stolen) => Err(stolen),
-                    None if unanswered && request.spec().lease.is_valid(clock::now()) => Ok(()),
+                    None if is_explained && !spec.was_robbed() => Ok(()),
                     None => Err(server.lost(request, "the server no longer had it when it was released")),
                 };
             }

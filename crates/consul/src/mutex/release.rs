@@ -115,7 +115,7 @@ async fn leave_unless(
         let (mut ops, is_open) = way_out(mutexes, request, &slot, &view, &sessions, is_freed, is_outrun).await?;
         if is_stolen {
             if request.stage() == Stage::Held {
-                request.ended();
+                request.robbed();
             }
             ops.push(Op::Delete(keys::stolen(&request.id, &request.owner.0)));
         }

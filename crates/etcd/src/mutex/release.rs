@@ -200,12 +200,11 @@ pub async fn give_back(mutexes: &Mutexes, request: &Rc<LockRequest>) -> Result<R
         && request.lease.is_valid(clock::now())
     {
         // An earlier message has freed the lock, unless the hold was stolen before that, or the server has gone back and has no history of it.
-        has_left = latest > revision && !was_taken_away(mutexes, request, &slot, revision).await?;
-        // The session may have ended while the history was read.
-        has_left &= request.lease.is_valid(clock::now());
-        if !has_left {
-            request.ended();
+        if latest <= revision || was_taken_away(mutexes, request, &slot, revision).await? {
+            request.robbed();
         }
+        // The session may have ended while the history was read.
+        has_left = request.lease.is_valid(clock::now());
     }
     if held.is_some() {
         mutexes.contention.handed_on(&request.id, clock::now().since(begun));

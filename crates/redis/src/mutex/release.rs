@@ -28,7 +28,7 @@ pub async fn release(locks: &Locks, request: &Rc<LockRequest>) -> Result<Release
         }
     };
     if reply.value == answer::STOLEN {
-        request.ended();
+        request.robbed();
     }
     match answer::released(&reply.value) {
         Some(true) => Ok(Released::Freed),

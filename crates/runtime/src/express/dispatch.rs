@@ -133,7 +133,7 @@ impl Express {
             return Way::Lane(line.asks(asked, overtaken, now));
         }
         state.adopt(request, true, &self.commands);
-        self.send(Command::Release { request });
+        self.send(Command::Release { request, called: now });
         Way::Runtime
     }
 

@@ -46,3 +46,32 @@ fn the_extension_of_a_stored_limit_renews_that_hold_alone() {
         assert_eq!(world.answer(extension).await, "done");
     });
 }
+
+#[test]
+fn a_hold_is_judged_by_the_moment_at_which_its_release_was_called() {
+    const LATE: Duration = Duration::from_secs(2);
+    // How late the runtime hears of the call, how late the server answers, and whether it tells of a thief.
+    for (heard, answered, is_robbed, expected) in [
+        (Duration::ZERO, LATE, false, "done"),
+        (LATE, Duration::ZERO, false, "done"),
+        (Duration::ZERO, Duration::ZERO, false, "failed ERR_LOCK_LOST"),
+        (Duration::ZERO, LATE, true, "failed ERR_LOCK_LOST"),
+    ] {
+        run("connect_timeout=60", |world| async move {
+            world.server.expires_holds.set(true);
+            let hold = world.lock_limited(MaxHold::FromGrant(SECOND));
+            world.server.acquire.says(granted(clock::now()));
+            assert_eq!(world.answer(hold).await, "granted");
+            let called = clock::now();
+            world.pass(heard);
+            world.release_called_at(hold, called);
+            until("the release", || world.server.release.count() == 1).await;
+            world.pass(answered);
+            if is_robbed {
+                world.server.asked(0).robbed();
+            }
+            world.server.release.says(Ok(Released::NotHeld));
+            assert_eq!(world.answer_after(hold, 1).await, expected);
+        });
+    }
+}

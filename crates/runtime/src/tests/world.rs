@@ -333,7 +333,11 @@ impl World {
     }
 
     pub fn release(&self, request: Call) {
-        self.registry.take(Command::Release { request });
+        self.release_called_at(request, clock::now());
+    }
+
+    pub fn release_called_at(&self, request: Call, called: Moment) {
+        self.registry.take(Command::Release { request, called });
     }
 
     /// Withdraws a request; the answer comes for the call that is returned.

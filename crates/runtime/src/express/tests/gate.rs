@@ -59,7 +59,7 @@ impl World {
                     });
                 }
             }
-            Command::Release { request } => {
+            Command::Release { request, .. } => {
                 let found = self.find(request).expect("whoever holds is known");
                 assert_eq!(found.phase, Phase::Held);
                 found.phase = Phase::Leaving { tells: true };
