@@ -2,7 +2,7 @@
 import { connect, createServer } from "node:net"
 import { returnPort, takePort } from "./ports.mjs"
 
-const SETTINGS = Object.freeze({ accepting: "pass", requests: true, replies: true, delay: 0, slice: Infinity, lie: undefined })
+const SETTINGS = Object.freeze({ accepting: "pass", requests: true, replies: true, delay: 0, slice: Infinity, lie: undefined, screen: undefined })
 
 /**
  * Starts a proxy on a free loopback port. It ends with test `t` if one is given.
@@ -141,6 +141,17 @@ class Proxy {
             link.freeze()
     }
 
+    /** The server sees all connections end. A client learns that of each only when it next uses it, as after the restart of a gateway. */
+    cutUnseen () {
+        for (const link of this.#links)
+            link.cutUnseen()
+    }
+
+    /** `screen` gets the bytes of each request before the server does. */
+    screen (screen) {
+        this.#change({ screen })
+    }
+
     /** New connections are refused (the port is closed); those that are open stay. */
     async refuse () {
         if (this.#server?.listening)
@@ -200,6 +211,7 @@ class Link {
     #chain
     /** The place in the chain of the last request that the server has got. */
     #asked = 0
+    #isCutUnseen = false
 
     constructor (client, target, settings, bytes, chain) {
         this.#chain = chain
@@ -230,6 +242,11 @@ class Link {
             end.resume()
     }
 
+    cutUnseen () {
+        this.#isCutUnseen = true
+        this.#ends[1]?.destroy()
+    }
+
     reset () {
         for (const end of this.#ends)
             // a reset of a socket whose shutdown is under way leaves Node with a handle that it never closes: it hangs at exit
@@ -251,6 +268,10 @@ class Link {
                 timer = setTimeout(flush, pending[0].due - performance.now())
         }
         const deliver = ({ data, place }) => {
+            if (direction === "requests" && data !== null)
+                settings().screen?.(data)
+            if (this.#isCutUnseen)
+                return direction === "requests" ? this.reset() : undefined
             if (to === undefined || !settings()[direction]) {
                 this.torn = true
                 bytes.lost += data?.length ?? 0

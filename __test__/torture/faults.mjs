@@ -3,6 +3,7 @@
 // A fault gets the world (see world.mjs) and a source of randomness. `hurts` says how long, after its end, a hold may still be
 // lost because of it, in multiples of the time to live.
 import { setTimeout as sleep } from "node:timers/promises"
+import { now } from "../support/history.mjs"
 import { signal } from "../support/processes.mjs"
 
 /** A pause of the process, or of a network: shorter than the time to live, or longer. */
@@ -42,6 +43,11 @@ async function vanishing (world, random, what) {
     await proxy.pass()
 }
 
+/** On advisory locks, the write of a mark. On other stores, a read or a write. */
+const MARK = /txid_current\(\) % |[:-]period|mark\//
+/** A cut connection frees their locks at once. */
+const ADVISORY = [ "pgsql", "pgbouncer" ]
+
 /** What can happen to the connections of one client, which go through a proxy of its own. */
 const network = {
     async "connections are reset" (world, random) {
@@ -69,6 +75,23 @@ const network = {
         proxy.blackhole()
         await sleep(Math.min(world.longest, world.ttl * 1500))
         await proxy.pass()
+    },
+    /** The cut comes with a request for a mark, if one comes soon. */
+    async "a gateway restarts unseen" (world, random) {
+        const proxy = world.someProxy(random), cut = new AbortController()
+        let from
+        const restart = () => {
+            from = now()
+            proxy.screen(undefined)
+            proxy.cutUnseen()
+            cut.abort()
+            return proxy.refuse()
+        }
+        proxy.screen((bytes) => MARK.test(bytes.toString("latin1")) && restart())
+        await sleep(2000, undefined, { signal: cut.signal }).then(restart, () => {})
+        await sleep(200 + random() * 800)
+        await proxy.pass()
+        return { from, endsHolds: ADVISORY.includes(world.target) }
     },
     async "connections are refused" (world, random) {
         const proxy = world.someProxy(random)

@@ -53,6 +53,8 @@ export function judge ({ histories, lines, accesses, calls, schedule, ttl, targe
     const exclusion = !schedule.some(({ name }) => endsExclusion(name))
     const fencing = !schedule.some(({ name }) => endsFencing(target, name))
     const events = merged(histories)
+    for (const fault of schedule.filter(({ endsHolds }) => endsHolds))
+        fault.revoked = tokensHeldDuring(events, fault)
     let counts = {}
     try {
         counts = check([ ...histories, revoked(events, schedule) ], { order: "none", tokens: fencing, pending: true, exclusion, permits: PERMITS })
@@ -92,7 +94,18 @@ export function judge ({ histories, lines, accesses, calls, schedule, ttl, targe
     return { violations, counts, recovery: recoveries(events, schedule) }
 }
 
-/** The holds whose keys a revocation by hand has deleted. They are over from its beginning, or right after their grant. */
+/** The tokens of the holds that the clients of a fault had at any time while it lasted. */
+function tokensHeldDuring (events, fault) {
+    const holds = new Map()
+    for (const { id, owner, kind, token, at } of events.filter((event) => concerns(fault, event.owner) && event.at <= fault.to))
+        if (kind === "grant")
+            holds.set(at < fault.from ? `${owner} ${id}` : `${owner} ${id} ${at}`, token)
+        else if (at < fault.from)
+            holds.delete(`${owner} ${id}`)
+    return [ ...holds.values() ]
+}
+
+/** The holds that the server has ended unseen, as by a revocation by hand. They are over from its beginning, or right after their grant. */
 function revoked (events, schedule) {
     const history = new History()
     const faults = new Map(schedule.flatMap(({ from, revoked: tokens = [] }) => tokens.map((token) => [ token, from ])))

@@ -13,7 +13,7 @@ const CALM = 1500
 
 /** Faults that end a hold on the server before its time: until the news has come, its holder believes in it. */
 const SUDDEN = new Set([ "sessions are terminated", "a lease is revoked", "the leader stands still", "a session is destroyed",
-    "the server is killed and starts again with its data", "the pooler restarts" ])
+    "the server is killed and starts again with its data", "the pooler restarts", "a gateway restarts unseen" ])
 
 /**
  * @param {object} settings
@@ -54,7 +54,7 @@ export async function torture ({ target, seed, minutes, only = "", timed = true,
             const entry = { name, from: now(), to: undefined, isServers: hitsServer(target, name) }
             schedule.push(entry)
             world.touched = []
-            entry.revoked = (await fault(world, random))?.revoked
+            Object.assign(entry, await fault(world, random))
             entry.to = now()
             // A cluster's workers, and the threads of one process, are concerned by what their process suffers.
             if (world.server !== undefined && !entry.isServers)
