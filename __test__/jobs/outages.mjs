@@ -1,16 +1,27 @@
 // once() across a network that fails.
 import { test } from "node:test"
 import assert from "node:assert/strict"
+import { MutexError } from "../../index.mjs"
+import { RpmModel } from "../../lib/models/server/rpm.js"
 import { LockManager, deferred, fresh } from "../manager/world.mjs"
+import { waitFor } from "../support/waiting.mjs"
 import { cutOff, relayed } from "./world.mjs"
 
 const PERIOD = { at: new Date(1000) }
+
+/** Replaces the next write of a job's mark by `fault`, which gets that write, and one that stands for another process's. */
+function atWrite (t, fault) {
+    const { mock } = t.mock.method(RpmModel.prototype, "claimMark", function (id, period, receipts) {
+        mock.restore()
+        return fault(() => this.claimMark(id, period, receipts), () => this.raiseMark(id, period))
+    })
+}
 
 export function outages (world) {
     /** The manager closes before its relay does. */
     const relayedTest = (title, body) => test(title, async (t) => {
         const { proxy, url } = await relayed(t, world), locks = new LockManager(url(""))
-        await body(locks, proxy).finally(() => locks.close())
+        await body(locks, proxy, t).finally(() => locks.close())
     })
     /** An outage lasts until an impatient call has failed. */
     const timesOut = (locks, name = fresh()) => assert.rejects(locks.once(name, { ...PERIOD, timeout: 100 }, assert.fail), { code: "ERR_TIMEOUT" })
@@ -24,6 +35,34 @@ export function outages (world) {
             })
             assert.deepEqual(await call, { ran: true, value: 1 })
         }
+    })
+
+    relayedTest("a job does not start if its write finds the period marked", async (locks, proxy, t) => {
+        atWrite(t, (write, foreignWrite) => foreignWrite().then(write))
+        assert.deepEqual(await locks.once(fresh(), PERIOD, assert.fail), { ran: false, reason: "done" })
+    })
+
+    relayedTest("a job starts if the store shows that the write whose reply was lost has marked the period", async (locks, proxy, t) => {
+        atWrite(t, async (write) => {
+            await write()
+            throw new MutexError("ERR_CONNECT", "the reply was lost")
+        })
+        assert.deepEqual(await locks.once(fresh(), PERIOD, () => 1), { ran: true, value: 1 })
+    })
+
+    relayedTest("a job runs once although the connections are cut unseen as its mark is written", async (locks, proxy, t) => {
+        const name = fresh(), other = new LockManager(world.url(""))
+        let runs = 0
+        const call = (manager) => manager.once(name, PERIOD, () => ++runs)
+        atWrite(t, async () => {
+            proxy.cutUnseen()
+            // Where the cut has freed the lock, another process gets it. The call does not use the lock's connection meanwhile.
+            await waitFor(async () => (await call(other)).ran || !world.cutEndsHolds)
+            throw new MutexError("ERR_CONNECT", "the connection was cut")
+        })
+        const outcome = await call(locks).then(({ ran }) => ran, ({ code }) => code).finally(() => other.close())
+        assert.equal(runs, 1)
+        assert.ok(world.cutEndsHolds ? outcome === "ERR_LOCK_LOST" : outcome === true, String(outcome))
     })
 
     relayedTest("an outage at the end of a job with retry does not repeat the job", async (locks, proxy) => {

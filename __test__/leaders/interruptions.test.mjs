@@ -46,6 +46,16 @@ test("a mark that may be a successor's is reported, and the job does not run", a
     await assert.rejects(locks.once("job", PATIENT, assert.fail), { code: "ERR_LOCK_LOST", message: /may not have run/ })
 })
 
+test("a call whose write fails does not trust a lock that the server has given to another process", async (t) => {
+    const { locks } = served(t), { query } = TestModel.prototype
+    atWrite(t, async (write) => {
+        // The successor has marked the period and left, and the news of the loss is still on its way.
+        t.mock.method(TestModel.prototype, "query", async function () { return { ...await query.call(this), held: [] } })
+        return write().then(cut)
+    })
+    await assert.rejects(locks.once("job", PATIENT, assert.fail), { code: "ERR_LOCK_LOST", message: /may not have run/ })
+})
+
 test("a call that outlasts an outage does not repeat a job that has lost its lock and ended in that outage", async (t) => {
     const { server, locks } = served(t), options = { ...PATIENT, retry: true }, ended = deferred()
     const first = assert.rejects(locks.once("job", options, async () => {

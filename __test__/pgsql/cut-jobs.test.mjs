@@ -59,14 +59,32 @@ test("a call that loses only its lock runs its job", async (t) => {
     assert.deepEqual(await call, { ran: true, value: 1 })
 })
 
-test("a call does not run its job if the next holder has missed its mark", async (t) => {
+const waitsForRow = () => waitFor(async () => Number(await sql("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'transactionid'")) === 1)
+
+test("the next holder leaves the job to a call whose mark it has missed", async (t) => {
     const [ first, second ] = [ manager(t, server), manager(t, server) ], name = freshId()
+    for (const period of [ 1000, 2000 ]) {
+        await closeGate(name, "AFTER")
+        const late = first.once(name, at(period), () => period)
+        await atGate(1)
+        await loseLock(first, name)
+        const next = waitFor(async () => (await second.once(name, at(period), assert.fail)).reason === "done")
+        await waitsForRow()
+        await openGates()
+        assert.deepEqual(await late, { ran: true, value: period })
+        await next
+    }
+})
+
+test("a call does not run its job if a holder with an earlier release has missed its mark", async (t) => {
+    const [ first, earlier ] = [ manager(t, server), manager(t, server) ], name = freshId()
     await closeGate(name, "AFTER")
     const late = assert.rejects(first.once(name, at(1000), assert.fail), { code: "ERR_LOCK_LOST" })
     await atGate(1)
     await loseLock(first, name)
-    const call = waitFor(async () => (await second.once(name, at(1000), () => {})).ran)
-    await waitFor(async () => Number(await sql("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'transactionid'")) === 1)
+    // With `retry`, the mark is written as those releases write it, and the job runs whatever that write finds.
+    const call = waitFor(async () => (await earlier.once(name, { ...at(1000), retry: true }, () => {})).ran)
+    await waitsForRow()
     await openGates()
     await Promise.all([ call, late ])
 })

@@ -3,7 +3,8 @@
 
 /*
  * One call of `once()`. It claims its period (lock, read the mark, write the mark) and runs the function. A claim writes only under the lock.
- * So a caller that has read an older mark and still holds the lock may repeat its write, and knows that the new mark is its own.
+ * The call's belief in that lock proves nothing, because a cut can free it unseen. So without `retry`, the job starts only if the answer to the
+ * write shows an older mark. A write that is repeated after a failure may find its own mark, and the store must then confirm that; see `#ownsMark`.
  *
  * A call that loses the lock before its function starts takes the lock again if it owns the period. It does if its write was answered while the lock
  * was held, or if the store confirms that write by its receipt. A write that came late is not enough: the next holder may have missed it, and run.
@@ -67,11 +68,22 @@ const isTransient = (error) => isOutage(error) || error?.code === "ERR_LOCK_LOST
 /** @param {Promise<Lock | null> | Lock} lock has guarded no work, so a failed release concerns nobody */
 const discard = (lock) => Promise.resolve(lock).then((held) => held?.release()).catch(() => {})
 
+/**
+ * Whether the store lists the lock's hold among the holders.
+ * @param {Lock} lock
+ */
+async function isStored (lock) {
+    check(lock)
+    const { session, token } = /** @type {any} */ (holdOf(lock))
+    const { held } = /** @type {{ held: Array<{ token?: bigint }> }} */ (await session.model.query())
+    return held.some((holder) => holder.token === token)
+}
+
 class Job {
     #host
     #options
     #attempts
-    /** Whether this call has sent the period's mark, which the server may have stored whatever the reply. */
+    /** Whether a write of this call has raised the mark, or may have: the server may store one whatever the reply. */
     #hasWritten = false
     /** @type {string[]} of those writes, where the store gives any */
     #receipts = []
@@ -203,15 +215,24 @@ class Job {
      * @returns {Promise<boolean>} whether the period is this call's, provided that the lock has lasted
      */
     async #mark (lock) {
-        const attempts = this.#attempts, { id, withModel } = this.#host
-        if (await this.#isDone(() => this.#raiseMark(0))) {
-            const ownsMark = () => withModel(async (model) => await model.ownsMark?.(id, this.#receipts) ?? false)
-            return this.#receipts.length > 0 && await attempts.repeat(() => attempts.ask(ownsMark()))
-        }
+        const attempts = this.#attempts
+        if (await this.#isDone(() => this.#raiseMark(0)))
+            return this.#receipts.length > 0 && await this.#ownsMark(lock)
         attempts.checkSignal()
-        if (!this.#options.retry)
-            await attempts.repeat(() => this.#markStart(lock))
-        return true
+        if (this.#options.retry || await attempts.repeat(() => this.#markStart(lock)))
+            return true
+        return this.#hasWritten && await this.#ownsMark(lock)
+    }
+
+    /**
+     * Asks the store whether the mark is that of a write whose reply was lost. A store without receipts shows that by still having the hold under
+     * which this call read an older mark: no other call has had the lock since.
+     * @param {Lock} lock
+     */
+    #ownsMark (lock) {
+        const attempts = this.#attempts, { id, withModel } = this.#host
+        const byReceipt = () => withModel(async (model) => await model.ownsMark?.(id, this.#receipts) ?? false)
+        return attempts.repeat(() => attempts.ask(this.#receipts.length > 0 ? byReceipt() : isStored(lock)))
     }
 
     /** @param {number} period */
@@ -245,12 +266,16 @@ class Job {
     /**
      * A write is never abandoned, because it would use up the period.
      * @param {Lock} lock
+     * @returns {Promise<boolean>} whether this write has raised the mark
      */
-    #markStart (lock) {
+    async #markStart (lock) {
         check(lock)
+        const { id, withModel } = this.#host, { period } = this.#options, hadWritten = this.#hasWritten
         this.#hasWritten = true
-        const { id, withModel } = this.#host, { period } = this.#options
-        return this.#attempts.complete(withModel((model) => model.claimMark?.(id, period, this.#receipts) ?? model.raiseMark(id, period)))
+        const write = withModel((model) => model.claimMark?.(id, period, this.#receipts) ?? model.raiseMark(id, period))
+        const hasRaised = await this.#attempts.complete(write) < period
+        this.#hasWritten = hadWritten || hasRaised
+        return hasRaised
     }
 
     /** The work is done, so neither the signal nor a lost lock stops this write, and the timeout begins anew. */

@@ -96,8 +96,8 @@ impl From<Error> for AcquireError {
 pub enum Released {
     /// The server had this ask as a holder, and no longer does.
     Freed,
-    /// The server did not have it as a holder: it was waiting, or unknown, or its hold had ended on the server's side. If a thief or the end of
-    /// a session explains that, the backend has ended its [lease](LockRequest::lease); else an earlier release may have ended it, whose answer was lost.
+    /// The server did not have it as a holder: it was waiting, or unknown, or its hold had ended on the server's side. The backend reports a thief with
+    /// [`LockRequest::robbed`], and the end of a session with [`LockRequest::ended`]. Otherwise an earlier release may have ended the hold, whose answer was lost.
     NotHeld,
 }
 
@@ -317,8 +317,8 @@ pub trait Backend {
     async fn list(&self, known: BTreeSet<Arc<str>>) -> Result<Snapshots>;
 
     /// Stores the larger of `period` and the [mark](ipc_mutex_core::mark) of lock `id`, atomically and without expiry. Returns the previous mark, or 0.
-    /// So a period of 0 only reads. A write that is repeated after a lost reply may return its own period. Concurrent calls share round trips.
-    /// Bounded by the caller; must be safe to drop.
+    /// So a period of 0 only reads. The answer tells `once()` whether this call has raised the mark, so a write that may have met an earlier copy
+    /// of itself fails with `Connect`. Concurrent calls share round trips. Bounded by the caller; must be safe to drop.
     async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64>;
 
     /// [`Backend::raise_mark`] for a caller that may lose the lock meanwhile. A store that can tell the write's fate later fills in `receipt` before

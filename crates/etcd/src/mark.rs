@@ -8,7 +8,7 @@ use super::client::fault::Fault;
 use super::client::kv::{PROBE, delete, pair};
 use etcd_client::{Compare, CompareOp, KeyValue, Txn, TxnOp};
 use ipc_mutex_backend::{Batcher, Exchange, Part};
-use ipc_mutex_core::error::Result;
+use ipc_mutex_core::error::{Error, Kind, Result};
 use ipc_mutex_core::mark;
 use std::collections::HashSet;
 use std::mem::take;
@@ -86,10 +86,18 @@ impl Updates {
             }
         }
         let txn = Txn::new().when(unchanged).and_then(writes);
-        if !parts.is_empty() && self.0.send(None, || txn.clone()).await.0?.response.succeeded() {
+        if parts.is_empty() {
+            return Ok(());
+        }
+        let (answer, is_repeated) = self.0.send(None, || txn.clone()).await;
+        if answer?.response.succeeded() {
             for (part, previous) in parts.drain(..).zip(answers) {
                 part.answer(Ok(previous));
             }
+        } else if is_repeated {
+            // Another read would take the marks of the first copy for those of other processes.
+            let message = format!("etcd at {} did not confirm the write of a mark", self.0.link.peer());
+            return Err(Fault::Unusable(Error::new(Kind::Connect, message)));
         }
         Ok(())
     }

@@ -2,7 +2,8 @@
 //!
 //! A cut frees an advisory lock at once, often while its job's mark is being written. So such a write learns the id of its transaction first, as
 //! its receipt. With the lock again, its caller compares the row's system columns: `xmin` names the writer, and `xmax` the last transaction
-//! that has locked the row. Every write of every release locks the row, even if it finds its period marked, and may go on to run the job.
+//! that has locked the row. Up to 2.0.0, a write locks the row even if it finds its period marked, and its caller goes on to run the job. A write with
+//! a receipt leaves such a row alone, because its caller leaves the job to the row's writer.
 //!
 //! After a crash or a failover, a server gives out again the ids that its log has not kept. So a receipt also has the server's time of start
 //! and the time of the write. A failover changes the former. Recovery from a crash may keep it, but resets the statistics.
@@ -168,10 +169,21 @@ impl<D: Database> Table<D> {
     async fn raise_all(&self, wanted: Periods, receipts: Vec<Receipt>) -> Result<Periods> {
         let pairs = Vec::from_iter(wanted.iter().map(|(id, period)| (&**id, period)));
         let (table, pairs) = (self.name(), text(&json!(pairs).to_string()));
+        let (insert, floor) = match receipts.is_empty() {
+            true => (String::new(), "0".to_owned()),
+            // The insert waits for a write that is under way, and locks no row. It also makes the upsert an update, which leaves its id in `xmax`.
+            false => (
+                format!(
+                    "INSERT INTO {table} (id, period) SELECT pair->>0, 0 FROM pg_catalog.json_array_elements({pairs}::json) pairs(pair) \
+                     WHERE pair->>1 <> '0' ON CONFLICT (id) DO NOTHING; "
+                ),
+                format!("GREATEST((SELECT mark.period FROM {table} mark WHERE mark.id = wanted.id), 0)"),
+            ),
+        };
         let sql = format!(
-            "WITH \"wanted marks\" AS (SELECT pair->>0 AS id, (pair->>1)::bigint AS period, place \
+            "{insert}WITH \"wanted marks\" AS (SELECT pair->>0 AS id, (pair->>1)::bigint AS period, place \
              FROM pg_catalog.json_array_elements({pairs}::json) WITH ORDINALITY pairs(pair, place)), \
-             \"raised marks\" AS (INSERT INTO {table} AS mark (id, period) SELECT id, period FROM \"wanted marks\" WHERE period > 0 ORDER BY place \
+             \"raised marks\" AS (INSERT INTO {table} AS mark (id, period) SELECT id, period FROM \"wanted marks\" wanted WHERE period > {floor} ORDER BY place \
              ON CONFLICT (id) DO UPDATE SET period = excluded.period WHERE mark.period < excluded.period RETURNING id) \
              SELECT pg_catalog.json_agg(GREATEST((SELECT mark.period FROM {table} mark WHERE mark.id = wanted.id), \
              CASE WHEN wanted.id IN (SELECT id FROM \"raised marks\") THEN 0 ELSE wanted.period END)::bigint ORDER BY place) \
@@ -179,7 +191,7 @@ impl<D: Database> Table<D> {
         );
         let rows = match receipts.is_empty() {
             true => self.execute(&sql).await?,
-            false => self.execute_with_receipts(&sql, &pairs, receipts).await?,
+            false => self.execute_with_receipts(&sql, receipts).await?,
         };
         let previous = rows
             .last()
@@ -189,22 +201,15 @@ impl<D: Database> Table<D> {
         Ok(wanted.into_keys().zip(previous).collect())
     }
 
-    /// Also locks the written rows of `pairs`. A new row would otherwise have an `xmax` of 0, as has one that `VACUUM` has frozen after another's lock.
-    async fn execute_with_receipts(&self, sql: &str, pairs: &str, receipts: Vec<Receipt>) -> Result<Rows> {
-        let sql = self.with_settings(&format!(
-            "{sql}; SELECT pg_catalog.count(*) FROM (SELECT 1 FROM {} WHERE id = ANY (ARRAY(SELECT pair->>0 \
-             FROM pg_catalog.json_array_elements({pairs}::json) pairs(pair) WHERE pair->>1 <> '0')) FOR NO KEY UPDATE) locked",
-            self.name()
-        ));
+    async fn execute_with_receipts(&self, sql: &str, receipts: Vec<Receipt>) -> Result<Rows> {
+        let sql = self.with_settings(sql);
         let begun = move |rows: &Rows| {
             for receipt in &receipts {
                 receipt.set(column(rows, 0).map(str::to_owned));
             }
         };
         let rows = self.0.commit_numbered(&sql, Rc::new(begun)).await;
-        let mut rows = rows.map_err(|error| self.with_advice(error))?;
-        rows.pop();
-        Ok(rows)
+        rows.map_err(|error| self.with_advice(error))
     }
 
     async fn execute(&self, sql: &str) -> Result<Rows> {
