@@ -33,7 +33,9 @@ jobs:
         container:
             image: rust:bookworm
             options: --init
-        timeout-minutes: 45
+        timeout-minutes: 90
+        env:
+            IPC_MUTEX_TEST_REQUIRE: all
         steps:
             - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
               with:
@@ -44,6 +46,11 @@ jobs:
                   node-version: 24
                   package-manager-cache: false
             - uses: ./.github/actions/rust
+            # For MySQL and kube-apiserver.
+            - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
+              with:
+                  micromamba-binary-path: /usr/local/bin/micromamba
+                  init-shell: none
             - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
             - name: 2.0.0-beta.1
               run: npm run test:upgrade -- 3ddc72f

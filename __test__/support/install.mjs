@@ -16,6 +16,7 @@ import { condaInstall } from "./conda.mjs"
 import { SOFTWARE, inPath } from "./software.mjs"
 
 const self = fileURLToPath(import.meta.url)
+const MICROMAMBA = "see https://mamba.readthedocs.io/en/latest/installation/micromamba-installation.html"
 
 const listed = (variable) => process.env[variable]?.split(",").filter(Boolean) ?? []
 const isExcluded = (name) => listed("IPC_MUTEX_TEST_EXCLUDE").includes(name)
@@ -62,7 +63,7 @@ export async function provide (names) {
     for (const name of names.filter(isMissing)) {
         const reason = obstacle(name) ?? await installOne(name).then(() => "its package lacks the program", lastWords)
         if (isMissing(name))
-            missing.push({ name, reason })
+            missing.push({ name, reason: SOFTWARE[name].tooOld?.() ?? reason })
     }
     for (const { name } of missing)
         process.env.IPC_MUTEX_TEST_UNAVAILABLE = [ ...new Set(listed("IPC_MUTEX_TEST_UNAVAILABLE")).add(name) ].join()
@@ -85,6 +86,8 @@ function installer (name) {
 function obstacle (name) {
     if (process.env.IPC_MUTEX_TEST_INSTALL === "never")
         return "IPC_MUTEX_TEST_INSTALL=never"
+    if (SOFTWARE[name].tooOld?.())
+        return "the system's package is too old"
     if (inPath(installer(name)) === undefined)
         return `no ${installer(name)} here`
     if (installer(name) === "brew" && process.env.IPC_MUTEX_TEST_INSTALL !== "always")
@@ -114,11 +117,15 @@ function lastWords (error) {
 }
 
 function hint (name) {
-    const { apt, dnf, brew, conda } = SOFTWARE[name]
+    const { apt, dnf, brew, conda, newer, tooOld } = SOFTWARE[name]
     if (process.platform === "win32")
         return "wsl --install --distribution Debian    # the tests start servers only there"
     if (conda)
-        return `IPC_MUTEX_TEST_INSTALL=always node ${relative(process.cwd(), self)} ${name}    # with micromamba in the path`
+        return `IPC_MUTEX_TEST_INSTALL=always node ${relative(process.cwd(), self)} ${name}    # with micromamba in the path: ${MICROMAMBA}`
+    if (tooOld?.()) {
+        const folder = `'${cacheFolder()}/newer-${name}'`
+        return `micromamba create -y -p ${folder} -c conda-forge ${newer} && export IPC_MUTEX_TEST_PATH=${folder}/bin:$IPC_MUTEX_TEST_PATH    # ${MICROMAMBA}`
+    }
     if (process.platform === "darwin")
         return `brew install ${brew}`
     if (name === "consul") {

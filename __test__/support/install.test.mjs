@@ -139,6 +139,16 @@ test("programs in IPC_MUTEX_TEST_PATH come before all others", async (t) => {
     assert.deepEqual(stdout.match(/\/\S+/g), programs)
 })
 
+test("a server that is too old for the tests counts as missing, and the hint leads to a newer one", async (t) => {
+    const { folder, start, log } = run(t, [ "redis", "etcd" ], { apt: "echo called >> $FOLDER/log" })
+    const versions = (redis, etcd) => Object.entries({ "redis-server": `Redis server v=${redis}`, etcd: `etcd Version: ${etcd}`, etcdctl: "" })
+        .forEach(([ program, answer ]) => writeFileSync(join(folder, program), `#!/bin/sh\necho ${answer}\n`, { mode: 0o755 }))
+    versions("6.0.16", "3.3.25")
+    assert.match((await start()).stderr, /^redis is missing \(6.0 is older than 6.2\).*\n.*conda-forge redis-server .*\netcd is missing \(3.3 is older than 3.4\)/)
+    versions("7.0.15", "3.4.23")
+    assert.deepEqual([ (await start()).code, log() ], [ 0, [] ])
+})
+
 test("a server from conda-forge needs micromamba", async (t) => {
     const { code, stderr } = await run(t, [ "kubernetes" ]).start()
     assert.equal(code, 1)

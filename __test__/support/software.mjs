@@ -1,5 +1,6 @@
 // The servers that the tests start: how each system calls them, and where their programs are.
 // Folders in IPC_MUTEX_TEST_PATH come before all others, so that the tests run against another version of a server.
+import { spawnSync } from "node:child_process"
 import { accessSync, constants, existsSync, readdirSync, realpathSync, statSync } from "node:fs"
 import { delimiter, dirname, join } from "node:path"
 import { cacheFolder, launchers } from "./apt.mjs"
@@ -7,17 +8,31 @@ import { condaFolder } from "./conda.mjs"
 
 /**
  * `apt`, `dnf` and `brew` name a server's packages, and `conda` its package on conda-forge.
- * `find()` returns the paths of its programs, or undefined if one is missing.
+ * `find()` returns the paths of its programs, or undefined if one is missing or too old.
  */
 export const SOFTWARE = {
-    redis: { apt: [ "redis-server", "redis-tools" ], dnf: "redis", brew: "redis", find: findRedis },
+    redis: { apt: [ "redis-server", "redis-tools" ], dnf: "redis", brew: "redis", ...atLeast([ 6, 2 ], "redis-server", findRedis) },
     postgres: { apt: [ "postgresql" ], dnf: "postgresql-server", brew: "postgresql@17", find: findPostgres },
-    etcd: { apt: [ "etcd-server", "etcd-client" ], dnf: "etcd", brew: "etcd", find: () => findAll("etcd", [ "etcd", "etcdctl" ]) },
+    etcd: { apt: [ "etcd-server", "etcd-client" ], dnf: "etcd", brew: "etcd", ...atLeast([ 3, 4 ], "etcd", () => findAll("etcd", [ "etcd", "etcdctl" ])) },
     consul: { brew: "hashicorp/tap/consul", find: () => need({ consul: inPath("consul") ?? inFolders([ cacheFolder() ], "consul") }) },
     kubernetes: fromConda("kubernetes-server=1.34.3", "kube-apiserver"),
     mariadb: { apt: [ "mariadb-server-core" ], dnf: "mariadb-server", brew: "mariadb", find: findMariadb },
     mysql: fromConda("mysql-server=9.6.0", "mysqld"),
     pgbouncer: { apt: [ "pgbouncer" ], dnf: "pgbouncer", brew: "pgbouncer", find: () => findAll("pgbouncer", [ "pgbouncer" ]) }
+}
+
+/** For a server of which some systems have a version that the tests cannot start. `newer` is its package on conda-forge. */
+function atLeast (least, newer, locate) {
+    const versions = new Map()
+    /** Why the server that is there does not count, or undefined. */
+    const tooOld = () => {
+        const [ program ] = Object.values(locate() ?? {})
+        if (program !== undefined && !versions.has(program))
+            versions.set(program, /(\d+)\.(\d+)\.\d/.exec(spawnSync(program, [ "--version" ], { encoding: "utf8" }).stdout)?.slice(1).map(Number))
+        const [ major, minor ] = versions.get(program) ?? least
+        return (major - least[0] || minor - least[1]) < 0 ? `${major}.${minor} is older than ${least.join(".")}` : undefined
+    }
+    return { newer, tooOld, find: () => tooOld() === undefined ? locate() : undefined }
 }
 
 /** The path is not searched: a `mysqld` there may be MariaDB. */

@@ -64,8 +64,8 @@ test("macOS runs what needs servers or sh, and Windows does not", () => {
 })
 
 test("a run names what it leaves out, and fails if that is everything", () => {
-    const { status, stdout } = runner("--without-servers", "--only", "conformance/redis.test", "--only", "with servers")
-    assert.match(stdout, /left out: needs servers.*\n +__test__\/conformance\/redis\.test\.mjs\n +rust: tests with servers\n/)
+    const { status, stdout } = runner("--without-servers", "--only", "conformance/redis.test", "--only", "conformance/etcd.test")
+    assert.match(stdout, /left out: needs servers.*\n +__test__\/conformance\/redis\.test\.mjs\n +__test__\/conformance\/etcd\.test\.mjs\n/)
     assert.equal(status, 1)
 })
 
