@@ -50,6 +50,18 @@ export function outages (world) {
         assert.deepEqual(await locks.once(fresh(), PERIOD, () => 1), { ran: true, value: 1 })
     })
 
+    relayedTest("a job runs although a cut takes one of the replies to the write of its mark", async (locks, proxy, t) => {
+        // Each round cuts at a later reply, until the write needs no more.
+        for (let round = 1, left = 0; left <= 0; round++) {
+            left = round
+            atWrite(t, (write) => {
+                proxy.translate(() => void (--left === 0 && proxy.reset()))
+                return write().finally(() => proxy.translate(undefined))
+            })
+            assert.deepEqual(await locks.once(fresh(), PERIOD, () => round), { ran: true, value: round })
+        }
+    })
+
     relayedTest("a job runs once although the connections are cut unseen as its mark is written", async (locks, proxy, t) => {
         const name = fresh(), other = new LockManager(world.url(""))
         let runs = 0

@@ -126,7 +126,12 @@ impl Backend for Locks {
     }
 
     async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64> {
-        again_if_cut(self, async || mark::raise(&self.client, &id, period).await).await
+        let raise = async || mark::raise(&self.client, &id, period).await;
+        match period {
+            0 => again_if_cut(self, raise).await,
+            // A repeated write would take its own mark for another process's.
+            _ => raise().await,
+        }
     }
 
     async fn clear_mark(&self, id: Arc<str>) -> Result<()> {
