@@ -38,12 +38,14 @@ for (const [ path, params ] of Object.entries(PATHS)) {
             await assertExcludes(t, await warmed(t, server.url("", params, proxy.port), names), server, proxy)
         })
 
-    test(`on ${path}, a proxy that does not pass INFO on may get a second shard`, async (t) => {
-        const server = await redis(t), proxy = await sharding(t, server, { shards: 1, refuses: [ "INFO" ] })
-        const locks = await warmed(t, server.url("", params, proxy.port), names)
-        proxy.shards = 2
-        await assertExcludes(t, locks, server, proxy)
-    })
+    for (const rule of [ "+info", "-info" ])
+        test(`on ${path}, a proxy that does not pass INFO on may get a second shard, for a user with ${rule}`, async (t) => {
+            const server = await redis(t), proxy = await sharding(t, server, { shards: 1, refuses: [ "INFO" ] })
+            await server.admin.command("ACL", "SETUSER", "default", rule)
+            const locks = await warmed(t, server.url("", params, proxy.port), names)
+            proxy.shards = 2
+            await assertExcludes(t, locks, server, proxy)
+        })
 
     test(`on ${path}, a new connection does not rely on what the former one has found`, async (t) => {
         const server = await redis(t), proxy = await sharding(t, server), address = await startProxy(server, t)

@@ -4,8 +4,8 @@
 //! take the other locks where no other process looks. So each connection has to pass a probe, which needs no permission beyond those of a lock:
 //!
 //! - One script writes a key, and scripts with other first keys must all find it.
-//! - `INFO` must show the same `run_id`, or none, to the connection and to a script. That exposes a proxy which answers or refuses `INFO` by itself,
-//!   even while it has a single shard.
+//! - `INFO` must show the same `run_id` to the connection and to a script, unless the ACL denies it to both. That exposes a proxy which answers or
+//!   refuses `INFO` by itself, even while it has a single shard.
 
 use crate::options::Options;
 use ipc_mutex_backend::url::Server;
@@ -95,7 +95,7 @@ impl Probe {
             // The server may lack memory at this moment, or allow the keys of another probe.
             Value::ServerError(_) => Keyspace::Unknown,
             Value::BulkString(inside)
-                if *inside == run_id(info).as_bytes() && found.iter().all(|found| *found == Value::Int(1)) =>
+                if is_same_server(info, inside) && found.iter().all(|found| *found == Value::Int(1)) =>
             {
                 Keyspace::Single
             }
@@ -104,7 +104,12 @@ impl Probe {
     }
 }
 
-fn run_id(info: &Value) -> String {
+/// Compares the connection's answer to `INFO` with the `run_id` that a script has seen.
+fn is_same_server(info: &Value, inside: &[u8]) -> bool {
+    if let Value::ServerError(error) = info {
+        return error.code() == "NOPERM" && inside.is_empty();
+    }
     let fields = redis::from_redis_value_ref::<InfoDict>(info).ok();
-    fields.and_then(|fields| fields.get("run_id")).unwrap_or_default()
+    let run_id = fields.and_then(|fields| fields.get::<String>("run_id"));
+    run_id.is_some_and(|run_id| run_id.as_bytes() == inside)
 }
