@@ -67,18 +67,24 @@ export function testVisitors (server, tenantOf) {
         })
     }
 
-    test("short-lived processes remove the records of a killed one", async (t) => {
-        const tenant = await tenantOf("cron"), url = tenant.url({ ttl: 3, connect_timeout: 120 })
-        const child = await startChild(t, `data:text/javascript,${encodeURIComponent(HOLDER)}`, [], { env: { LOCKS: url, NAME: "order:1" } })
-        await child.message("held")
-        await child.kill()
-        assert.equal((await tenant.versions("lock")).length, 1)
-        await waitFor(async () => {
-            const locks = new LockManager(url)
-            await locks.open().finally(() => locks.close())
-            return [ ...await tenant.versions("lock"), ...await tenant.versions("beat") ].length === 0
-        }, { timeout: 60_000, every: 250, what: "a sweep" })
-    })
+    for (const [ when, spaces ] of [ [ "at once", [ "lock" ] ], [ "after its first heartbeat", [ "lock", "beat" ] ] ])
+        test(`short-lived processes remove the records of one that was killed ${when}`, async (t) => {
+            const tenant = await tenantOf(`cron${spaces.length}`), url = tenant.url({ ttl: 3, connect_timeout: 120 })
+            const counts = () => Promise.all(spaces.map(async (space) => (await tenant.versions(space)).length))
+            // A holder on a machine that stands still may lose its lock, and delete the record itself.
+            await waitFor(async () => {
+                const child = await startChild(t, `data:text/javascript,${encodeURIComponent(HOLDER)}`, [], { env: { LOCKS: url, NAME: "order:1" } })
+                await child.message("held")
+                await waitFor(async () => !(await counts()).slice(1).includes(0) || (await counts())[0] === 0, { what: "a heartbeat" })
+                await child.kill()
+                return !(await counts()).includes(0)
+            }, { timeout: 120_000, what: "the records of a killed holder" })
+            await waitFor(async () => {
+                const locks = new LockManager(url)
+                await locks.open().finally(() => locks.close())
+                return [ ...await tenant.versions("lock"), ...await tenant.versions("beat") ].length === 0
+            }, { timeout: 60_000, every: 250, what: "a sweep" })
+        })
 
     test("the old record of a living holder makes no newcomer sweep", async (t) => {
         const tenant = await tenantOf("led"), hold = await (await member(t, tenant)).locks.lock("the-leader")

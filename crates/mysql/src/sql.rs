@@ -137,7 +137,7 @@ impl Statements {
         format!(
             "SELECT 1 FROM (SELECT version, body FROM (SELECT version, body FROM {records} AND space < 'mark' LIMIT {PAGE}) sample \
              ORDER BY version LIMIT 1) oldest WHERE oldest.version < {NOW} - {age} \
-             AND NOT EXISTS (SELECT 1 FROM {records} AND space = 'beat' AND LOCATE(id, oldest.body) > 0) LIMIT 1"
+             AND NOT EXISTS (SELECT 1 FROM {records} AND space = 'beat' AND version >= {NOW} - {age} AND LOCATE(id, oldest.body) > 0) LIMIT 1"
         )
     }
 

@@ -196,7 +196,7 @@ pub trait Store {
     }
 
     /// Whether the driver has found a *leftover* while it connected: the oldest record apart from marks is older than `ttl` and the slack, and
-    /// its body has the id of no heartbeat. This is only a hint that a sweep is worth its round trips.
+    /// its body has the id of no younger heartbeat. This is only a hint that a sweep is worth its round trips.
     fn has_leftover(&self) -> bool {
         false
     }

@@ -174,7 +174,8 @@ impl Statements {
             "{begin} {BY_INDEX} WITH sample AS (SELECT written_at, body FROM {records} AND key < 'mark' ORDER BY deleted_at, key LIMIT {PAGE}) \
              SELECT pg_catalog.count(*) FROM (SELECT * FROM sample WHERE written_at = (SELECT pg_catalog.min(written_at) FROM sample) LIMIT 1) oldest \
              WHERE written_at < {MILLISECONDS} - {age} \
-             AND NOT EXISTS (SELECT 1 FROM {records} AND key > 'beat' AND key < 'beat0' AND pg_catalog.strpos(oldest.body, id) > 0); COMMIT;"
+             AND NOT EXISTS (SELECT 1 FROM {records} AND key > 'beat' AND key < 'beat0' AND written_at >= {MILLISECONDS} - {age} \
+             AND pg_catalog.strpos(oldest.body, id) > 0); COMMIT;"
         )
     }
 
