@@ -47,16 +47,21 @@ export function testIdleTimeout (server, url) {
         await closed(proxy)
         proxy.freeze()
         // On a busy machine, a call can time out before it has reached its store.
-        assert.match(await waitFor(() => causeOfTimeout(locks, fresh()), { what: "a cause" }), /log in again.*idle_timeout=0/)
+        await waitFor(async () => /log in again.*idle_timeout=0/.test(await causeOfTimeout(locks, fresh())), { what: "the login as the cause" })
         await proxy.pass()
         await locks.lock(fresh())
         await (await member(t)).locks.lock(name)
         await waitFor(async () => await causeOfTimeout(locks, name) === "", { what: "a timeout behind the holder, without a cause" })
     })
 
-    test("idle_timeout must be a number of seconds", () => {
-        for (const value of [ "-1", "10s", "never", "1e3", "99999999999" ])
-            assert.throws(() => new LockManager(url({ idle_timeout: value }, server.port)),
-                { code: "ERR_INVALID_URL", message: /parameter idle_timeout.*a number of seconds from 0 to/ })
+    test("a value of idle_timeout that is no number of seconds only warns, because earlier releases accept it", (t) => {
+        const { mock } = t.mock.method(process, "emitWarning", () => {})
+        for (const value of [ "-1", "10s", "false", "1e3", "99999999999" ]) {
+            mock.resetCalls()
+            new LockManager(url({ idle_timeout: value }, server.port))
+            assert.match(mock.calls.map((call) => call.arguments[0]).join(), /^a value of idle_timeout .* is ignored: give one number of seconds/)
+        }
+        for (const more of [ "&idle_timeout=", "&idle_timeout=1&idle_timeout=2" ])
+            assert.doesNotThrow(() => new LockManager(url({ ttl: 30 }, server.port) + more))
     })
 }

@@ -45,7 +45,16 @@ pub(super) fn read(scheme: &Scheme, text: &str, options: RemoteOptions) -> Resul
             }
             continue;
         }
-        if !seen.insert(name.to_owned()) {
+        let is_first = seen.insert(name.to_owned());
+        // Other clients have this parameter too, and releases up to 2.0.0 ignore it. So a value that we cannot use only warns.
+        if name == IDLE_TIMEOUT {
+            match idle_timeout(raw).filter(|_| is_first) {
+                Some(idle_timeout) => query.options.idle_timeout = idle_timeout,
+                None => query.unknown.push(shown(name)),
+            }
+            continue;
+        }
+        if !is_first {
             return Err(invalid(format!("parameter {name} is given twice in URL")));
         }
         let value = value(name, raw)?;
@@ -58,7 +67,6 @@ pub(super) fn read(scheme: &Scheme, text: &str, options: RemoteOptions) -> Resul
             "ttl" => options.ttl = span(name, &value, scheme.ttl)?,
             "connect_timeout" => options.connect_timeout = span(name, &value, Span::CONNECT_TIMEOUT)?,
             "max_hold" => options.max_hold = Some(span(name, &value, Span::MAX_HOLD)?),
-            "idle_timeout" => options.idle_timeout = idle_timeout(name, &value)?,
             _ => (scheme.read_parameter)(&mut query, name, value)?,
         }
     }
@@ -79,9 +87,11 @@ pub(super) fn read(scheme: &Scheme, text: &str, options: RemoteOptions) -> Resul
     Ok(query)
 }
 
-fn idle_timeout(name: &str, value: &str) -> Result<IdleTimeout> {
-    let span = span(name, value, Span::IDLE_TIMEOUT)?;
-    Ok(match span.is_zero() {
+pub(super) const IDLE_TIMEOUT: &str = "idle_timeout";
+
+fn idle_timeout(raw: &str) -> Option<IdleTimeout> {
+    let span = span(IDLE_TIMEOUT, &value(IDLE_TIMEOUT, raw).ok()?, Span::IDLE_TIMEOUT).ok()?;
+    Some(match span.is_zero() {
         true => IdleTimeout::Never,
         false => IdleTimeout::After(span),
     })

@@ -70,7 +70,13 @@ fn taken(remote: &Remote) -> String {
 
 /// `hint` follows each warning about an unknown parameter.
 fn collect(parsed: &Parsed, hint: &str) -> Vec<Warning> {
+    let is_own = |name: &str| matches!(&parsed.target, Target::Remote(remote) if remote.server.scheme.parameters.contains(&name));
     let unknown = |name: &String| {
+        if name == query::IDLE_TIMEOUT && is_own(name) {
+            return Warning::parameter(format!(
+                "a value of {name} in a mutex URL is ignored: give one number of seconds, up to a year, or 0 to keep the connections"
+            ));
+        }
         let hint = match name.as_str() {
             "keyPrefix" if hint.is_empty() => ": to keep locks apart, give a LockManager the option prefix",
             _ => hint,
