@@ -15,7 +15,6 @@
 //!
 //! The exception is a try that is answered [`AcquireError::Busy`]: no `release` need follow, so the backend itself removes whatever the try has left.
 
-pub mod admission;
 pub mod credentials;
 mod descriptor;
 pub mod express;
@@ -26,7 +25,6 @@ pub mod options;
 mod request;
 pub mod schema;
 pub mod secret;
-pub mod slots;
 pub mod task;
 pub mod url;
 

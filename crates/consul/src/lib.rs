@@ -17,7 +17,7 @@
 //!    its leader keys closed for as long ([`session`]).
 //! 4. *No late message.* Nothing is written but in a transaction that checks what its author read or expects. One that makes a place or a hold
 //!    also checks that the process's own key is as it was, the fence, so it is refused after its author gave up ([`client::txn`], [`session`]).
-//!    A lock request that has begun to leave finishes that before it asks again ([`acquire`]). So the next lock request can have the same key names ([`ipc_mutex_backend::slots`]).
+//!    A lock request that has begun to leave finishes that before it asks again ([`acquire`]). So the next lock request can have the same key names ([`ipc_mutex_admission::slots`]).
 //!    This takes each request to be sent once. A balancer that repeats one can deliver the first copy after the second was answered: users must turn that off.
 //!
 //! Around it:
@@ -31,7 +31,7 @@
 //!   makes do with fewer ([`client`]). The lock requests of a process for one lock share their reads ([`mutex::shared_read`]).
 //! * **A fencing token** is an index of Consul's log: the one at which the grant was written.
 //!
-//! Requests for permits enter together, see [`ipc_mutex_backend::admission`]. Their holds are shared holds.
+//! Requests for permits enter together, see [`ipc_mutex_admission`]. Their holds are shared holds.
 //!
 //! Imports go one way: [`mutex`] (the lock protocol) to [`session`] (liveness) to [`client`] (HTTP).
 //! The tests in `tests/interleavings/` try every order in which the messages of two processes can arrive.

@@ -16,13 +16,13 @@
 //!    keeps changing, it only deletes the key, and the queue keeps newcomers out ([`release`]).
 //! 5. **A message that arrives late does nothing.** Every exchange may reach the server twice, and after its author gave up ([`client::link`]). One that may
 //!    take something does nothing if a tombstone says that the request was withdrawn ([`mutex::state`]). A theft writes its own tombstone, so it takes effect
-//!    once at most ([`acquire`]). No other request gets the key names of one of which a message may still arrive ([`ipc_mutex_backend::slots`]).
+//!    once at most ([`acquire`]). No other request gets the key names of one of which a message may still arrive ([`ipc_mutex_admission::slots`]).
 //! 6. **Clearing away ends when the server has confirmed it**, or with the lease. A failure never ends it ([`client::fault`]).
 //! 7. **A fencing token is a revision**: that of the main key's last change or of a reader's key. Revisions only grow.
 //!
 //! The tests in `tests/interleavings/` try every order in which the messages of two processes can arrive.
 //!
-//! Requests for permits enter together, see [`ipc_mutex_backend::admission`]. Their holds are shared holds.
+//! Requests for permits enter together, see [`ipc_mutex_admission`]. Their holds are shared holds.
 //!
 //! Imports go one way: [`mutex`] (the lock protocol) to [`session`] (leases) to [`client`] (gRPC).
 

@@ -17,7 +17,7 @@ use crate::client::route::Priority;
 use crate::client::txn::{Objection, Op};
 use crate::session::sessions::Sessions;
 use crate::session::suspects::Suspect;
-use ipc_mutex_backend::slots::Slot;
+use ipc_mutex_admission::slots::Slot;
 use ipc_mutex_backend::{AcquireError, Attempt, Grant, LockRequest};
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::Error;

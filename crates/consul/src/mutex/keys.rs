@@ -10,7 +10,7 @@
 use crate::client::kv::ALL;
 use crate::session::process;
 use crate::session::sessions::Sessions;
-use ipc_mutex_backend::slots::Slot;
+use ipc_mutex_admission::slots::Slot;
 use ipc_mutex_backend::{Identity, Info, LockRequest};
 use ipc_mutex_core::mode::Mode;
 use serde::{Deserialize, Serialize};
@@ -89,7 +89,7 @@ pub struct Record {
     /// On a place in the queue: it comes before all others. That of a thief who waits for a lock delay.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub first: bool,
-    /// On a place in the queue: see [`ipc_mutex_backend::admission::Waiter`].
+    /// On a place in the queue: see [`ipc_mutex_admission::Waiter`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub passable: bool,
     /// On a hold of permits: its token, unless that is the key's index.

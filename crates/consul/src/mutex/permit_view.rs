@@ -3,7 +3,7 @@
 use super::entries::Entry;
 use super::view::View;
 use crate::session::sessions::Sessions;
-use ipc_mutex_backend::admission::{Census, Waiter};
+use ipc_mutex_admission::{Census, Waiter};
 use std::rc::Rc;
 
 pub struct PermitView {

@@ -11,7 +11,7 @@ use crate::client::route::Priority;
 use crate::client::txn::{self, Objection, Op, Outcome};
 use crate::session::sessions::Sessions;
 use crate::session::suspects::Suspect;
-use ipc_mutex_backend::admission::{self, Lines, Member, Obstacle, Store, Write, in_slot_order, with_tokens};
+use ipc_mutex_admission::{self as admission, Lines, Member, Obstacle, Store, Write, in_slot_order, with_tokens};
 use ipc_mutex_backend::{AcquireError, Grant, LockRequest};
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind};

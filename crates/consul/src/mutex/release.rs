@@ -18,7 +18,7 @@ use crate::client::route::Priority;
 use crate::client::txn::{self, Objection, Op, Outcome};
 use crate::session::api;
 use crate::session::sessions::Sessions;
-use ipc_mutex_backend::slots::Slot;
+use ipc_mutex_admission::slots::Slot;
 use ipc_mutex_backend::{LockRequest, Released, Stage};
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Kind, Result};

@@ -12,7 +12,7 @@ use crate::client::txn::{self, Objection, Op, Outcome, Pair};
 use crate::session::api;
 use crate::session::sessions::Sessions;
 use crate::session::suspects::Suspect;
-use ipc_mutex_backend::slots::Slot;
+use ipc_mutex_admission::slots::Slot;
 use ipc_mutex_backend::task::background::Detached;
 use ipc_mutex_backend::{AcquireError, Grant, LockRequest};
 use ipc_mutex_core::error::{Error, Result};

@@ -3,7 +3,7 @@
 use super::entries::{Entries, Entry};
 use super::keys::{self, Occupant, Record};
 use crate::client::txn::{self, Op, Pair};
-use ipc_mutex_backend::slots::Slot;
+use ipc_mutex_admission::slots::Slot;
 use ipc_mutex_backend::{Attempt, Info, LockRequest, Owner, Snapshot};
 use ipc_mutex_core::mode::Mode;
 use std::collections::BTreeMap;

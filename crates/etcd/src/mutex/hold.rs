@@ -14,7 +14,7 @@ use crate::client::kv::{Pair, pair};
 use crate::client::watch::{MENDING, Watcher};
 use etcd_client::{KeyValue, Txn, TxnOp};
 use futures_util::future::OptionFuture;
-use ipc_mutex_backend::slots::Slot;
+use ipc_mutex_admission::slots::Slot;
 use ipc_mutex_backend::{Identity, LockRequest};
 use ipc_mutex_core::clock;
 use ipc_mutex_core::mode::Mode;

@@ -17,7 +17,7 @@
 
 use crate::client::kv::{PROBE, Pair, absent};
 use etcd_client::{Compare, CompareOp, GetOptions, SortOrder, SortTarget, TxnOp};
-use ipc_mutex_backend::slots::Slot;
+use ipc_mutex_admission::slots::Slot;
 use ipc_mutex_backend::{Attempt, Identity, Info, LockRequest, Owner};
 use ipc_mutex_core::mode::Mode;
 use serde::{Deserialize, Serialize};
@@ -209,7 +209,7 @@ pub struct Note {
     pub owner: String,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub steals: bool,
-    /// On a place: see [`ipc_mutex_backend::admission::Waiter`].
+    /// On a place: see [`ipc_mutex_admission::Waiter`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub passable: bool,
     /// On a hold of permits: its token, unless that is the key's revision.

@@ -5,7 +5,7 @@ use crate::client::bundle::Answer;
 use crate::client::kv::{Pair, pair, pairs};
 use crate::session::lease::Renewal;
 use etcd_client::{GetOptions, ResponseHeader, TxnOp};
-use ipc_mutex_backend::admission::{Census, Waiter};
+use ipc_mutex_admission::{Census, Waiter};
 use std::collections::HashMap;
 
 const READS: usize = 3;

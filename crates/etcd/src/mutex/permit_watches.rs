@@ -7,7 +7,7 @@ use super::state::Mutexes;
 use crate::client::fault::Fault;
 use crate::client::watch::{MENDING, Watcher};
 use futures_util::future::select_all;
-use ipc_mutex_backend::admission::Obstacle;
+use ipc_mutex_admission::Obstacle;
 use ipc_mutex_core::clock;
 use std::collections::BTreeMap;
 

@@ -14,7 +14,7 @@ use crate::client::limiter::{Turn, Urgency};
 use crate::client::login::Connection;
 use crate::session::manager::Session;
 use etcd_client::{Compare, CompareOp, PutOptions, ResponseHeader, Txn, TxnOp};
-use ipc_mutex_backend::admission::{self, Lines, Member, Store, Write, in_slot_order, with_tokens};
+use ipc_mutex_admission::{self as admission, Lines, Member, Store, Write, in_slot_order, with_tokens};
 use ipc_mutex_backend::{AcquireError, Grant, LockRequest};
 use ipc_mutex_core::error::Error;
 use ipc_mutex_core::mode::Mode;

@@ -12,7 +12,7 @@ use crate::client::kv::{Pair, delete, pair, pairs, present, put};
 use crate::client::limiter::Urgency;
 use crate::session::lease::{NewLease, Purpose};
 use etcd_client::{Compare, GetOptions, Txn, TxnOp, TxnOpResponse, TxnResponse};
-use ipc_mutex_backend::slots::Slot;
+use ipc_mutex_admission::slots::Slot;
 use ipc_mutex_backend::{Attempt, LockRequest, Released};
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::Error;

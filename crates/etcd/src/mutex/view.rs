@@ -4,7 +4,7 @@ use super::keys::{Keys, SHARED};
 use crate::client::bundle::Answer;
 use crate::client::kv::{Pair, pair, pairs};
 use etcd_client::{Compare, GetOptions, ResponseHeader, TxnOp};
-use ipc_mutex_backend::slots::Slot;
+use ipc_mutex_admission::slots::Slot;
 use ipc_mutex_backend::{Attempt, LockRequest};
 use ipc_mutex_core::mode::Mode;
 use std::rc::Rc;

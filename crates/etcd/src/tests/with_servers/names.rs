@@ -1,8 +1,8 @@
 //! The names of keys.
 
 use crate::mutex::keys::{Keys, Part, part_of};
+use ipc_mutex_admission::slots::Slot;
 use ipc_mutex_backend::Owner;
-use ipc_mutex_backend::slots::Slot;
 use ipc_mutex_core::mode::Mode;
 
 #[test]

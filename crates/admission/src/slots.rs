@@ -5,7 +5,7 @@
 //!
 //! An ask has one slot for all its life. It passes that on only if the server has no key of it, and nothing can arrive that writes or deletes one.
 
-use super::{LockRequest, Owner};
+use ipc_mutex_backend::{LockRequest, Owner};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -112,7 +112,9 @@ impl Slots {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Attempt, LeaseConfig, Mode};
+    use ipc_mutex_backend::Attempt;
+    use ipc_mutex_core::lease::LeaseConfig;
+    use ipc_mutex_core::mode::Mode;
     use std::time::Duration;
 
     fn ask(id: &str, owner: impl ToString) -> LockRequest {

@@ -13,6 +13,7 @@
 mod driver;
 mod line;
 mod plan;
+pub mod slots;
 
 pub use driver::{Store, acquire, in_slot_order, with_tokens};
 pub use line::{Lines, Member};

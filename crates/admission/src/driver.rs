@@ -3,8 +3,8 @@
 use super::line::{Line, Lines, Member, Verdict};
 use super::plan::{Census, Step, Write};
 use crate::slots::{Slot, Slots};
-use crate::{AcquireError, Grant, LockRequest, catch_panic};
 use futures_util::future::join_all;
+use ipc_mutex_backend::{AcquireError, Grant, LockRequest, catch_panic};
 use ipc_mutex_core::error::{Error, Kind};
 use std::rc::Rc;
 use std::sync::Arc;

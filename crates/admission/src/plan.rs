@@ -1,7 +1,7 @@
 //! The next step of a line, given who holds and who waits. Nothing here asks the server.
 
 use super::line::Member;
-use crate::Attempt;
+use ipc_mutex_backend::Attempt;
 use ipc_mutex_core::mode::{Mode, Permits};
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;

@@ -1,6 +1,6 @@
 //! The requests of this process for one semaphore, in the order of their calls. `V` is a store's view of the semaphore.
 
-use crate::{AcquireError, Latch, LockRequest};
+use ipc_mutex_backend::{AcquireError, Latch, LockRequest};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
