@@ -143,13 +143,6 @@ test("core knows no clock, no randomness, no environment and nothing asynchronou
         assert.doesNotMatch(code(path), forbidden, path)
 })
 
-test("unsafe code stays in the addon, at the clock, and where a lock table or a command meets the system", () => {
-    const allowed = /^(src\/|crates\/(core\/src\/clock\.rs|supervisor\/|local\/src\/shared_table\/system\/))/
-    assert.ok(rust.length > 10)
-    for (const path of rust.filter((file) => !allowed.test(file)))
-        assert.doesNotMatch(code(path), /\bunsafe\b/, path)
-})
-
 /** The files that `path` requires, as paths from the top; built-in modules with their prefix. */
 function required (path) {
     return [ ...read(path).matchAll(/\b(?:require|import)\(\s*["'`]([^"'`$]+)["'`]\s*\)/g) ].map(([ , name ]) => {

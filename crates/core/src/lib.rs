@@ -4,6 +4,7 @@
 
 mod answer;
 pub mod attempt;
+#[allow(unsafe_code, reason = "reads the clocks of the system")]
 pub mod clock;
 pub mod error;
 #[cfg(feature = "testing")]

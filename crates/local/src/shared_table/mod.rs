@@ -29,6 +29,7 @@ mod places;
 mod private;
 mod session;
 mod slots;
+#[allow(unsafe_code, reason = "maps memory and calls the system")]
 mod system;
 mod table;
 mod words;

@@ -8,6 +8,7 @@ pub const SLOTS_USED: u32 = 4;
 pub const IDS: u32 = 3;
 
 /// A table with its threads, each a process of its own, whose epoch and pid are its slot's number.
+#[allow(unsafe_code, reason = "plain words stand in for mapped memory")]
 pub fn table() -> Table {
     // The system gives only the pages that are written to, as with a file.
     let words: &'static mut [u32] = vec![0; WORDS].leak();
