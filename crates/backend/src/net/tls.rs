@@ -27,10 +27,6 @@ use std::fmt::Display;
 use std::path::Path;
 use std::sync::Arc;
 
-/// Reasons for which rustls has no variant, by the names that it prints.
-const VERSION_1: &str = "UnsupportedCertVersion";
-const IS_CA: &str = "CaUsedAsEndEntity";
-
 #[expect(
     deprecated,
     reason = "it has no post-quantum key exchange; aws-lc has, but is a large C library to build for eight platforms"
@@ -83,7 +79,7 @@ fn certified(crt: &Path, key: Option<&Path>) -> Result<CertifiedKey> {
         _ => false,
     };
     match pair.keys_match() {
-        Err(error) if !error.to_string().contains(VERSION_1) => Err(mismatch(error)),
+        Err(error) if !is_version_1(&error) => Err(mismatch(error)),
         Err(_) if !contains_key() => Err(mismatch(InconsistentKeys::KeyMismatch.into())),
         _ => Ok(pair),
     }
@@ -139,14 +135,23 @@ fn reject(reason: &CertificateError) -> String {
         }
         C::Revoked => "the server's certificate was revoked".to_owned(),
         C::BadSignature => "the server's certificate has a wrong signature".to_owned(),
-        other if other.to_string().contains(VERSION_1) => {
+        other if wraps(other, webpki::Error::UnsupportedCertVersion) => {
             "the server's certificate is X.509 version 1: issue one with a subjectAltName".to_owned()
         }
-        other if other.to_string().contains(IS_CA) => {
+        other if wraps(other, webpki::Error::CaUsedAsEndEntity) => {
             "the server's certificate is a CA's: issue one with basicConstraints=CA:FALSE".to_owned()
         }
         other => format!("the server's certificate cannot be trusted ({other})"),
     }
+}
+
+/// Whether `reason` is `expected`, an error of webpki for which rustls has no variant.
+fn wraps(reason: &CertificateError, expected: webpki::Error) -> bool {
+    matches!(reason, CertificateError::Other(other) if other.0.downcast_ref() == Some(&expected))
+}
+
+fn is_version_1(error: &rustls::Error) -> bool {
+    matches!(error, rustls::Error::InvalidCertificate(reason) if wraps(reason, webpki::Error::UnsupportedCertVersion))
 }
 
 /// Walks the chain of causes. An `io::Error` hides what it wraps from `source()`, and a shared error hides itself, hence the
@@ -202,7 +207,7 @@ impl Verifier {
             Rule::AnyName(_) => false,
             Rule::Files(files) => files.options.tls == Tls::Insecure,
         };
-        match accepts_any && error.to_string().contains(VERSION_1) {
+        match accepts_any && is_version_1(&error) {
             true => Ok(HandshakeSignatureValid::assertion()),
             false => Err(error),
         }
