@@ -311,6 +311,21 @@ mod tests {
     }
 
     #[test]
+    fn a_server_certificate_of_version_1_or_of_a_ca_is_named() {
+        use rustls_pki_types::pem::PemObject;
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../__test__/support/certs");
+        let ca = Some(folder.join("ca.pem"));
+        let verifier = verifier(&RemoteOptions { ca, ..options() }).unwrap();
+        let name = server_name("localhost").unwrap();
+        for (file, expected) in [("version-1.pem", "is X.509 version 1"), ("ca.pem", "is a CA's")] {
+            let certificate = CertificateDer::from_pem_file(folder.join(file)).unwrap();
+            let verdict = verifier.verify_server_cert(&certificate, &[], &name, &[], UnixTime::now());
+            let error = describe(&verdict.unwrap_err(), "localhost:1").unwrap();
+            assert!(error.message.contains(expected), "{error}");
+        }
+    }
+
+    #[test]
     fn insecure_needs_no_roots_and_no_files() {
         let config = load(&RemoteOptions {
             tls: Tls::Insecure,
