@@ -5,6 +5,7 @@ import { existsSync, readFileSync, readdirSync } from "node:fs"
 import { dirname, join, posix } from "node:path"
 import { fileURLToPath } from "node:url"
 import { FAULTS } from "../scripts/faults.mjs"
+import { RECORD_FAULTS } from "../scripts/record-faults.mjs"
 import { variants } from "./torture/broken.mjs"
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
@@ -200,6 +201,7 @@ test("adapters and commands stand on the package's public surface only", () => {
 test("the known faults can still be put back", () => {
     const changes = [
         ...FAULTS.flatMap(([ , file, find, , , second = [] ]) => [ find, ...second.slice(0, 1) ].map((text) => ({ file: `lib/${file}`, text }))),
+        ...RECORD_FAULTS.flatMap((fault) => fault.changes.map(([ file, text ]) => ({ file, text }))),
         ...variants.flatMap(({ file, changes: each }) => each.map(([ text ]) => ({ file, text }))),
         ...variants.flatMap(({ script }) => script === undefined ? [] : [ { file: script[0], text: script[1] } ])
     ]

@@ -2,12 +2,14 @@
 //   npm run torture -- --broken [--only <text>] [--javascript | --addon]
 // Prints for each how long the torture ran and what it found; the exit code is 1 if one was not caught. The first variant that is broken in the
 // addon builds it, which takes minutes; --javascript leaves those out, --addon the others.
+// The faults of record-faults.mjs count as broken in the addon. The tests of the record engine must catch them.
 import { spawn, spawnSync } from "node:child_process"
 import { appendFileSync, rmSync } from "node:fs"
 import { join } from "node:path"
 import { CHOICE, SWITCH, variants } from "../__test__/torture/broken.mjs"
 import { root } from "./cargo.mjs"
 import { copy, patch } from "./patched.mjs"
+import { RECORD_FAULTS } from "./record-faults.mjs"
 
 const SEED = 1
 const env = { ...process.env, CARGO_TARGET_DIR: join(root, "target") }
@@ -33,6 +35,37 @@ function run (folder, { name, target, only, minutes, long = 0.05, isTest = false
     for (const stream of [ child.stdout, child.stderr ])
         stream.on("data", (chunk) => { output += chunk })
     return new Promise((resolve) => child.on("close", () => resolve(output)))
+}
+
+/** @returns {string} what the tests of the record engine with `test` in their names printed in the copy */
+function testRecords (folder, test) {
+    // A folder of its own, or cargo would take a mutant for a build of the real sources, which are older. The simulation runs about 100 seeds.
+    const own = { ...env, CARGO_TARGET_DIR: join(root, "target", "record-faults"), IPC_MUTEX_FUZZ: "12" }
+    const args = [ "test", "--package", "ipc-mutex-records", "--lib", test ]
+    const { stdout, stderr } = spawnSync("cargo", args, { cwd: folder, env: own, encoding: "utf8" })
+    return `${stderr}${stdout}`
+}
+
+/** @returns {number} how many faults of the record engine were not caught by each of their tests */
+function catchRecordFaults (only) {
+    const folder = copy({ rust: true })
+    let survivors = 0
+    try {
+        for (const { name, changes, tests } of RECORD_FAULTS.filter((fault) => fault.name.includes(only))) {
+            const restores = changes.map(([ file, ...change ]) => patch(folder, file, [ change ]))
+            const outputs = tests.map((test) => testRecords(folder, test))
+            restores.reverse().forEach((restore) => restore())
+            // A mutant that does not compile is not caught.
+            const failed = outputs.map((output) => /^test (\S+) \.\.\. FAILED$/m.exec(output)?.[1])
+            survivors += failed.includes(undefined) ? 1 : 0
+            console.log(`${failed.includes(undefined) ? "SURVIVES" : "caught  "}  ${name}`)
+            outputs.forEach((output, index) => console.log(`            ${failed[index] ?? output.slice(-2000)}`))
+        }
+    }
+    finally {
+        rmSync(folder, { recursive: true })
+    }
+    return survivors
 }
 
 /** @returns {Promise<number>} how many variants were not caught */
@@ -62,6 +95,7 @@ export async function catchBroken ({ only = "", javascript = false, addon = fals
         for (const folder of folders.values())
             rmSync(folder, { recursive: true })
     }
+    survivors += javascript ? 0 : catchRecordFaults(only)
     // The known faults of the JavaScript layer, which its own tests catch sooner.
     const mutants = addon ? 0 : spawnSync(process.execPath, [ "scripts/mutants.mjs", "--only", only ], { cwd: root, stdio: "inherit" }).status
     console.log(survivors === 0 ? "every broken variant is caught" : `${survivors} not caught`)

@@ -1,6 +1,5 @@
 //! What a process does unasked: it sweeps and purges while it is in use, and closes its connections when it is idle.
 
-use super::safeguard::Safeguard;
 use super::session::Session;
 use super::sweep::sweep;
 use ipc_mutex_backend::catch_panic;
@@ -36,8 +35,6 @@ pub async fn run(session: Rc<Session>) {
             }
             while catch_panic(session.store.purge()).await == Ok(true) {}
             next_purge = clock::now() + pause;
-        } else if !Safeguard::Rest.is_on() {
-            clock::sleep(next_purge.since(now)).await;
         } else if now >= next_rest {
             rest(&session, kept).await;
         } else {

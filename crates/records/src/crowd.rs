@@ -4,7 +4,6 @@
 //! a backlog for a large semaphore, or if many readers race for the record.
 
 use super::format::LockRecord;
-use super::safeguard::Safeguard;
 use super::view::View;
 use ipc_mutex_core::mode::Mode;
 use ipc_mutex_core::time::Moment;
@@ -70,9 +69,8 @@ impl Crowd {
             self.raced = Some(view.time.received);
         }
         let is_queued = self.timed(view) > QUEUED;
-        let is_among_readers = has_only_readers(&view.record) && Safeguard::Thrift.is_on();
         let racers = u32::try_from(processes(&view.record)).unwrap_or(u32::MAX);
-        is_among_readers.then_some(match is_queued && demand.waiters == 0 && !demand.is_pressing {
+        has_only_readers(&view.record).then_some(match is_queued && demand.waiters == 0 && !demand.is_pressing {
             true => racers / 2,
             false => racers.saturating_sub(RACERS) / 2,
         })
@@ -90,7 +88,7 @@ impl Crowd {
     pub fn delay(&mut self, record: &LockRecord, demand: Demand, now: Moment) -> Option<Duration> {
         let paid = self.credit + demand.releases * BYTES_PER_RELEASE;
         self.next_credit = paid.saturating_sub(record.size).min(BYTES_PER_RELEASE);
-        if demand.releases == 0 || demand.holds == 0 || demand.is_pressing || !Safeguard::Thrift.is_on() {
+        if demand.releases == 0 || demand.holds == 0 || demand.is_pressing {
             self.gathering = None;
             return None;
         }
@@ -107,7 +105,7 @@ impl Crowd {
 }
 
 pub fn is_crowded(record: &LockRecord) -> bool {
-    record.held.len() + record.queue.len() >= CROWD && Safeguard::Thrift.is_on()
+    record.held.len() + record.queue.len() >= CROWD
 }
 
 /// Whether further requests of `process` for permits stay outside. It queues until it has an equal share, and beyond that one request at a time.

@@ -1,6 +1,5 @@
 //! The stored bodies of locks and heartbeats. `docs/internals/records.md` describes them.
 
-use super::safeguard::Safeguard;
 use super::store::{Record, Swap, Version};
 use ipc_mutex_backend::{Info, Snapshot};
 use ipc_mutex_core::mode::{Mode, Permits};
@@ -84,7 +83,7 @@ impl Entry {
             thread: info.thread,
             label: info.label.map(shortened),
             since: info.since,
-            turn: Safeguard::ClaimedTurns.is_on().then(|| CLAIMS.to_owned()),
+            turn: Some(CLAIMS.to_owned()),
             ..Self::default()
         }
     }
@@ -105,7 +104,7 @@ impl Entry {
     }
 
     pub fn turn(&self) -> Turn {
-        match self.turn.as_deref().filter(|_| Safeguard::ClaimedTurns.is_on()) {
+        match self.turn.as_deref() {
             Some(CLAIMS) => Turn::Claims,
             Some(MISSED) => Turn::Missed,
             _ => Turn::Given,

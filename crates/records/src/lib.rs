@@ -18,7 +18,6 @@ mod pace;
 mod peer;
 mod plan;
 mod query;
-mod safeguard;
 mod server_clock;
 mod session;
 pub mod splice;

@@ -5,7 +5,6 @@ use super::claim::{Answer, Claim};
 use super::crowd::Demand;
 use super::format::{Entry, LockRecord};
 use super::plan::{Limits, Plan, plan};
-use super::safeguard::Safeguard;
 use super::session::Session;
 use super::store::{Key, Space};
 use super::view::{View, own_entries};
@@ -140,7 +139,9 @@ impl Lock {
     fn pause_for_overdue(&self, record: &LockRecord, view: &View) -> Option<Duration> {
         let is_overdue = |entry| self.session.liveness.is_overdue(entry, view.time);
         let ttl = record.present().next()?.ttl();
-        (record.present().all(is_overdue) && Safeguard::JobsWatch.is_on())
+        record
+            .present()
+            .all(is_overdue)
             .then(|| LONGEST_JOB_PAUSE.min(ttl / LOOKS_PER_TTL))
     }
 

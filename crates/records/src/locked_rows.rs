@@ -1,6 +1,5 @@
 //! The records whose rows another transaction may have locked. One such row would block the exchange of all names.
 
-use super::safeguard::Safeguard;
 use super::store::{Channel, Key, Store};
 use ipc_mutex_backend::{catch_panic, url};
 use ipc_mutex_core::clock;
@@ -22,10 +21,7 @@ impl LockedRows {
     pub fn suspect(&self, keys: impl Iterator<Item = Key>) {
         let (mut suspects, now) = (self.suspects.borrow_mut(), clock::now());
         suspects.retain(|_, since| now.since(*since) < MEMORY);
-        suspects.extend(
-            keys.filter(|_| Safeguard::RowsAreIsolated.is_on())
-                .map(|key| (key, now)),
-        );
+        suspects.extend(keys.map(|key| (key, now)));
     }
 
     /// Those of `keys` that are still locked. Costs a round trip only if one of them is a suspect.

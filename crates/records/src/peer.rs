@@ -8,7 +8,6 @@
 
 use super::client::Reply;
 use super::format::{Entry, Heartbeat};
-use super::safeguard::Safeguard;
 use super::server_clock::ServerTime;
 use super::store::Version;
 use ipc_mutex_core::time::Moment;
@@ -98,17 +97,15 @@ impl Peer {
         self.reading = Some(Reading {
             reply,
             unchanged_since,
-            written_after: written_after.filter(|_| Safeguard::ClockIsChecked.is_on()),
+            written_after,
             heartbeat,
         });
     }
 
     fn forget_seal(&mut self) {
-        if Safeguard::SealsAreForgotten.is_on() {
-            self.sealed = 0;
-            if self.verdicts.live.is_empty() {
-                self.verdicts = Heartbeat::default();
-            }
+        self.sealed = 0;
+        if self.verdicts.live.is_empty() {
+            self.verdicts = Heartbeat::default();
         }
     }
 

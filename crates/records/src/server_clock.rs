@@ -1,6 +1,5 @@
 //! The server's clock, checked against that of this process. No I/O.
 
-use super::safeguard::Safeguard;
 use ipc_mutex_core::time::Moment;
 use std::cell::Cell;
 use std::time::Duration;
@@ -60,7 +59,7 @@ impl ServerClock {
             let passed = received.since(asked);
             // The rates of two clocks may differ by a hundredth.
             let is_step = Duration::from_millis(millis.saturating_sub(earlier)) > passed + passed / 100 + self.slack;
-            if is_step && Safeguard::ClockIsChecked.is_on() {
+            if is_step {
                 self.stepped.set(Some(received));
             }
         }

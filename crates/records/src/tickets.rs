@@ -4,7 +4,6 @@
 
 use super::client::Client;
 use super::format::Heartbeat;
-use super::safeguard::Safeguard;
 use super::store::{Key, Record, Version};
 use ipc_mutex_backend::{Batcher, Exchange, Part, catch_panic};
 use ipc_mutex_core::clock;
@@ -134,9 +133,7 @@ impl Heartbeats {
                 self.valid_until.set(Some(self.terms.valid_until(reply.sent)));
                 return Ok(true);
             }
-            if Safeguard::SealEndsHolds.is_on() {
-                self.obey_seal(reply.record.as_ref());
-            }
+            self.obey_seal(reply.record.as_ref());
         }
         Err(Error::new(
             Kind::Connect,

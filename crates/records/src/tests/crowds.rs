@@ -1,8 +1,6 @@
 //! Many readers or permits in one record.
 
-use super::fleet::{ensure, needs};
 use super::world::{Model, NEAR, Options, Process, World, millis, secs};
-use crate::safeguard::Safeguard;
 use futures_util::future::{join, join_all};
 use ipc_mutex_backend::Backend;
 use ipc_mutex_core::clock;
@@ -23,7 +21,7 @@ struct Figures {
     logged: usize,
 }
 
-fn measure<F>(options: Options, span: Duration, [processes, callers]: [usize; 2], caller: F) -> Figures
+fn measure<F>(span: Duration, [processes, callers]: [usize; 2], caller: F) -> Figures
 where
     F: AsyncFn(&Process) + Clone + 'static,
 {
@@ -32,7 +30,7 @@ where
         let (process, caller) = (
             world.start(Options {
                 round_trip: DISTANT,
-                ..options
+                ..NEAR
             }),
             caller.clone(),
         );
@@ -67,25 +65,18 @@ fn a_backlog_for_fifty_permits_keeps_them_in_use_at_little_cost() {
             hold = join(process.release(&hold), process.hold("pool", PERMITS)).await.1;
         }
     };
-    needs(&[Safeguard::Thrift], |options| {
-        let figures = measure(
-            options,
-            if options.lacks.is_empty() { secs(4) } else { millis(100) },
-            [8, 50],
-            caller,
-        );
-        ensure(
-            figures.per_second >= 175 && figures.bytes.max(figures.logged) <= 10_000,
-            figures,
-        )
-    });
+    let figures = measure(secs(4), [8, 50], caller);
+    assert!(
+        figures.per_second >= 175 && figures.bytes.max(figures.logged) <= 10_000,
+        "{figures:?}"
+    );
 }
 
 #[test]
 fn no_reader_waits_long_among_sixteen_processes() {
     let longest = Rc::new(Cell::new(Duration::ZERO));
     let noted = longest.clone();
-    let figures = measure(NEAR, secs(1), [16, 3], async move |process: &Process| {
+    let figures = measure(secs(1), [16, 3], async move |process: &Process| {
         loop {
             let asked = clock::now();
             let hold = process.hold("a", Mode::Shared).await;

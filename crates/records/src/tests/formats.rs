@@ -1,6 +1,6 @@
 //! What is stored, and what becomes of records that another release has written.
 
-use super::world::{Model, NEAR, Options, World, millis, secs, within};
+use super::world::{Model, NEAR, World, millis, secs, within};
 use crate::store::Space;
 use ipc_mutex_backend::{AcquireError, Attempt, Backend, LockRequest, Owner};
 use ipc_mutex_core::mode::{Mode, Permits};
@@ -43,16 +43,9 @@ fn stored(world: &World, space: Space, id: &str) -> String {
 
 #[test]
 fn format_1_is_written_as_recorded() {
-    writes(NEAR.of_beta_3(), LOCK);
-    writes(
-        NEAR,
-        &LOCK.replace(r#""Wait","since":9"#, r#""Wait","since":9,"turn":"claims""#),
-    );
-}
-
-fn writes(options: Options, lock: &str) {
+    let lock = &LOCK.replace(r#""Wait","since":9"#, r#""Wait","since":9,"turn":"claims""#);
     let world = World::new(Model::Revisions);
-    world.run(&world.start(options), async |process| {
+    world.run(&world.start(NEAR), async |process| {
         for (mode, attempt) in [
             (Mode::Shared, Attempt::Try),
             (Mode::Exclusive, Attempt::Steal),

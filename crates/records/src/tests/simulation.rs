@@ -1,7 +1,6 @@
 //! Random work under random faults. `IPC_MUTEX_FUZZ` multiplies the number of seeds, and `IPC_MUTEX_TEST_SEED` is the first.
 
 use super::world::{Check, Flaw, MODELS, NEAR, Options, Process, Setup, Timeline, World, millis, secs, within};
-use crate::safeguard::Safeguard;
 use crate::store::Space;
 use ipc_mutex_backend::{Attempt, Backend, LockRequest};
 use ipc_mutex_core::mode::{Mode, Permits};
@@ -85,10 +84,6 @@ struct Simulation {
     world: World,
     workload: Workload,
     users: Vec<(Rc<Process>, JoinHandle<()>)>,
-    /// The share of processes with the rules of 2.0.0-beta.3. The server's clock jumps only in a fleet without them.
-    earlier_share: f64,
-    /// What the other processes lack.
-    lacks: &'static [Safeguard],
     /// A process that starts after a step cannot know of it, so none starts until then.
     stepped_until: Duration,
 }
@@ -117,8 +112,6 @@ impl Simulation {
         world.history.has_stale_reads.set(world.timeline.happens(0.3));
         world.history.is_faultless.set(workload.fault_rate == 0.0);
         Self {
-            earlier_share: world.timeline.pick(&[0.0, 0.0, 0.5]),
-            lacks: &[],
             stepped_until: Duration::ZERO,
             world,
             workload,
@@ -152,11 +145,9 @@ impl Simulation {
             ttl: chance.pick(&TTLS),
             round_trip: millis(chance.pick(&[2, 10, 40])),
             clock_rate: chance.pick(&[slowest, 1.0, 1.0049]),
-            lacks: self.lacks,
             ..NEAR
         };
-        let is_earlier = chance.happens(self.earlier_share);
-        let process = self.world.start(if is_earlier { options.of_beta_3() } else { options });
+        let process = self.world.start(options);
         process.link.faults.rate.set(workload.fault_rate);
         let user = || process.spawn(async move |process| workload.use_locks(process).await);
         let tasks = [user(), user(), process.spawn(race_for_periods)];
@@ -181,7 +172,7 @@ impl Simulation {
         }
         let knows_clock = |process: &Rc<Process>| process.link.counts.answers.get() > 0;
         match chance.fraction() {
-            ..0.1 if self.earlier_share == 0.0 && living.iter().all(knows_clock) => {
+            ..0.1 if living.iter().all(knows_clock) => {
                 self.world.server.step(secs(60));
                 self.stepped_until = now + TTLS[1] * 2;
             }
@@ -320,17 +311,4 @@ fn each_check_catches_a_broken_variant() {
         println!("{flaw:?}, {check:?}: seed {seed:?}");
         assert!(seed.is_some(), "{check:?} misses {flaw:?}");
     }
-}
-
-#[test]
-fn a_step_of_the_clock_breaks_a_lease_unless_the_clock_is_checked() {
-    let breaks = |seed| {
-        let lacks = &[Safeguard::ClockIsChecked];
-        let simulation = Simulation {
-            lacks,
-            ..Simulation::new(seed, None)
-        };
-        simulation.run().is_err_and(|violation| violation.starts_with("Lease"))
-    };
-    assert!((1..100).any(breaks));
 }

@@ -1,7 +1,6 @@
 //! The clock and the scheduler of one simulated process.
 
 use super::Timeline;
-use crate::safeguard::{LACKING, Safeguard};
 use futures_util::FutureExt;
 use ipc_mutex_core::clock::{SIMULATED, Simulated};
 use ipc_mutex_core::time::Moment;
@@ -29,7 +28,6 @@ pub struct Machine {
     rate: f64,
     /// The clock at true time 0.
     origin: Moment,
-    lacks: &'static [Safeguard],
     paused_until: Cell<Duration>,
     has_crashed: Cell<bool>,
     tasks: RefCell<LocalSet>,
@@ -37,12 +35,11 @@ pub struct Machine {
 }
 
 impl Machine {
-    pub fn new(timeline: Rc<Timeline>, rate: f64, lacks: &'static [Safeguard]) -> Rc<Self> {
+    pub fn new(timeline: Rc<Timeline>, rate: f64) -> Rc<Self> {
         Rc::new(Self {
             origin: Moment(0) + timeline.span(&[1_000_000]),
             timeline,
             rate,
-            lacks,
             paused_until: Cell::default(),
             has_crashed: Cell::new(false),
             tasks: RefCell::default(),
@@ -58,10 +55,9 @@ impl Machine {
     }
 
     fn as_running<T>(self: &Rc<Self>, work: impl FnOnce() -> T) -> T {
-        let outer = (SIMULATED.replace(Some(self.clone())), LACKING.replace(self.lacks));
+        let outer = SIMULATED.replace(Some(self.clone()));
         let outcome = work();
-        SIMULATED.set(outer.0);
-        LACKING.set(outer.1);
+        SIMULATED.set(outer);
         outcome
     }
 

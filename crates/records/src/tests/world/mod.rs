@@ -15,7 +15,6 @@ pub use self::timeline::Timeline;
 use self::link::{Counts, Faults, Link};
 use self::machine::Machine;
 use self::server::Server;
-use crate::safeguard::Safeguard;
 use futures_util::FutureExt;
 use ipc_mutex_backend::options::IdleTimeout;
 use ipc_mutex_core::clock;
@@ -33,25 +32,6 @@ pub struct Options {
     pub idle_timeout: IdleTimeout,
     pub round_trip: Duration,
     pub clock_rate: f64,
-    pub lacks: &'static [Safeguard],
-}
-
-impl Options {
-    /// The same process with the rules of 2.0.0-beta.3.
-    pub const fn of_beta_3(self) -> Self {
-        use Safeguard::*;
-        let lacks = &[
-            ClaimedTurns,
-            SealEndsHolds,
-            SealsAreForgotten,
-            ClockIsChecked,
-            JobsWatch,
-            RowsAreIsolated,
-            Rest,
-            Thrift,
-        ];
-        Self { lacks, ..self }
-    }
 }
 
 pub const NEAR: Options = Options {
@@ -59,7 +39,6 @@ pub const NEAR: Options = Options {
     idle_timeout: IdleTimeout::Default,
     round_trip: millis(2),
     clock_rate: 1.0,
-    lacks: &[],
 };
 
 pub struct World {
@@ -87,7 +66,7 @@ impl World {
     }
 
     pub fn start(&self, options: Options) -> Rc<Process> {
-        let machine = Machine::new(self.timeline.clone(), options.clock_rate, options.lacks);
+        let machine = Machine::new(self.timeline.clone(), options.clock_rate);
         let link = Rc::new(Link {
             timeline: self.timeline.clone(),
             server: self.server.clone(),
