@@ -134,3 +134,13 @@ test("an uncontended withLock() is heard by a listener that came before the firs
         assert.equal(heard.mock.callCount(), 1, how)
     }
 })
+
+test("a first listener hears of a lock and a permit that were taken before it came", async (t) => {
+    const locks = manager(t, spm), heard = []
+    const held = [ await locks.lock("lock"), await locks.semaphore("permit", { permits: 1 }).lock() ]
+    locks.on("release", ({ name }) => heard.push(name))
+    for (const lock of held)
+        await lock.release()
+    await new Promise(setImmediate)
+    assert.deepEqual(heard, [ "lock", "permit" ])
+})

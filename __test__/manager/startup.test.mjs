@@ -48,6 +48,15 @@ starting("a signal and close() end the wait", async (locks) => {
     await Promise.all([ locks.close(), closed ])
 })
 
+starting("close() does not leave a call waiting for a silent server", async (locks, proxy) => {
+    await proxy.pass()
+    proxy.freeze()
+    const call = locks.lock("a"), closing = locks.close()
+    await assert.rejects(call, { code: "ERR_CLOSED" })
+    await proxy.pass()
+    await closing
+})
+
 starting("shutdown() lets such a call finish", async (locks, proxy) => {
     const call = locks.withLock(fresh(), LONG, () => "ran")
     await assert.rejects(locks.open(), REFUSED)

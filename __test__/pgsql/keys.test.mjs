@@ -118,6 +118,15 @@ test("with both, maxPending counts the calls for one name and for several togeth
     await waiting
 })
 
+test("with both, maxPending counts a call for several names that waits for one of the keys", async (t) => {
+    const locks = manager(t, server, { lock_key: "both" }, { maxPending: 1 })
+    const lock = await locks.lock("x"), waiting = locks.lock([ "x" ])
+    await waitFor(async () => (await locks.query()).pending.length > 0)
+    await assert.rejects(locks.lock("x", { timeout: 0 }), { code: "ERR_QUEUE_FULL" })
+    await lock.release()
+    await (await waiting).release()
+})
+
 test("wrong values are refused with the right ones", () => {
     for (const [ option, message ] of [ [ "lock_key=16", /32, both or 64/ ], [ "pooler=true", /session or transaction/ ], [ "max_connections=1", /from 2 / ] ])
         assert.throws(() => new Mutex(`rpm+pgsql://localhost/foo?${option}`), { code: "ERR_INVALID_URL", message })

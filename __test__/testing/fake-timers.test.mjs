@@ -27,6 +27,14 @@ function setUp (t, apis, options = { fakeTimers: true }) {
 
 for (const apis of [ [ "setTimeout", "Date" ], [ "setTimeout" ] ])
     describe(`with a fake ${apis.join(" and ")}`, { skip }, () => {
+        it("the time for which a first call has waited for the opening counts against its timeout", { skip: !apis.includes("Date") }, async (t) => {
+            const { server, locks, endsInAnHour } = setUp(t, apis)
+            await server.hold("b")
+            const call = locks.lock("b", { timeout: 2 * HOUR })
+            t.mock.timers.tick(HOUR)
+            await endsInAnHour(call)
+        })
+
         it("the timeout of a first call, a later one, a set, a permit, a nested call and a mutex follows the clock", async (t) => {
             const { server, locks, endsInAnHour } = setUp(t, apis), timeout = HOUR
             await Promise.all([ server.hold("b"), server.hold("s", { permits: 1 }) ])
