@@ -144,9 +144,9 @@ test("core knows no clock, no randomness, no environment and nothing asynchronou
         assert.doesNotMatch(code(path), forbidden, path)
 })
 
-/** The files that `path` requires, as paths from the top; built-in modules with their prefix. */
+/** The files that `path` requires, as paths from the top; built-in modules with their prefix. A type in a comment requires nothing. */
 function required (path) {
-    return [ ...read(path).matchAll(/\b(?:require|import)\(\s*["'`]([^"'`$]+)["'`]\s*\)/g) ].map(([ , name ]) => {
+    return [ ...read(path).replace(/\/\*\*[^]*?\*\//g, "").matchAll(/\b(?:require|import)\(\s*["'`]([^"'`$]+)["'`]\s*\)/g) ].map(([ , name ]) => {
         if (!name.startsWith("."))
             return name
         const target = posix.join(posix.dirname(path), name)
@@ -196,6 +196,14 @@ test("adapters and commands stand on the package's public surface only", () => {
                 assert.doesNotMatch(name, /^(index\.js|bin\/|lib\/(adapters|cli)\/)/, `${path} requires ${name}`)
         }
     }
+})
+
+test("in JavaScript, imports lead from the manager down to the models and the core", () => {
+    const layers = [ [ "manager.js" ], [ "manager" ], [ "reentrancy" ], [ "jobs", "sets" ], [ "connection" ], [ "models" ], [ "core" ] ]
+    const layerOf = (path) => layers.findIndex((names) => names.includes(path.split("/")[1]))
+    const imports = javascript.flatMap((path) => required(path).map((name) => [ path, name ])).filter((pair) => pair.every((each) => layerOf(each) >= 0))
+    assert.ok(imports.length > 50)
+    assert.deepEqual(imports.filter(([ path, name ]) => layerOf(name) < layerOf(path)), [])
 })
 
 test("the known faults can still be put back", () => {

@@ -64,7 +64,7 @@ class Mutex extends ObservedEmitter {
         super()
         this.#options = settings.mutexOptions(options)
         const name = this.#name = settings.lockName(url, this.#options)
-        const lock = name === undefined ? readUrl(url, "lock") : new (Place ??= require("./manager/place.js").Place)(url).mutexOf(name)
+        const lock = name === undefined ? readUrl(url, "lock") : new (Place ??= require("./place.js").Place)(url).mutexOf(name)
         this.#target = lock.target
         this.#url = lock.url
         settings.checkCredentials(this.#options, this.#target.model)
@@ -185,7 +185,7 @@ class Mutex extends ObservedEmitter {
             if (this.#state === DRAINING)
                 throw errors.closed(this.id)
             const hold = request[kind].handle ? this.#takeHold(given) : undefined
-            return hold === undefined ? this.#session.ask(request[kind], given) : hold.deliver()
+            return hold === undefined ? this.#session.createRequest(request[kind], given) : hold.deliver()
         }
         catch (error) {
             return Promise.reject(error)

@@ -5,6 +5,7 @@ const SPM = "conformance/spm.test.mjs", MPM = "conformance/mpm.test.mjs"
 const MANAGER = "manager/spm.test.mjs", SEMAPHORE = "manager/semaphore.test.mjs", LEADERS = "leaders/local.test.mjs"
 const OPENING = "manager/opening.test.mjs", STARTUP = "manager/startup.test.mjs"
 const CUT = "mpm/cut-off.test.mjs", ONCE = "model/transitions.test.mjs", SURROUNDINGS = "spm/surroundings.test.mjs"
+const CONNECTION = "connection/connection.js", SESSIONS = "connection/sessions.js", SHUTDOWN = "connection/shutdown.js"
 
 /** What is wrong, where, the text that goes and the one that comes, and who must notice. */
 export const FAULTS = [
@@ -54,24 +55,21 @@ export const FAULTS = [
         [ MANAGER, "manager/workers.test.mjs" ] ],
     [ "what was stolen unheard is still held when a reader is let in", "core/request.js", "this.session.model.fastHold?.verify()", "",
         [ "manager/workers.test.mjs" ] ],
-    [ "a manager closes a name that is used again", "manager/sessions.js", "if (session.isIdle)", "if (true)", [ CALLS ] ],
-    [ "manager: a call overtakes those that waited for the opening", "manager.js", " && !this.#early?.hasCalls ?", " ?", [ OPENING ] ],
-    [ "manager: the wait for the opening does not count against a timeout", "manager.js", "timeout: left, total", "total",
-        [ "testing/fake-timers.test.mjs" ] ],
-    [ "manager: close() leaves the early calls waiting", "manager.js", "this.#early?.fail(this.#closed())", "", [ STARTUP ] ],
-    [ "manager: the early calls do not learn that the opening has failed", "manager.js", "this.#early.failed(error)", "", [ STARTUP ] ],
-    [ "manager: shutdown() does not wait for the early calls", "manager.js", "this.#work.during(() => this.#early.emptied())", ";", [ STARTUP, LEADERS ] ],
-    [ "manager: shutdown() does not wait for holds", "manager.js", "this.#work.addSession(session)", ";", [ LEADERS ] ],
-    [ "manager: shutdown() does not wait for what an earlier call gets later", "manager.js", "if (this.#state === FINISHING)", "if (false)", [ LEADERS ] ],
-    [ "manager: close() leaves the leaders running", "manager.js", "this.#candidates?.abort(errors.managerClosed())", "", [ LEADERS ] ],
-    [ "manager: a semaphore uses the session of the lock with its name", "manager.js", "if (permits !== undefined)", "if (false)", [ SEMAPHORE, SPM ] ],
-    [ "manager: close() forgets the semaphores", "manager.js", "...Object.values(this.#parts), this.#semaphores ]", "...Object.values(this.#parts) ]",
-        [ SEMAPHORE, SPM ] ],
-    [ "manager: a new listener hears nothing of names in use", "manager.js", "session.observe()", ";", [ "manager/listeners.test.mjs" ] ],
-    [ "manager: maxPending admits one call more", "manager.js", "waiting >= this.#options.maxPending", "waiting > this.#options.maxPending", [ MANAGER ] ],
-    [ "manager: maxPending refuses tries and thieves", "manager.js", " && kind === \"LOCK\" && !given.steal)", ")", [ MANAGER ] ],
-    [ "manager: maxPending does not count the calls for one of a name's two keys", "manager.js",
-        " + (this.#parts.narrow?.waiting(name) ?? 0) + (this.#parts.wide?.waiting(name) ?? 0)", "", [ "pgsql/keys.test.mjs" ] ],
+    [ "a manager closes a name that is used again", "connection/session-pool.js", "if (session.isIdle)", "if (true)", [ CALLS ] ],
+    [ "manager: a call overtakes those that waited for the opening", CONNECTION, " && !this.#earlyCalls?.hasCalls ?", " ?", [ OPENING ] ],
+    [ "manager: the wait for the opening does not count against a timeout", CONNECTION, "timeout: left, total", "total", [ "testing/fake-timers.test.mjs" ] ],
+    [ "manager: close() leaves the early calls waiting", CONNECTION, "this.#earlyCalls?.fail(this.#setup.shutdown.error())", "", [ STARTUP ] ],
+    [ "manager: the early calls do not learn that the opening has failed", CONNECTION, "earlyCalls.failed(error)", "", [ STARTUP ] ],
+    [ "manager: shutdown() does not wait for the early calls", SHUTDOWN, "work.during(() => earlyCallsGone)", ";", [ STARTUP ] ],
+    [ "manager: shutdown() does not wait for holds", SHUTDOWN, "work.addSession(session)", ";", [ LEADERS ] ],
+    [ "manager: shutdown() does not wait for what an earlier call gets later", SHUTDOWN, "if (this.#state === \"finishing\")", "if (false)", [ LEADERS ] ],
+    [ "manager: close() leaves the leaders running", SHUTDOWN, "this.#leaders?.abort(errors.managerClosed())", "", [ LEADERS ] ],
+    [ "manager: a semaphore uses the session of the lock with its name", SESSIONS, "if (permits !== undefined)", "if (false)", [ SPM ] ],
+    [ "manager: close() forgets the semaphores", SESSIONS, "?? {}), this.#semaphores ]", "?? {}) ]", [ SEMAPHORE ] ],
+    [ "manager: a new listener hears nothing of names in use", SESSIONS, "session.observe()", ";", [ "manager/listeners.test.mjs" ] ],
+    [ "manager: maxPending admits one call more", SESSIONS, "waiting >= maxPending", "waiting > maxPending", [ MANAGER ] ],
+    [ "manager: maxPending refuses tries and thieves", SESSIONS, " && kind === \"LOCK\" && !given.steal)", ")", [ MANAGER ] ],
+    [ "manager: maxPending does not count the calls for one of a name's two keys", SESSIONS, " + forParts", "", [ "pgsql/keys.test.mjs" ] ],
     [ "release() forgets the older hold that was stolen", "mutex.js", " && !this.#session.hasUnreleased", "", [ MANAGER ] ],
     [ "detection does not know servers apart", "core/deadlock.js", "urls.has(each.url)", "[ ...urls ].some((url) => url.endsWith(`:${each.id}`))", [ SPM ] ],
     [ "detection remembers a hold that has ended", "core/deadlock.js", "flow.isAsked = flow.isHeld = false", "flow.isAsked = false", [ SPM ] ],

@@ -2,7 +2,7 @@
 import { test } from "node:test"
 import assert from "node:assert/strict"
 import { setImmediate as turn } from "node:timers/promises"
-import { periodOf } from "../../lib/manager/period.js"
+import { periodOf } from "../../lib/jobs/period.js"
 import { LockManager } from "../manager/world.mjs"
 import { served } from "../testing/served.mjs"
 

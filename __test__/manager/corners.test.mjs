@@ -10,8 +10,8 @@ const require = createRequire(import.meta.url)
 const native = require("../../lib/addon/native.js")
 const { detector } = require("../../lib/core/deadlock.js")
 const { Member } = require("../../lib/host/members.js")
-const { Sessions } = require("../../lib/manager/sessions.js")
-const { Tries } = require("../../lib/manager/several.js")
+const { SessionPool } = require("../../lib/connection/session-pool.js")
+const { Tries } = require("../../lib/sets/several.js")
 
 restore()
 
@@ -90,7 +90,7 @@ test("close() during the opening closes the connection", async (t) => {
 })
 
 test("close() reports a name that fails to close, and keeps nothing of it", async () => {
-    const sessions = new Sessions((name) => ({ name, close: () => Promise.reject(new Error(name)) }), 0, 0)
+    const sessions = new SessionPool((name) => ({ name, close: () => Promise.reject(new Error(name)) }), 0, 0)
     for (const name of "ab") {
         sessions.of(name)
         await assert.rejects(sessions.close(), { message: name })
@@ -149,7 +149,7 @@ test("several: a try that fails rejects only when what it got is released", asyn
 test("a name that is in use again is not closed, even if it was reported as idle", async () => {
     const closed = []
     let idle
-    const sessions = new Sessions((name, report) => {
+    const sessions = new SessionPool((name, report) => {
         idle = report
         return Object.assign(new Member(), { name, isOpen: true, isIdle: name === "idle", close: () => void closed.push(name) })
     }, 0, 0)

@@ -1,7 +1,7 @@
 // withLock() of a name that nobody else wants: on `spm:` it changes shared memory and opens nothing. All else must be as for any other hold.
 import { test } from "node:test"
 import assert from "node:assert/strict"
-import { idOf } from "../../lib/manager/names.js"
+import { idOf } from "../../lib/names.js"
 import native from "../../lib/addon/native.js"
 import { watchLeaks } from "../support/leaks.mjs"
 import { LockManager, aborted, fresh, manager, opened, rejection } from "./world.mjs"

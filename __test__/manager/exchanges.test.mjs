@@ -7,7 +7,7 @@ import { startProxy } from "../support/proxy.mjs"
 import { redis, servers } from "../support/servers.mjs"
 import { fewest } from "../servers/fewest.mjs"
 import { LockManager } from "./world.mjs"
-import { Tries } from "../../lib/manager/several.js"
+import { Tries } from "../../lib/sets/several.js"
 
 watchLeaks({ grace: 120_000 })
 

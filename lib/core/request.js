@@ -157,18 +157,19 @@ class Request extends Member {
         else if (!this.session.isOpen)
             this.withdraw(this.session.closed())
         else
-            this.#ask()
+            this.#enlist()
         return result
     }
 
-    #ask () {
+    /** Enters the session's list, and starts the timeout unless the model answers at once. */
+    #enlist () {
         this.#isSent = true
         this.session.detector?.asked(this)
         this.session.requests.add(this)
         if (!this.wait)
             this.session.tries++
         this.#watch?.add(this)
-        this.ask()
+        this.askModel()
         if (this.#state !== ASKED) {
             this.#isImmediate = true
             return
@@ -188,7 +189,7 @@ class Request extends Member {
     }
 
     /** Asks the session's model; once more if that has only opened now. */
-    ask () {
+    askModel () {
         try {
             this.session.model.ask(this)
         }

@@ -120,12 +120,12 @@ class Session extends Member {
     }
 
     /**
-     * Makes a request.
+     * Makes a request, and shows it to tracing subscribers and the detector.
      * @param {object} kind one of those of request.js
      * @param {{ shared: boolean, timeout?: number, signal?: AbortSignal }} given
      * @returns {Promise<unknown>} the result of the call
      */
-    ask (kind, given) {
+    createRequest (kind, given) {
         const request = new Request(this, kind, given)
         const promise = trace.active() ? trace.asking(request, () => request.send()) : request.send()
         this.detector?.promised(request, promise)

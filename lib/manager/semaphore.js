@@ -15,7 +15,7 @@ const TRY = [ "weight", "token", "maxHold" ], LOCK = [ ...TRY, "timeout", "signa
  * @typedef {object} Host
  * @property {(kind: "LOCK" | "TRY_LOCK", given: Given) => Promise<any>} send may throw
  * @property {() => Promise<object>} query
- * @property {import("./work.js").Work} work
+ * @property {import("../connection/work.js").Work} work
  */
 
 /**

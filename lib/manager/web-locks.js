@@ -9,8 +9,7 @@ const aborts = require("../core/aborts.js")
 const settings = require("../settings.js")
 const { untilLost } = require("../core/with-lock.js")
 const { serializable } = require("../core/json.js")
-const { SEMAPHORE, nameOf } = require("./names.js")
-const { wholeId } = require("./order.js")
+const { SEMAPHORE, nameOf, wholeId } = require("../names.js")
 
 const MODES = [ "exclusive", "shared" ]
 
@@ -106,7 +105,7 @@ function unlessAborted (held, signal) {
 
 /**
  * @param {Array<[ id: string, seen: { held: object[], pending: object[] } ]>} locks
- * @param {import("./place.js").Place} place
+ * @param {import("../place.js").Place} place
  * @returns {{ held: object[], pending: object[] }} a LockManagerSnapshot, with what else is known of each
  */
 function snapshot (locks, place) {

@@ -6,8 +6,11 @@ import type { Request } from "../core/request.js"
 export interface Model {
     /** May resolve to another model, which is open and replaces this one. */
     open (): Promise<Model | void>
-    /** Opens at once, because `other`, a model of the same class, is open at the same coordinator. Requests may follow in the same step. */
-    openWith (other: object): void
+    /**
+     * Opens at once, because `other`, a model of the same class, is open at the same coordinator. Requests may follow in the same step.
+     * A model that `opensAtOnce` (traits.js) needs no `other`. On a server, `id` replaces that of the session.
+     */
+    openWith (other?: object, id?: string): void
     /** Releases `holds` as well. Returns nothing if there is nothing to wait for. */
     close (holds: Hold[]): Promise<void> | undefined
 

@@ -22,7 +22,7 @@ class Opening {
     /** The model is open, and the session's own from now on. */
     passOn () {
         for (const request of this.#requests)
-            request.ask()
+            request.askModel()
     }
 
     /** The model has not opened, because of `error`. */

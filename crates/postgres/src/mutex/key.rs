@@ -92,7 +92,7 @@ pub struct Keys {
 impl Keys {
     /// With 32 bits, a name has the key that ipc-mutex 1.x computes, so that old and new programs exclude each other.
     ///
-    /// Behind [`PAIR`], an id may spell out its key, or choose one of its name's two keys for `lib/manager/order.js`.
+    /// Behind [`PAIR`], an id may spell out its key, or choose one of its name's two keys for `lib/sets/order.js`.
     pub fn of(id: &str, width: LockKey) -> Self {
         let choice = id.strip_prefix(PAIR).and_then(|rest| rest.split('/').next());
         let spelled = choice.and_then(|key| match key.split_once(',') {

@@ -1,20 +1,17 @@
 "use strict"
 
 const native = require("../addon/native.js")
+const { partId } = require("../names.js")
 const { wrongType } = require("../settings.js")
 
 /** The two keys of a name with `lock_key=both`. */
 const PARTS = [ "narrow", "wide" ]
-/** The id for one of them, see `crates/postgres/src/mutex/key.rs`. */
-const partId = (id, part) => `\u0001pair:${part}/${id}`
-/** Undoes that. */
-const wholeId = (id) => id.startsWith("\u0001") ? id.slice(id.indexOf("/") + 1) : id
 
 /**
  * In which order the locks of several names are taken. It is the same for all processes, whatever they name besides, so no two of them wait
  * for each other; and no lock comes twice.
  * @param {unknown[]} names
- * @param {import("./place.js").Place} place
+ * @param {import("../place.js").Place} place
  * @returns {Array<string[]>} for each lock its names: one, but for chance on PostgreSQL. Where a name has two keys, each is a lock, and `part` says which
  */
 function inOrder (names, place) {
@@ -46,4 +43,4 @@ function sorted (unique, keys) {
     return [ ...locks ].sort(([ one ], [ other ]) => one < other ? -1 : 1).map(([ , same ]) => same)
 }
 
-module.exports = { inOrder, partId, wholeId }
+module.exports = { inOrder }

@@ -10,7 +10,7 @@ const aborts = require("../core/aborts.js")
 const { MutexError } = require("../errors.js")
 const realm = require("../host/realm.js")
 const { clearTimeout, now, setTimeout } = require("../host/timing.js")
-const { Patience } = require("./patience.js")
+const { Patience } = require("../connection/patience.js")
 
 /** How long a call keeps others waiting (milliseconds). Each of its turns is twice as long as the one before, up to the longest. */
 const FIRST_TURN = 1000, LONGEST_TURN = 16_000

@@ -78,4 +78,9 @@ function surrogates (bytes) {
     return text
 }
 
-module.exports = { SEMAPHORE, idOf, nameOf }
+/** The id for one of the two keys that a name has with `lock_key=both`, see `crates/postgres/src/mutex/key.rs`. */
+const partId = (id, part) => `\u0001pair:${part}/${id}`
+/** Undoes that. */
+const wholeId = (id) => id.startsWith("\u0001") ? id.slice(id.indexOf("/") + 1) : id
+
+module.exports = { SEMAPHORE, idOf, nameOf, partId, wholeId }

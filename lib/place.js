@@ -1,9 +1,9 @@
 // @ts-check
 "use strict"
 
-const { MAX_URL, checkName, outOfRange } = require("../limits.js")
-const { clockOf } = require("../host/clock.js")
-const { readUrl } = require("../url.js")
+const { MAX_URL, checkName, outOfRange } = require("./limits.js")
+const { clockOf } = require("./host/clock.js")
+const { readUrl } = require("./url.js")
 const { SEMAPHORE, idOf } = require("./names.js")
 
 /** The id of the lock that keeps a manager's connection. Nobody takes it through the anchor. */
@@ -18,7 +18,7 @@ class Place {
     /**
      * @param {unknown} url
      * @param {string} [prefix]
-     * @throws {import("../errors.js").MutexError} ERR_INVALID_URL
+     * @throws {import("./errors.js").MutexError} ERR_INVALID_URL
      */
     constructor (url, prefix = "") {
         const { target, before, after } = readUrl(url, "namespace")
@@ -49,7 +49,7 @@ class Place {
         return fullName.startsWith(this.#prefix) ? fullName.slice(this.#prefix.length) : undefined
     }
 
-    /** @returns {import("../addon/native.js").LockUrl} the same for all prefixes, which share their connections */
+    /** @returns {import("./addon/native.js").LockUrl} the same for all prefixes, which share their connections */
     get anchor () {
         return { url: this.#before + ANCHOR + this.#after, target: { ...this.target, id: ANCHOR } }
     }
@@ -58,7 +58,7 @@ class Place {
      * @param {string} name
      * @param {string} [kind] precedes the id
      * @returns {{ id: string, url: string }} of the lock with this name
-     * @throws {import("../errors.js").MutexError} ERR_INVALID_URL
+     * @throws {import("./errors.js").MutexError} ERR_INVALID_URL
      */
     lockOf (name, kind = "") {
         // Before it is escaped, too: that makes up to nine bytes of a character.
@@ -76,7 +76,7 @@ class Place {
 
     /**
      * @param {string} name
-     * @returns {import("../addon/native.js").LockUrl} all that it takes to open the lock with this name by itself
+     * @returns {import("./addon/native.js").LockUrl} all that it takes to open the lock with this name by itself
      */
     mutexOf (name) {
         const { id, url } = this.lockOf(name)

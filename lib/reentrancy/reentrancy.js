@@ -10,7 +10,7 @@ const { RELEASED } = require("../core/hold.js")
 const { holdOf } = require("../lock.js")
 const { Frame } = require("./frame.js")
 const { NestedHandle, nestedLock, nestedSet } = require("./nested-lock.js")
-const { firstHoldOf } = require("./several.js")
+const { firstHoldOf } = require("../sets/several.js")
 const { Turn } = require("./turnstile.js")
 
 /** @typedef {import("./nested-lock.js").Grant} Grant */
@@ -32,7 +32,7 @@ class Reentrancy {
     #request
 
     /**
-     * @param {import("./place.js").Place} place
+     * @param {import("../place.js").Place} place
      * @param {(call: Call) => Promise<unknown>} request an ordinary `withLock()`
      */
     constructor (place, request) {

@@ -11,7 +11,7 @@ const { microtask } = require("../host/timing.js")
  * The sessions of a manager's names. There is one for each name that is used, and for the last ones that were; opening and closing them costs the
  * coordinator nothing, so a name that was used once leaves nothing behind.
  */
-class Sessions {
+class SessionPool {
     #create
     #limit
     #slack
@@ -109,4 +109,4 @@ class Sessions {
     }
 }
 
-module.exports = { Sessions }
+module.exports = { SessionPool }

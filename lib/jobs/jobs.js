@@ -1,0 +1,80 @@
+// @ts-check
+"use strict"
+
+const errors = require("../errors.js")
+const { Candidate } = require("./candidate.js")
+const { Job, coordinatorOf } = require("./job.js")
+
+/** A manager's calls of `once()` and `lead()`. Gives each `Job` and `Candidate` what it needs of the manager. */
+class Jobs {
+    #setup
+    #connection
+    #open
+    #coordinator
+    /** @type {Set<{ name: string }>} the holds of the running terms */
+    #terms = new Set()
+
+    /**
+     * @param {import("../manager/setup.js").Setup} setup
+     * @param {import("../connection/connection.js").Connection} connection
+     * @param {() => Promise<void>} open the manager's
+     */
+    constructor (setup, connection, open) {
+        this.#setup       = setup
+        this.#connection  = connection
+        this.#open        = open
+        this.#coordinator = coordinatorOf(setup.place.target)
+    }
+
+    /**
+     * @param {string} name
+     * @param {unknown} options
+     * @param {(lock: any) => unknown} fn
+     * @returns {Promise<any>}
+     * @throws {Error} for a wrong name or option
+     */
+    once (name, options, fn) {
+        const { place, shutdown } = this.#setup, connection = this.#connection
+        if (shutdown.areJobsStopped)
+            return Promise.resolve({ ran: false, reason: "closing" })
+        const job = new Job({
+            name,
+            id: place.lockOf(name).id,
+            coordinator: this.#coordinator,
+            isShutDown: () => shutdown.isRequested,
+            isLeading: () => [ ...this.#terms ].some((term) => term.name === name),
+            open: this.#open,
+            tryLock: (given) => connection.request(name, "TRY_LOCK", { shared: false, ...given }),
+            withModel: (use) => connection.withModel(use)
+        }, options)
+        return shutdown.duringJob(name, () => job.run(fn))
+    }
+
+    /**
+     * @template T
+     * @param {string} name
+     * @param {{ signal?: AbortSignal, onError?: any }} given
+     * @param {(term: import("./candidate.js").Term) => T | PromiseLike<T>} fn
+     * @returns {Promise<T | undefined>}
+     */
+    lead (name, given, fn) {
+        const { place, shutdown } = this.#setup, connection = this.#connection
+        if (shutdown.isRequested || shutdown.areJobsStopped)
+            return Promise.resolve(undefined)
+        if (shutdown.isClosed)
+            return Promise.reject(errors.managerClosed())
+        const candidate = new Candidate({
+            name,
+            clock: place.clock,
+            ttl: place.target.ttl,
+            isPooled: this.#coordinator.isPooled,
+            terms: this.#terms,
+            lock: (signal) => connection.request(name, "LOCK", { shared: false, signal }),
+            hasConnected: () => connection.isOpen,
+            closing: shutdown.leadersSignal
+        }, given)
+        return shutdown.duringJob(name, () => candidate.run(fn))
+    }
+}
+
+module.exports = { Jobs }

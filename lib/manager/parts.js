@@ -1,0 +1,81 @@
+// @ts-check
+"use strict"
+
+/* Puts together what serves a manager's calls. */
+
+const webLocks = require("./web-locks.js")
+const { Connection } = require("../connection/connection.js")
+const { withLock } = require("../core/with-lock.js")
+const { Jobs } = require("../jobs/jobs.js")
+const { Reentrancy } = require("../reentrancy/reentrancy.js")
+const { Sets } = require("../sets/sets.js")
+const { check: checkSet } = require("../sets/several.js")
+const { Queries } = require("./queries.js")
+const { Semaphore } = require("./semaphore.js")
+
+/** @typedef {import("../connection/sessions.js").Given} Given */
+/** @typedef {(lock: any) => any} Section a user's function that runs under a lock */
+
+/**
+ * What the parts need of their manager. They call its methods where a subclass may have overridden them.
+ * @typedef {object} Host
+ * @property {import("node:events").EventEmitter & { open (): Promise<void>, lock (name: any, options: any): Promise<any> }} manager
+ * @property {Function} plainLock the `lock()` of `LockManager` itself
+ * @property {() => boolean} isObserved whether somebody listens to the manager's events
+ */
+
+class Parts {
+    #host
+    #setup
+
+    /**
+     * @param {Host} host
+     * @param {import("./setup.js").Setup} setup
+     */
+    constructor (host, setup) {
+        const open = () => host.manager.open()
+        this.#host      = host
+        this.#setup     = setup
+        this.connection = new Connection(setup, host)
+        this.sets       = new Sets(setup, this.connection)
+        this.jobs       = new Jobs(setup, this.connection, open)
+        this.queries    = new Queries(setup, this.connection, open)
+        this.reentrancy = setup.options.reentrant
+            ? new Reentrancy(setup.place, ({ name, given, fn, rejectOnLoss }) => this.runLocked(name, given, fn, rejectOnLoss))
+            : undefined
+    }
+
+    /**
+     * Runs `fn` under a lock that the shortcut of `spm:` takes, or else the manager's `lock()`.
+     * @param {unknown} name
+     * @param {Given | undefined} given
+     * @param {Section} fn
+     * @param {boolean} [rejectOnLoss]
+     */
+    runLocked (name, given, fn, rejectOnLoss) {
+        const { manager, plainLock } = this.#host, { work } = this.#setup.shutdown
+        // A subclass's lock() may change the name.
+        const hold = manager.lock === plainLock && !rejectOnLoss ? this.connection.sessions.takeFree(name, given) : undefined
+        if (hold !== undefined)
+            return withLock(hold.handle, fn, false, undefined, work)
+        return withLock(() => manager.lock(name, given), fn, rejectOnLoss, Array.isArray(name) ? checkSet : undefined, work)
+    }
+
+    /**
+     * @param {string} name
+     * @param {unknown} options
+     */
+    semaphore (name, options) {
+        const { place, shutdown: { work } } = this.#setup, where = place.semaphoreOf(name)
+        /** @type {import("./semaphore.js").Host} */
+        const host = { send: (kind, given) => this.connection.request(name, kind, given), query: () => this.queries.one(name, where), work }
+        return new Semaphore(host, name, options)
+    }
+
+    /** @param {unknown[]} args of `request()` */
+    webRequest (args) {
+        return webLocks.request((name, kind, given) => this.connection.request(name, /** @type {any} */ (kind), /** @type {Given} */ (given)), args)
+    }
+}
+
+module.exports = { Parts }

@@ -1,0 +1,66 @@
+// @ts-check
+"use strict"
+
+const errors = require("../errors.js")
+const { snapshot } = require("./web-locks.js")
+
+/** @typedef {import("../../index.js").Snapshot} Snapshot */
+
+/** Asks the coordinator who holds and who waits. `shutdown()` waits for a query under way. */
+class Queries {
+    #place
+    #work
+    #connection
+    #open
+
+    /**
+     * @param {import("./setup.js").Setup} setup
+     * @param {import("../connection/connection.js").Connection} connection
+     * @param {() => Promise<void>} open the manager's
+     */
+    constructor ({ place, shutdown }, connection, open) {
+        this.#place      = place
+        this.#work       = shutdown.work
+        this.#connection = connection
+        this.#open       = open
+    }
+
+    /**
+     * @param {string} name
+     * @param {import("../connection/sessions.js").Where} [semaphore] asks about this semaphore instead of the lock
+     * @returns {Promise<Snapshot>}
+     */
+    one (name, semaphore) {
+        return this.#work.during(async () => {
+            await this.#open()
+            // The manager may have been closed meanwhile.
+            this.#connection.connect()
+            const session = this.#connection.sessions.unpooled(name, semaphore)
+            try {
+                return /** @type {Snapshot} */ (await session.model.query())
+            }
+            finally {
+                await session.close()
+            }
+        })
+    }
+
+    /** @returns {Promise<import("../../index.js").LockManagerSnapshot>} */
+    all () {
+        return this.#work.during(async () => {
+            await this.#open()
+            try {
+                const ids = this.#connection.sessions.all().map(({ id }) => id)
+                // The manager may have been closed meanwhile.
+                this.#connection.connect()
+                const locks = await this.#connection.withModel((model) => model.queryAll(ids))
+                return /** @type {any} */ (snapshot(/** @type {any} */ (locks), this.#place))
+            }
+            catch (error) {
+                throw errors.retraced(error)
+            }
+        })
+    }
+}
+
+module.exports = { Queries }

@@ -1,0 +1,34 @@
+// @ts-check
+"use strict"
+
+/* What a manager has from its constructor on. parts.js adds the rest at the first call. */
+
+const settings = require("../settings.js")
+const { tableUrl } = require("../clients/table.js")
+const { Shutdown } = require("../connection/shutdown.js")
+const { Place } = require("../place.js")
+
+/**
+ * @typedef {object} Setup
+ * @property {ReturnType<typeof settings.managerOptions>} options
+ * @property {Place} place
+ * @property {ReturnType<typeof import("../core/deadlock.js").detector> | undefined} detector only with the option `detectDeadlocks`
+ * @property {Shutdown} shutdown
+ */
+
+/**
+ * Reads the arguments of the constructor.
+ * @param {unknown} url
+ * @param {unknown} given
+ * @returns {Setup}
+ */
+function readSetup (url, given) {
+    const options = settings.managerOptions(given)
+    const place = new Place(options.table ? tableUrl(url) : url, options.prefix)
+    settings.checkCredentials({ credentials: options.credentials }, place.model)
+    settings.checkMaxStall({ maxStall: options.maxStall }, place.model)
+    const detector = options.detectDeadlocks ? require("../core/deadlock.js").detector() : undefined
+    return { options, place, detector, shutdown: new Shutdown(place.clock) }
+}
+
+module.exports = { readSetup }

@@ -1,0 +1,101 @@
+// @ts-check
+"use strict"
+
+const limits = require("../limits.js")
+const { traitsOf } = require("../models/traits.js")
+const { admitted, checkSize } = require("./admission.js")
+const { Collisions } = require("./collisions.js")
+const { inOrder } = require("./order.js")
+const { Tries, takeAll, takeNone } = require("./several.js")
+
+/** @typedef {import("../connection/sessions.js").Given} Given */
+/** @typedef {import("../connection/sessions.js").Kind} Kind */
+/** @typedef {string[] & { part?: import("../connection/sessions.js").Part }} Step the names of one lock, see order.js */
+
+/** A manager's calls for several names. This class prepares a call, and several.js takes its locks. */
+class Sets {
+    #setup
+    #connection
+    #collisions
+
+    /**
+     * @param {import("../manager/setup.js").Setup} setup
+     * @param {import("../connection/connection.js").Connection} connection
+     */
+    constructor (setup, connection) {
+        this.#setup      = setup
+        this.#connection = connection
+        this.#collisions = new Collisions(setup.place)
+    }
+
+    /**
+     * @param {unknown[]} names
+     * @param {Kind} kind
+     * @param {Given} given
+     * @returns {Promise<any>} the set, or null for a try that failed
+     * @throws {Error} for names that cannot be locked together
+     */
+    take (names, kind, given) {
+        const { place, detector, shutdown } = this.#setup
+        limits.checkCount(names)
+        if (names.length === 0)
+            return shutdown.isClosed ? Promise.reject(shutdown.error()) : takeNone(given)
+        const group = detector?.group(), precedesShutdown = shutdown.isServing
+        const requester = (/** @type {Kind} */ itsKind) => (/** @type {Step} */ step, /** @type {any} */ options) => {
+            const request = () => this.#requestStep(step, itsKind, options, precedesShutdown)
+            return group === undefined ? request() : group.ask(request)
+        }
+        // On a server, all locks are tried at once. A thief takes each lock anyway.
+        const ahead = !traitsOf(place.target).isRemote || given.steal ? undefined : kind === "LOCK" ? requester("TRY_LOCK") : new Tries()
+        const order = inOrder(names, place)
+        const take = this.#withinCapacity(order, kind, given, (options) => takeAll(order, options, requester(kind), ahead, group, place.clock))
+        const call = () => shutdown.work.during(take)
+        if (group === undefined)
+            return call()
+        // On `spm:` this turns the detector on, which has to see the call's promise.
+        this.#connection.connect()
+        const isPatient = kind === "LOCK" && !given.steal && given.timeout === undefined
+        return group.run(call, new Set(isPatient ? order.map(([ name ]) => place.lockOf(name).url) : []), given.shared)
+    }
+
+    /**
+     * Whether a set holds `name` under the key of another name.
+     * @param {string} name
+     */
+    holdsByCollision (name) {
+        return this.#collisions.isHeld(name)
+    }
+
+    /**
+     * @template T
+     * @param {Step[]} order
+     * @param {Kind} kind
+     * @param {Given} given
+     * @param {(options: import("./admission.js").Limits) => Promise<T>} take
+     * @returns {() => Promise<T>} the call, which waits for connections where each hold needs one
+     */
+    #withinCapacity (order, kind, given, take) {
+        const { place } = this.#setup, { maxHolds = Infinity } = place.target
+        if (maxHolds === Infinity)
+            return () => take(given)
+        checkSize(order, maxHolds)
+        return () => kind === "LOCK" ? admitted(place.anchor.url, maxHolds, order, given, take) : take(given)
+    }
+
+    /**
+     * @param {Step} step
+     * @param {Kind} kind
+     * @param {Given} given
+     * @param {boolean} precedesShutdown whether the call began before `shutdown()`
+     */
+    #requestStep (step, kind, given, precedesShutdown) {
+        const answer = this.#connection.request(step[0], kind, step.part === undefined ? given : { ...given, part: step.part })
+        if (step.length > 1)
+            this.#collisions.add(step, answer)
+        if (precedesShutdown)
+            this.#setup.shutdown.countRequest(answer)
+        return answer
+    }
+}
+
+module.exports = { Sets }
