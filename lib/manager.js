@@ -23,8 +23,6 @@ let Parts
 
 /** @type {typeof Symbol.asyncDispose} as in lib/lock.js */
 const asyncDispose = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose")
-/** Names the method by which the NestJS module stops the jobs and leaders of any copy of the package. */
-const stopJobs = Symbol.for("ipc-mutex: stop jobs")
 
 const debug = debuglog("ipc-mutex")
 
@@ -57,7 +55,7 @@ class LockManager extends ObservedEmitter {
      */
     constructor (url, options) {
         super()
-        this.#setup = (readSetup ??= require("./manager/setup.js").readSetup)(url, options)
+        this.#setup = (readSetup ??= require("./manager/setup.js").readSetup)(url, options, errors)
     }
 
     /**
@@ -252,11 +250,6 @@ class LockManager extends ObservedEmitter {
         catch (error) {
             return Promise.reject(error)
         }
-    }
-
-    /** @param {Error} reason */
-    [stopJobs] (reason) {
-        return this.#setup.shutdown.stopJobs(reason)
     }
 
     [asyncDispose] () {

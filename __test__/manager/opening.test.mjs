@@ -4,7 +4,8 @@ import { createHook } from "node:async_hooks"
 import { subscribe, unsubscribe } from "node:diagnostics_channel"
 import { after, test } from "node:test"
 import { LockManager } from "../../index.mjs"
-import { PATIENT } from "../conformance/world.mjs"
+import { PATIENT, main } from "../conformance/world.mjs"
+import { startChild } from "../support/children.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { redis } from "../support/servers.mjs"
 
@@ -55,3 +56,25 @@ for (const [ model, url ] of Object.entries({ spm: "spm:", mpm: "mpm:", redis: s
         assert.deepEqual([ served.length, served ], [ 3, called ])
     })
 }
+
+test("a manager stays whole if a test runner resets its modules between the constructor and the first call", async (t) => {
+    const program = `
+        import assert from "node:assert/strict"
+        import { createRequire } from "node:module"
+        const require = createRequire(process.argv[2]), { LockManager, MutexError } = require(process.argv[2])
+        const [ closed, finished ] = [ new LockManager("spm:"), new LockManager("mpm:") ]
+        for (const file of Object.keys(require.cache).filter((each) => each.endsWith(".js")))
+            delete require.cache[file]
+        let isAborted = false
+        const { signal } = await closed.lock("a")
+        signal.onabort = () => { isAborted = true }
+        const closing = closed.close()
+        assert.equal(isAborted, true)
+        await assert.rejects(closed.lead("a", () => {}), MutexError)
+        const early = finished.lock("b"), finishing = finished.shutdown(), lock = await early
+        await new Promise(setImmediate)
+        await finished.withLock("c", () => {})
+        await Promise.all([ lock.release(), closing, finishing ])
+    `
+    await (await startChild(t, new URL(`data:text/javascript,${encodeURIComponent(program)}`), [ main ])).success()
+})

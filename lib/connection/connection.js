@@ -3,7 +3,9 @@
 
 const { debuglog } = require("node:util")
 const limits = require("../limits.js")
+const notify = require("../core/notify.js")
 const { Session } = require("../core/session.js")
+const { holdOf } = require("../lock.js")
 const { createModel } = require("../models/index.js")
 const { traitsOf } = require("../models/traits.js")
 const { Sessions } = require("./sessions.js")
@@ -135,10 +137,20 @@ class Connection {
             const left = timeout === undefined ? undefined : Math.max(0, timeout - (clock.now() - begun))
             const answer = this.sessions.admit(name, kind, { ...given, timeout: left, total })
             if (precedesShutdown)
-                shutdown.countRequest(answer)
+                this.countForShutdown(answer)
             // Passed through more promises, the answer would reach the caller behind those of later calls.
             return /** @type {any} */ (given.inOrder ? [ answer ] : answer)
         }, kind === "LOCK")
+    }
+
+    /**
+     * Makes `shutdown()` wait for a request that an earlier call makes only afterwards, and then for its hold.
+     * @param {Promise<object | null>} answer
+     */
+    countForShutdown (answer) {
+        const { state, work } = this.#setup.shutdown
+        if (state === "finishing")
+            work.addRequest(answer, (lock) => /** @type {any} */ (lock && holdOf(lock)))
     }
 
     /**
@@ -163,6 +175,11 @@ class Connection {
     abandonOpening () {
         this.#earlyCalls?.fail(this.#setup.shutdown.error())
         return this.#opening?.catch(() => {})
+    }
+
+    /** Aborts the signals and calls the listeners of the holds that have just ended. */
+    flushEvents () {
+        notify.flush()
     }
 
     /** Closes all sessions, and then the connection. */

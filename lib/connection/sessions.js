@@ -1,7 +1,6 @@
 // @ts-check
 "use strict"
 
-const errors = require("../errors.js")
 const trace = require("../core/trace.js")
 const { LOCK, TRY_LOCK } = require("../core/request.js")
 const { Session } = require("../core/session.js")
@@ -72,7 +71,7 @@ class Sessions {
      * @param {Kind} kind
      * @param {Given} given
      * @returns {Promise<any>}
-     * @throws {errors.MutexError} ERR_QUEUE_FULL
+     * @throws {Error} ERR_QUEUE_FULL
      */
     admit (name, kind, given) {
         const { maxPending } = this.#setup.options, pool = this.#poolFor(given)
@@ -80,7 +79,7 @@ class Sessions {
         if (maxPending !== Infinity && kind === "LOCK" && !given.steal) {
             const waiting = pool === this.#semaphores ? pool.waiting(name) : this.#waitingForLock(name)
             if (waiting >= maxPending)
-                throw errors.queueFull(name, waiting)
+                throw this.#setup.errors.queueFull(name, waiting)
         }
         return pool.of(name).createRequest(kind === "LOCK" ? LOCK : TRY_LOCK, given)
     }

@@ -1,11 +1,8 @@
 // @ts-check
 "use strict"
 
-const errors = require("../errors.js")
-const notify = require("../core/notify.js")
 const realm = require("../host/realm.js")
 const { drain, within } = require("../core/drain.js")
-const { holdOf } = require("../lock.js")
 const { warnIfSlow, warnOfTaken } = require("./shutdown-warnings.js")
 const { Work } = require("./work.js")
 
@@ -14,25 +11,31 @@ const { Work } = require("./work.js")
 /** A manager's states, in their order. Only `shutdown()` passes through "finishing", in which locks are still served. "closed" includes the drain. */
 /** @typedef {"serving" | "finishing" | "closed"} State */
 
-/** How far a manager's end has come. The first call of `close()` or `finish()` decides how it ends. */
+/**
+ * How far a manager's end has come. The first call of `close()` or `finish()` decides how it ends.
+ *
+ * This module loads with the constructor. A test runner may reset its modules before the first call, so only the connection touches holds and events.
+ */
 class Shutdown {
     /** What `finish()` waits for. */
     work = new Work()
     #clock
+    #errors
     /** @type {State} */
     #state = "serving"
     #isRequested = false
-    #areJobsStopped = false
     /** @type {Promise<void> | undefined} */
     #end
     /** @type {AbortController | undefined} */
     #leaders
-    /** @type {Map<Promise<unknown>, string>} the running calls of `once()` and `lead()`, with their names */
-    #jobs = new Map()
 
-    /** @param {import("../host/clock.js").Clock} clock */
-    constructor (clock) {
-        this.#clock = clock
+    /**
+     * @param {import("../host/clock.js").Clock} clock
+     * @param {typeof import("../errors.js")} errors
+     */
+    constructor (clock, errors) {
+        this.#clock  = clock
+        this.#errors = errors
     }
 
     get state () {
@@ -52,55 +55,13 @@ class Shutdown {
         return this.#isRequested
     }
 
-    /** Whether `stopJobs()` has been called. */
-    get areJobsStopped () {
-        return this.#areJobsStopped
-    }
-
     /** Aborts when the leaders must stop. */
     get leadersSignal () {
         return (this.#leaders ??= new realm.AbortController()).signal
     }
 
     /** Why calls fail once the manager is closed. */
-    error = () => this.#isRequested ? errors.shutDown() : errors.managerClosed()
-
-    /**
-     * Counts a call of `once()` or `lead()` until it settles.
-     * @template T
-     * @param {string} name
-     * @param {() => Promise<T>} call
-     */
-    async duringJob (name, call) {
-        const running = this.work.during(call)
-        this.#jobs.set(running, name)
-        try {
-            return await running
-        }
-        finally {
-            this.#jobs.delete(running)
-        }
-    }
-
-    /**
-     * Counts a request that a call from before `shutdown()` makes afterwards, and then its hold.
-     * @param {Promise<object | null>} answer
-     */
-    countRequest (answer) {
-        if (this.#state === "finishing")
-            this.work.addRequest(answer, (lock) => /** @type {any} */ (lock && holdOf(lock)))
-    }
-
-    /**
-     * Ends the terms and refuses new jobs and leaders, while locks are still served.
-     * @param {Error} reason of the terms' signals
-     * @returns {ReadonlyMap<Promise<unknown>, string>} the calls that still run, with their names
-     */
-    stopJobs (reason) {
-        this.#areJobsStopped = true
-        this.#leaders?.abort(reason)
-        return this.#jobs
-    }
+    error = () => this.#isRequested ? this.#errors.shutDown() : this.#errors.managerClosed()
 
     /**
      * Refuses all calls, and closes when the holds have ended or `limit` milliseconds are over.
@@ -108,7 +69,7 @@ class Shutdown {
      * @param {number} limit
      */
     close (connection, limit) {
-        return this.#begin(() => this.#close(connection, limit))
+        return this.#begin(connection, () => this.#close(connection, limit))
     }
 
     /**
@@ -118,15 +79,18 @@ class Shutdown {
      */
     finish (connection, limit) {
         this.#isRequested = true
-        return this.#begin(() => connection === undefined ? this.#close(connection, limit) : this.#finish(connection, limit))
+        return this.#begin(connection, () => connection === undefined ? this.#close(connection, limit) : this.#finish(connection, limit))
     }
 
-    /** @param {() => Promise<void>} end */
-    #begin (end) {
+    /**
+     * @param {Connection | undefined} connection
+     * @param {() => Promise<void>} end
+     */
+    #begin (connection, end) {
         if (this.isServing) {
             this.#end = end()
-            this.#leaders?.abort(errors.managerClosed())
-            notify.flush()
+            this.#leaders?.abort(this.#errors.managerClosed())
+            connection?.flushEvents()
         }
         return /** @type {Promise<void>} */ (this.#end)
     }

@@ -1,7 +1,6 @@
 // @ts-check
 "use strict"
 
-const errors = require("../errors.js")
 const { Candidate } = require("./candidate.js")
 const { Job, coordinatorOf } = require("./job.js")
 
@@ -35,8 +34,6 @@ class Jobs {
      */
     once (name, options, fn) {
         const { place, shutdown } = this.#setup, connection = this.#connection
-        if (shutdown.areJobsStopped)
-            return Promise.resolve({ ran: false, reason: "closing" })
         const job = new Job({
             name,
             id: place.lockOf(name).id,
@@ -47,7 +44,7 @@ class Jobs {
             tryLock: (given) => connection.request(name, "TRY_LOCK", { shared: false, ...given }),
             withModel: (use) => connection.withModel(use)
         }, options)
-        return shutdown.duringJob(name, () => job.run(fn))
+        return shutdown.work.during(() => job.run(fn))
     }
 
     /**
@@ -59,10 +56,10 @@ class Jobs {
      */
     lead (name, given, fn) {
         const { place, shutdown } = this.#setup, connection = this.#connection
-        if (shutdown.isRequested || shutdown.areJobsStopped)
+        if (shutdown.isRequested)
             return Promise.resolve(undefined)
         if (shutdown.isClosed)
-            return Promise.reject(errors.managerClosed())
+            return Promise.reject(shutdown.error())
         const candidate = new Candidate({
             name,
             clock: place.clock,
@@ -73,7 +70,7 @@ class Jobs {
             hasConnected: () => connection.isOpen,
             closing: shutdown.leadersSignal
         }, given)
-        return shutdown.duringJob(name, () => candidate.run(fn))
+        return shutdown.work.during(() => candidate.run(fn))
     }
 }
 

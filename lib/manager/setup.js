@@ -14,21 +14,23 @@ const { Place } = require("../place.js")
  * @property {Place} place
  * @property {ReturnType<typeof import("../core/deadlock.js").detector> | undefined} detector only with the option `detectDeadlocks`
  * @property {Shutdown} shutdown
+ * @property {typeof import("../errors.js")} errors those of the `MutexError` that the program has imported, also after a reset of the modules
  */
 
 /**
  * Reads the arguments of the constructor.
  * @param {unknown} url
  * @param {unknown} given
+ * @param {Setup["errors"]} errors
  * @returns {Setup}
  */
-function readSetup (url, given) {
+function readSetup (url, given, errors) {
     const options = settings.managerOptions(given)
     const place = new Place(options.table ? tableUrl(url) : url, options.prefix)
     settings.checkCredentials({ credentials: options.credentials }, place.model)
     settings.checkMaxStall({ maxStall: options.maxStall }, place.model)
     const detector = options.detectDeadlocks ? require("../core/deadlock.js").detector() : undefined
-    return { options, place, detector, shutdown: new Shutdown(place.clock) }
+    return { options, place, detector, errors, shutdown: new Shutdown(place.clock, errors) }
 }
 
 module.exports = { readSetup }

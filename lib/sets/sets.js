@@ -93,7 +93,7 @@ class Sets {
         if (step.length > 1)
             this.#collisions.add(step, answer)
         if (precedesShutdown)
-            this.#setup.shutdown.countRequest(answer)
+            this.#connection.countForShutdown(answer)
         return answer
     }
 }

@@ -2,6 +2,7 @@
 "use strict"
 
 const { LockManager, MutexError } = require("../../../index.js")
+const { isObject } = require("./arguments.js")
 
 /** @typedef {{ error: (message: string, stack?: string) => void, warn: (message: string) => void }} Log */
 
@@ -10,20 +11,16 @@ const FIRST_PAUSE = 1000, LONGEST_PAUSE = 30_000
 /** How long `stop()` waits before it says for what, in milliseconds. */
 const SLOW_STOP = 10_000
 
-/** Names a method of `LockManager`, see `Shutdown.stopJobs()`. */
-const STOP_JOBS = Symbol.for("ipc-mutex: stop jobs")
-
 /**
  * The jobs and leaders of one manager. They must end while the application still has its database, but `shutdown()` would also refuse the
- * requests that are yet to come.
+ * requests that are yet to come. So this takes the place of the manager's `once()` and `lead()`.
  */
 class Background {
-    #locks
     #log
     #isStopped = false
-    /** @type {Map<Promise<unknown>, string>} the calls of `@Leader` methods, with their names */
-    #campaigns = new Map()
-    /** @type {Set<() => void>} ends the pauses of the campaigns */
+    /** @type {Map<Promise<unknown>, unknown>} the calls, with their names */
+    #running = new Map()
+    /** @type {Set<() => void>} ends the campaigns and their pauses */
     #onStop = new Set()
 
     /**
@@ -31,22 +28,66 @@ class Background {
      * @param {Log} log
      */
     constructor (locks, log) {
-        this.#locks = locks
-        this.#log   = log
+        this.#log = log
+        // A test's mock stays as it is.
+        if (!(locks instanceof LockManager))
+            return
+        const once = /** @type {(...args: any[]) => any} */ (locks.once.bind(locks)), lead = /** @type {(...args: any[]) => any} */ (locks.lead.bind(locks))
+        /** @param {(...args: any[]) => unknown} value */
+        const method = (value) => ({ value, configurable: true, writable: true })
+        Object.defineProperties(locks, {
+            // With a listener in place of the options, this is the method of EventEmitter.
+            once: method((name, options, fn) => typeof options === "function" ? once(name, options, fn) : this.#once(name, () => once(name, options, fn))),
+            lead: method((name, options, fn) => fn === undefined ? this.#lead(lead, name, {}, options) : this.#lead(lead, name, options, fn))
+        })
     }
 
     /**
-     * @param {string} name
+     * @param {unknown} name
      * @param {() => Promise<unknown>} call
      */
     async #track (name, call) {
         const running = call()
-        this.#campaigns.set(running, name)
+        this.#running.set(running, name)
         try {
             return await running
         }
         finally {
-            this.#campaigns.delete(running)
+            this.#running.delete(running)
+        }
+    }
+
+    /**
+     * @param {unknown} name
+     * @param {() => Promise<unknown>} call
+     */
+    async #once (name, call) {
+        return this.#isStopped ? { ran: false, reason: "closing" } : await this.#track(name, call)
+    }
+
+    /**
+     * @param {(...args: any[]) => Promise<unknown>} lead
+     * @param {unknown} name
+     * @param {any} options
+     * @param {unknown} fn
+     */
+    async #lead (lead, name, options = {}, fn) {
+        if (this.#isStopped)
+            return undefined
+        const signal = options?.signal
+        // The manager says what is wrong with these.
+        if (!isObject(options) || signal !== undefined && typeof signal?.addEventListener !== "function" || signal?.aborted)
+            return await lead(name, options, fn)
+        const controller = new AbortController()
+        const follow = () => controller.abort(signal.reason), stop = () => controller.abort(new MutexError("ERR_CLOSED", "the application is shutting down"))
+        signal?.addEventListener("abort", follow)
+        this.#onStop.add(stop)
+        try {
+            return await this.#track(name, () => lead(name, { ...options, signal: controller.signal }, fn))
+        }
+        finally {
+            signal?.removeEventListener("abort", follow)
+            this.#onStop.delete(stop)
         }
     }
 
@@ -89,12 +130,9 @@ class Background {
     async stop () {
         this.#isStopped = true
         this.#onStop.forEach((stop) => stop())
-        const locks = this.#locks, reason = new MutexError("ERR_CLOSED", "the application is shutting down")
-        /** @type {ReadonlyMap<Promise<unknown>, string>} a test's mock has none */
-        const jobs = locks instanceof LockManager ? /** @type {any} */ (locks)[STOP_JOBS](reason) : new Map()
-        const names = () => [ ...new Set([ ...this.#campaigns.values(), ...jobs.values() ]) ].slice(0, 10).map((name) => JSON.stringify(name)).join(", ")
+        const names = () => [ ...new Set(this.#running.values()) ].slice(0, 10).map((name) => JSON.stringify(name)).join(", ")
         const timer = setTimeout(() => this.#log.warn(`the shutdown has waited ${SLOW_STOP / 1000} s for the jobs and leaders ${names()}`), SLOW_STOP)
-        await Promise.allSettled([ ...this.#campaigns.keys(), ...jobs.keys() ])
+        await Promise.allSettled(this.#running.keys())
         clearTimeout(timer)
     }
 }

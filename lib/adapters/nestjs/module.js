@@ -72,8 +72,18 @@ class Lifecycle {
 
 /** @param {{ Logger: typeof import("@nestjs/common").Logger, ModulesContainer: typeof import("@nestjs/core").ModulesContainer }} nest */
 function moduleFor ({ Logger, ModulesContainer }) {
+    /** @type {WeakMap<object, Background>} */
+    const backgrounds = new WeakMap()
+
+    /** @param {Binding["locks"]} locks is watched before any provider gets it; one that a test puts in its place, later */
+    function watch (locks) {
+        const background = backgrounds.get(locks) ?? new Background(locks, new Logger("LocksModule"))
+        backgrounds.set(locks, background)
+        return { locks, background }
+    }
+
     /** @type {(binding: Binding, modules: Modules) => Lifecycle} */
-    const lifecycleOf = (binding, modules) => new Lifecycle(binding, new Background(binding.locks, new Logger("LocksModule")), modules)
+    const lifecycleOf = (binding, modules) => new Lifecycle(binding, watch(binding.locks).background, modules)
 
     return class LocksModule {
         /** @param {unknown} options */
@@ -91,7 +101,7 @@ function moduleFor ({ Logger, ModulesContainer }) {
                 global: true,
                 imports,
                 providers: [
-                    { provide: LockManager, inject, useFactory: async (/** @type {unknown[]} */ ...args) => managerOf(await useFactory(...args)) },
+                    { provide: LockManager, inject, useFactory: async (/** @type {unknown[]} */ ...args) => watch(managerOf(await useFactory(...args))).locks },
                     { provide: MANAGER, inject: [ LockManager ], useFactory: (/** @type {Binding["locks"]} */ locks) => new Binding(locks) },
                     { provide: Lifecycle, inject: [ MANAGER, ModulesContainer ], useFactory: lifecycleOf }
                 ],
