@@ -24,9 +24,18 @@ const { Semaphore } = require("./semaphore.js")
  * @property {() => boolean} isObserved whether somebody listens to the manager's events
  */
 
+/**
+ * Made here, because a closure in `runLocked()` would cost each call of the shortcut an allocation.
+ * @param {Host["manager"]} manager
+ * @param {unknown} name
+ * @param {Given | undefined} given
+ */
+const deferredLock = (manager, name, given) => () => manager.lock(name, given)
+
 class Parts {
     #host
     #setup
+    #work
 
     /**
      * @param {Host} host
@@ -36,6 +45,7 @@ class Parts {
         const open = () => host.manager.open()
         this.#host      = host
         this.#setup     = setup
+        this.#work      = setup.shutdown.work
         this.connection = new Connection(setup, host)
         this.sets       = new Sets(setup, this.connection)
         this.jobs       = new Jobs(setup, this.connection, open)
@@ -53,12 +63,12 @@ class Parts {
      * @param {boolean} [rejectOnLoss]
      */
     runLocked (name, given, fn, rejectOnLoss) {
-        const { manager, plainLock } = this.#host, { work } = this.#setup.shutdown
+        const { manager, plainLock } = this.#host
         // A subclass's lock() may change the name.
         const hold = manager.lock === plainLock && !rejectOnLoss ? this.connection.sessions.takeFree(name, given) : undefined
         if (hold !== undefined)
-            return withLock(hold.handle, fn, false, undefined, work)
-        return withLock(() => manager.lock(name, given), fn, rejectOnLoss, Array.isArray(name) ? checkSet : undefined, work)
+            return withLock(hold.handle, fn, false, undefined, this.#work)
+        return withLock(deferredLock(manager, name, given), fn, rejectOnLoss, Array.isArray(name) ? checkSet : undefined, this.#work)
     }
 
     /**
@@ -66,7 +76,7 @@ class Parts {
      * @param {unknown} options
      */
     semaphore (name, options) {
-        const { place, shutdown: { work } } = this.#setup, where = place.semaphoreOf(name)
+        const where = this.#setup.place.semaphoreOf(name), work = this.#work
         /** @type {import("./semaphore.js").Host} */
         const host = { send: (kind, given) => this.connection.request(name, kind, given), query: () => this.queries.one(name, where), work }
         return new Semaphore(host, name, options)
