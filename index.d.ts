@@ -392,7 +392,7 @@ declare namespace Mutex {
          * Waits for the lock with this name, and calls `fn` as the leader. `fn` should work until `term.signal` aborts. Two terms of one call never overlap.
          *
          * - If the lock is lost: waits for `fn`, drops its result, and queues for the lock again. See {@link LeadOptions.onError}.
-         * - If `fn` returns or throws: releases the lock, and resolves to its result or rejects with its error.
+         * - If `fn` returns or throws: aborts `term.signal`, releases the lock, and resolves to its result or rejects with its error.
          * - If `options.signal` aborts, and at `shutdown()`: keeps the lock until `fn` ends, and resolves. An `AbortError` of `fn` is swallowed.
          * - At `close()`: the same, but without `drain` the lock is released at once.
          * - After `ERR_CONNECT` or `ERR_SERVER`: calls `onError`, and tries again after 1 to 30 seconds.
@@ -629,7 +629,10 @@ declare namespace Mutex {
     export interface Term {
         /** The fencing token, see {@link Lock.token}. A later term has a larger one. */
         readonly token: bigint
-        /** Aborts when the lock is lost, at `shutdown()` and `close()`, and with the `signal` of the call. Reading it checks the lease. */
+        /**
+         * Aborts when the lock is lost, at `shutdown()` and `close()`, and with the `signal` of the call. At the latest, it aborts with
+         * `ERR_NOT_ACQUIRED` when the leader's function has ended. Reading it checks the lease.
+         */
         readonly signal: AbortSignal
     }
 
@@ -708,6 +711,8 @@ declare namespace Mutex {
         readonly tokens: ReadonlyMap<string, bigint>
         /** Aborts when one of the locks is lost, see {@link Lock.signal}. The others stay held until `release()`. */
         readonly signal: AbortSignal
+        /** The same as `signal.aborted`. Optional only so that your own stand-ins for this type need not have it. */
+        readonly aborted?: boolean
         /** Sets the limit of all locks, see {@link Lock.extend}. Extends none if one was lost. */
         extend (ms: number): Promise<void>
         /** Releases all locks. A second call returns the same promise. Rejects with `ERR_LOCK_LOST` if one of the locks was lost. */
@@ -730,6 +735,8 @@ declare namespace Mutex {
         readonly token: bigint
         /** Aborts when the hold ends before `release()`: with `ERR_LOCK_LOST` if it was lost, with `ERR_CLOSED` if the mutex or manager was closed. */
         readonly signal: AbortSignal
+        /** The same as `signal.aborted`. Optional only so that your own stand-ins for this type need not have it. */
+        readonly aborted?: boolean
         /**
          * Lets the hold end `ms` milliseconds from now, in place of its `maxHold`. That may be sooner, and `Infinity` removes the limit.
          *

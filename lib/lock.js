@@ -8,6 +8,10 @@ const KEY = Symbol("ipc-mutex: lock")
 /** Node before 18.18 has no such symbol; TypeScript and its helpers then look for this one. */
 const asyncDispose = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose")
 
+/** The error for a method that was taken off its handle, as in `const { release } = lock`. @param {string} method */
+const detached = (method) =>
+    Object.assign(new TypeError(`${method}() was called without its lock: write lock.${method}(), or () => lock.${method}()`), { code: "ERR_INVALID_THIS" })
+
 /** One hold of one mutex, as users see it. See index.d.ts. */
 class Lock {
     #hold
@@ -38,12 +42,26 @@ class Lock {
         return this.#hold.signal
     }
 
+    get aborted () {
+        return this.signal.aborted
+    }
+
     extend (ms) {
-        return this.#hold.extend(ms)
+        return Lock.#holdFor(this, "extend").extend(ms)
     }
 
     release () {
-        return this.#hold.release()
+        return Lock.#holdFor(this, "release").release()
+    }
+
+    /** Catches instead of checking, because every `withLock()` comes through here. */
+    static #holdFor (lock, method) {
+        try {
+            return lock.#hold
+        }
+        catch {
+            throw detached(method)
+        }
     }
 
     [asyncDispose] () {
@@ -78,4 +96,4 @@ function check (lock) {
 /** @param {import("./core/hold.js").Hold} hold */
 const lockOf = (hold) => new Lock(KEY, hold)
 
-module.exports = { asyncDispose, check, holdOf, lockOf }
+module.exports = { asyncDispose, check, detached, holdOf, lockOf }

@@ -96,11 +96,13 @@ class LockManager extends ObservedEmitter {
     /**
      * @param {Names} name
      * @param {import("../index.js").LockOptions} [options]
+     * @param {unknown} [extra]
      * @returns {Promise<any>}
      */
-    lock (name, options) {
+    lock (name, options, extra = undefined) {
         try {
             const given = settings.lockOptions(options), { connection, sets } = this.#parts
+            settings.checkNoFunction(extra)
             return typeof name === "string" ? connection.request(name, "LOCK", given) : sets.take(arrayOf(name), "LOCK", given)
         }
         catch (error) {
@@ -111,11 +113,13 @@ class LockManager extends ObservedEmitter {
     /**
      * @param {Names} name
      * @param {import("../index.js").TryLockOptions} [options]
+     * @param {unknown} [extra]
      * @returns {Promise<any>}
      */
-    tryLock (name, options) {
+    tryLock (name, options, extra = undefined) {
         try {
             const given = settings.tryLockOptions(options), { connection, sets } = this.#parts
+            settings.checkNoFunction(extra)
             return typeof name === "string" ? connection.request(name, "TRY_LOCK", given) : sets.take(arrayOf(name), "TRY_LOCK", given)
         }
         catch (error) {

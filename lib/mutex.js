@@ -147,19 +147,19 @@ class Mutex extends ObservedEmitter {
         }
     }
 
-    acquire (options) {
-        if (this.#fast !== null && options === undefined && !trace.active()) {
+    acquire (options, extra = undefined) {
+        if (this.#fast !== null && options === undefined && extra === undefined && !trace.active()) {
             if (this.#fast.take())
                 return DONE
             const waiting = this.#fast.join?.()
             if (waiting !== undefined)
                 return waiting
         }
-        return this.#ask("ACQUIRE", settings.acquireOptions, options)
+        return this.#ask("ACQUIRE", settings.acquireOptions, options, extra)
     }
 
-    tryAcquire (options) {
-        return this.#ask("TRY_ACQUIRE", settings.tryOptions, options)
+    tryAcquire (options, extra = undefined) {
+        return this.#ask("TRY_ACQUIRE", settings.tryOptions, options, extra)
     }
 
     release () {
@@ -169,17 +169,18 @@ class Mutex extends ObservedEmitter {
         return this.#session?.release() ?? Promise.reject(errors.notOpen(this.id))
     }
 
-    lock (options) {
-        return this.#ask("LOCK", settings.lockOptions, options)
+    lock (options, extra = undefined) {
+        return this.#ask("LOCK", settings.lockOptions, options, extra)
     }
 
-    tryLock (options) {
-        return this.#ask("TRY_LOCK", settings.tryLockOptions, options)
+    tryLock (options, extra = undefined) {
+        return this.#ask("TRY_LOCK", settings.tryLockOptions, options, extra)
     }
 
-    #ask (kind, read, options) {
+    #ask (kind, read, options, extra) {
         try {
             const given = read(options)
+            settings.checkNoFunction(extra)
             if (this.#session === undefined)
                 throw errors.notOpen(this.id)
             if (this.#state === DRAINING)

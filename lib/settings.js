@@ -29,8 +29,13 @@ const quotedOption = (name) => JSON.stringify(name.slice(0, 64))
 /** Parameters of a URL that people give as options of a manager or mutex. */
 const PARAMETERS = [ "ttl", "connect_timeout", "idle_timeout", "max_hold" ]
 
+/** Options by which other lock packages say whether to wait. */
+const WAITING = [ "ifAvailable", "wait", "retryCount" ]
+
 /** What to write in place of an unknown option. */
 function adviceFor (name, known) {
+    if (WAITING.includes(name))
+        return ": tryLock() gives up at once; lock() and withLock() wait, up to their \"timeout\""
     if (!PARAMETERS.includes(name) || !known.includes("label"))
         return `, expected ${known.join(", ")}`
     const place = known.includes("parameters") ? `write { parameters: { ${name}: <seconds> } }` : `write ?${name}=<seconds> in the URL`
@@ -285,6 +290,12 @@ function checkFunction (options, fn) {
         throw wrongType("fn", "a function", fn)
 }
 
+/** A method that only takes the lock would drop a function behind its options, and nobody would release. */
+function checkNoFunction (extra) {
+    if (typeof extra === "function")
+        throw wrongType("fn", "left out", extra, "a function: to run a function under the lock, call withLock()")
+}
+
 /** For a method that takes a single name. */
 function checkString (name) {
     if (typeof name !== "string")
@@ -369,5 +380,6 @@ function attach (error, name, other) {
 module.exports = {
     MANAGER, holdLength, lockName, unknownOption,
     mutexOptions, managerOptions, checkCredentials, acquireOptions, lockOptions, tryOptions, withFunction, isSignal, wrongType, wrongValue, attach,
-    checkEvent, checkFunction, checkMaxStall, checkNames, checkString, drainOption, leadOptions, onceOptions, shutdownTimeout, tryLockOptions, warnOnce
+    checkEvent, checkFunction, checkMaxStall, checkNames, checkNoFunction, checkString, drainOption, leadOptions, onceOptions, shutdownTimeout,
+    tryLockOptions, warnOnce
 }

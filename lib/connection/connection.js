@@ -8,6 +8,7 @@ const { Session } = require("../core/session.js")
 const { holdOf } = require("../lock.js")
 const { createModel } = require("../models/index.js")
 const { traitsOf } = require("../models/traits.js")
+const { warnOnce } = require("../settings.js")
 const { Sessions } = require("./sessions.js")
 const { Startup } = require("./startup.js")
 
@@ -16,6 +17,10 @@ const { Startup } = require("./startup.js")
 /** @typedef {import("../models/model.js").Model} Model */
 
 const debug = debuglog("ipc-mutex")
+
+/** So many open managers in one thread are probably a leak. */
+const MANY = 1000
+let openCount = 0
 
 /** A manager's connection to its coordinator. It opens at the first call, keeps early calls in their order, and lends its model to all sessions. */
 class Connection {
@@ -107,6 +112,8 @@ class Connection {
     #opened (root) {
         this.#root = root
         this.#setup.detector?.enter()
+        if (++openCount === MANY)
+            warnOnce(`${MANY} lock managers are open, and each takes memory until its close(): share one manager between requests`, "IPC_MUTEX_MANY_MANAGERS")
     }
 
     /**
@@ -189,6 +196,7 @@ class Connection {
         }
         finally {
             if (this.#root !== undefined) {
+                openCount--
                 this.#setup.detector?.leave()
                 await this.#root.close()
             }

@@ -4,6 +4,7 @@ const lock = require("../lock.js")
 const port = require("../addon/port.js")
 const settings = require("../settings.js")
 const { DONE } = require("./hold.js")
+const { warnIfLazy } = require("./lazy-result.js")
 
 /** Whether it may be a promise, or like one. */
 const isObject = (value) => typeof value === "object" && value !== null || typeof value === "function"
@@ -40,6 +41,7 @@ async function withLock (acquire, fn, rejectOnLoss, check, work) {
             port.keepAlive()
             leave = work?.enter()
             result = await result
+            warnIfLazy(result, handle)
         }
     }
     catch (error) {
@@ -82,6 +84,8 @@ function untilLost (held, fn, translate = (error) => error) {
         signal.addEventListener("abort", lost, { once: true })
         port.keepAlive()
         const over = async (settle, value) => {
+            if (settle === resolve)
+                warnIfLazy(value, held)
             if (signal.aborted)
                 return releaseRest()
             signal.removeEventListener("abort", lost)

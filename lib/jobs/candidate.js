@@ -7,6 +7,7 @@ const port = require("../addon/port.js")
 const realm = require("../host/realm.js")
 const trace = require("../core/trace.js")
 const { MutexError, messageOf } = require("../errors.js")
+const { warnIfLazy } = require("../core/lazy-result.js")
 const { holdOf } = require("../lock.js")
 const { serializable } = require("../core/json.js")
 const { warnOnce } = require("../settings.js")
@@ -41,6 +42,10 @@ const isLoss = (error) => error?.code === "ERR_LOCK_LOST"
  * @param {unknown} reason of the term's signal
  */
 const isAbort = (error, reason) => error === reason || error?.name === "AbortError"
+
+/** @param {string} name */
+const termEnded = (name) =>
+    new MutexError("ERR_NOT_ACQUIRED", `the term of lead(${JSON.stringify(name)}) has ended with its function: to stay the leader, wait for term.signal`)
 
 /** One call of `lead()`. See index.d.ts. */
 class Candidate {
@@ -132,11 +137,16 @@ class Candidate {
         this.#election.terms.add(hold)
         try {
             const message = serializable({ id: hold.id, model: hold.session.target.model, token: hold.token })
-            return await trace.spanning(trace.LEAD, message, () => term.signal.aborted ? undefined : fn(term))
+            const result = await trace.spanning(trace.LEAD, message, () => term.signal.aborted ? undefined : fn(term))
+            warnIfLazy(result, hold)
+            return result
         }
         finally {
             this.#election.terms.delete(hold)
             unlisten()
+            // Before the release: what the function has left running must not meet the next leader.
+            if (!controller.signal.aborted)
+                controller.abort(hold.reason ?? termEnded(this.#election.name))
         }
     }
 

@@ -61,14 +61,20 @@ class Semaphore {
         return this.#permits
     }
 
-    /** @param {unknown} [options] */
-    lock (options) {
-        return this.#ask("LOCK", options, LOCK)
+    /**
+     * @param {unknown} [options]
+     * @param {unknown} [extra]
+     */
+    lock (options, extra = undefined) {
+        return this.#ask("LOCK", options, LOCK, extra)
     }
 
-    /** @param {unknown} [options] */
-    tryLock (options) {
-        return this.#ask("TRY_LOCK", options, TRY)
+    /**
+     * @param {unknown} [options]
+     * @param {unknown} [extra]
+     */
+    tryLock (options, extra = undefined) {
+        return this.#ask("TRY_LOCK", options, TRY, extra)
     }
 
     /**
@@ -93,10 +99,13 @@ class Semaphore {
      * @param {"LOCK" | "TRY_LOCK"} kind
      * @param {any} options
      * @param {string[]} known
+     * @param {unknown} [extra]
      */
-    #ask (kind, options, known) {
+    #ask (kind, options, known, extra) {
         try {
-            return this.#host.send(kind, options === undefined ? this.#plain : this.#read(options, known))
+            const given = options === undefined ? this.#plain : this.#read(options, known)
+            settings.checkNoFunction(extra)
+            return this.#host.send(kind, given)
         }
         catch (error) {
             return Promise.reject(error)

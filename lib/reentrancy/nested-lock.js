@@ -5,7 +5,7 @@
 
 const { codeOf } = require("../errors.js")
 const aborts = require("../core/aborts.js")
-const { asyncDispose } = require("../lock.js")
+const { asyncDispose, detached } = require("../lock.js")
 
 /**
  * The `Lock` or `LockSet` of a call that has asked the coordinator.
@@ -42,13 +42,21 @@ class NestedHandle {
         return this.#controller?.signal ?? signals[0]
     }
 
+    get aborted () {
+        return this.signal.aborted
+    }
+
     /** @param {unknown} ms */
     async extend (ms) {
+        if (!(#grants in Object(this)))
+            throw detached("extend")
         await Promise.all(this.#grants.map((grant) => grant.extend(ms)))
     }
 
     /** Reports a loss, as every release does. */
     async release () {
+        if (!(#grants in Object(this)))
+            throw detached("release")
         const { reason } = this.signal
         if (codeOf(reason) === "ERR_LOCK_LOST")
             throw reason

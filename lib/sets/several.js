@@ -11,7 +11,7 @@
 const { inspect } = require("node:util")
 const aborts = require("../core/aborts.js")
 const errors = require("../errors.js")
-const { asyncDispose, holdOf } = require("../lock.js")
+const { asyncDispose, detached, holdOf } = require("../lock.js")
 const { extendHolds, startLimit } = require("../core/hold-limit.js")
 const notify = require("../core/notify.js")
 const realm = require("../host/realm.js")
@@ -75,6 +75,10 @@ class LockSet {
         return reason === undefined ? this.#controller.signal : notify.abortOnRead(this.#controller, reason)
     }
 
+    get aborted () {
+        return this.signal.aborted
+    }
+
     /** Why one of the holds is over. A batch asks before each record, so the holds are verified only when one may have been lost. */
     #reason () {
         if (this.#loss !== undefined || this.#locks.length === 0)
@@ -92,12 +96,16 @@ class LockSet {
     }
 
     async extend (ms) {
+        if (!(#locks in Object(this)))
+            throw detached("extend")
         if (this.#locks.length === 0 && this.#releasing !== undefined)
             throw errors.released("an empty set")
         await extendHolds(this.#locks.map(holdOf), ms)
     }
 
     release () {
+        if (!(#locks in Object(this)))
+            throw detached("release")
         return this.#releasing ??= releaseAll(this.#locks)
     }
 

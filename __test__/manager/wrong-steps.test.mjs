@@ -1,0 +1,121 @@
+// Calls that would not protect what their caller meant: each rejects or warns, and says what to write.
+import { test } from "node:test"
+import assert from "node:assert/strict"
+import { setImmediate as turn } from "node:timers/promises"
+import { Mutex } from "../../index.mjs"
+import { main } from "../conformance/world.mjs"
+import { startChild } from "../support/children.mjs"
+import { watchLeaks } from "../support/leaks.mjs"
+import { warningsOf } from "../support/warnings.mjs"
+import { served } from "../testing/served.mjs"
+import { LockManager, fresh } from "./world.mjs"
+
+watchLeaks()
+
+function spm (t, options) {
+    const locks = new LockManager("spm:", options)
+    t.after(() => locks.close())
+    return locks
+}
+
+/** Runs `body` with a manager `locks` in a process of its own, since each of these warnings comes once. Gives the messages with this code. */
+async function warningsAlone (t, code, body) {
+    const program = `
+        import { createRequire } from "node:module"
+        import { PassThrough, Readable, Writable } from "node:stream"
+        const require = createRequire(process.argv[2]), { LockManager } = require(process.argv[2]), locks = new LockManager("spm:"), messages = []
+        process.on("warning", (warning) => warning.code === ${JSON.stringify(code)} && messages.push(warning.message))
+        ${body}
+        await new Promise(setImmediate)
+        process.send({ name: "warnings", messages }, () => process.exit())`
+    const child = await startChild(t, new URL(`data:text/javascript,${encodeURIComponent(program)}`), [ main ])
+    const { messages } = await child.message("warnings")
+    await child.success()
+    return messages
+}
+
+test("the signal of a term aborts when its function ends, before the next leader begins", async (t) => {
+    const name = fresh(), steps = []
+    const lead = (number, end) => spm(t).lead(name, ({ signal }) => {
+        steps.push(`${number} leads`)
+        signal.addEventListener("abort", () => steps.push(`${number} stops: ${signal.reason.code}`))
+        return end()
+    })
+    await Promise.all([ lead(1, () => {}), assert.rejects(lead(2, () => Promise.reject(new Error("failed"))), /failed/), lead(3, turn) ])
+    assert.deepEqual(steps, [ 1, 2, 3 ].flatMap((number) => [ `${number} leads`, `${number} stops: ERR_NOT_ACQUIRED` ]))
+})
+
+test("a function behind the options of a call that only takes the lock rejects, and nothing is taken", async (t) => {
+    const locks = spm(t), name = fresh(), mutex = new Mutex("spm:", { name }), semaphore = locks.semaphore(name, { permits: 1 })
+    await mutex.open()
+    t.after(() => mutex.close())
+    const calls = [
+        ...[ "lock", "tryLock" ].flatMap((method) =>
+            [ locks[method].bind(locks, name), locks[method].bind(locks, [ name ]), semaphore[method].bind(semaphore) ]),
+        ...[ "lock", "tryLock", "acquire", "tryAcquire" ].map((method) => mutex[method].bind(mutex))
+    ]
+    for (const call of calls)
+        for (const options of [ undefined, {} ])
+            await assert.rejects(call(options, assert.fail), { code: "ERR_INVALID_ARG_TYPE", message: /call withLock\(\)/ })
+    assert.deepEqual([ await locks.isLocked(name), (await semaphore.query()).held ], [ false, [] ])
+    await (await locks.lock(name, {}, "no function")).release()
+})
+
+const LAZY = {
+    "withLock() and a generator": [ `await locks.withLock("a", function * () {})`, /lock "a" returned a generator/ ],
+    "a set and an asynchronous generator": [ `await locks.withLock([ "a" ], async function * () {})`, /lock "a" returned a generator/ ],
+    "rejectOnLoss and a stream": [ `await locks.withLock("a", { rejectOnLoss: true }, async () => Readable.from([ 1 ]))`, /returned a stream.*pipeline\(\)/ ],
+    "request() and the target of pipe()": [ `await locks.request("a", () => new PassThrough().pipe(new Writable()))`, /returned a stream/ ],
+    "a semaphore and a web stream": [ `await locks.semaphore("a", { permits: 1 }).withLock(() => new ReadableStream())`, /returned a stream/ ],
+    "once() and an Observable": [ `await locks.once("a", { every: 1 }, () => require("rxjs").of(1))`, /returned an Observable.*lastValueFrom/ ],
+    "lead() and a generator": [ `await locks.lead("a", async function * () {})`, /lock "a" returned a generator/ ]
+}
+
+for (const [ title, [ call, expected ] ] of Object.entries(LAZY))
+    test(`a result that works after the release warns once: ${title}`, async (t) => {
+        const messages = await warningsAlone(t, "IPC_MUTEX_LAZY_RESULT", `${call}; ${call.replace('"a"', '"b"')}`)
+        assert.equal(messages.length, 1)
+        assert.match(messages[0], expected)
+    })
+
+test("a finished stream, an array and an object that refuses all properties cause no warning", async (t) => {
+    assert.deepEqual(await warningsAlone(t, "IPC_MUTEX_LAZY_RESULT", `
+        const response = new (require("node:http").ServerResponse)({}), read = Readable.from([ 1 ])
+        await read.toArray()
+        const strict = new Proxy({}, { get (_, key) { if (key !== "then") throw new Error("no such property") } })
+        for (const result of [ response.end(), read, [ 1 ], new Map(), null, strict ])
+            if (await locks.withLock("a", () => result) !== result)
+                throw new Error("another result")`), [])
+})
+
+test("each kind of handle has aborted, and says what is wrong if a method is taken off it", async (t) => {
+    const { server } = served(t), locks = new LockManager(server.url, { reentrant: true })
+    t.after(() => locks.close())
+    const examine = async (handle) => {
+        assert.equal(handle.aborted, false)
+        for (const method of [ "release", "extend" ])
+            for (const self of [ undefined, {} ])
+                await assert.rejects(async () => handle[method].call(self, 1000),
+                    { code: "ERR_INVALID_THIS", message: new RegExp(`write lock\\.${method}\\(\\)`) })
+        await server.lose("a")
+        assert.equal(handle.aborted, true)
+    }
+    for (const [ name, fn ] of [ [ "a", examine ], [ [ "a", "b" ], examine ], [ "a", () => locks.withLock("a", examine) ] ])
+        await assert.rejects(locks.withLock(name, fn), { code: "ERR_LOCK_LOST" })
+})
+
+test("the options by which other packages give up point to tryLock()", async (t) => {
+    const locks = spm(t), messages = warningsOf(t, "IPC_MUTEX_UNKNOWN_OPTION"), options = { ifAvailable: true, wait: false, retryCount: 0 }
+    await locks.withLock(fresh(), options, () => {})
+    await turn()
+    assert.deepEqual(messages.map((message) => /^unknown option "(\w+)" is ignored: tryLock\(\) gives up at once/.exec(message)?.[1]), Object.keys(options))
+    assert.throws(() => new LockManager("spm:", { retryCount: 0 }), /tryLock\(\)/)
+})
+
+test("1,000 open managers cause one warning, and closed ones do not count", async (t) => {
+    const open = (count, end) => `for (let made = 0; made < ${count}; made++) { const each = new LockManager("spm:"); await each.open(); ${end} }`
+    assert.deepEqual(await warningsAlone(t, "IPC_MUTEX_MANY_MANAGERS", open(1500, "await each.close()") + open(999, "")), [])
+    const messages = await warningsAlone(t, "IPC_MUTEX_MANY_MANAGERS", open(1000, "") + open(2, "await each.close()"))
+    assert.equal(messages.length, 1)
+    assert.match(messages[0], /^1000 lock managers are open.*share one manager/)
+})

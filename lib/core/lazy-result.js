@@ -1,0 +1,55 @@
+// @ts-check
+"use strict"
+
+/* Results of a locked function that do their work only later, and so after the release. */
+
+/** By kind, what to write instead. */
+const ADVICE = {
+    "a generator": "iterate it inside the function",
+    "a stream": "await pipeline() or finished() inside the function",
+    "an Observable": "return lastValueFrom() of it"
+}
+
+/** @type {Set<string>} */
+const warned = new Set()
+
+/**
+ * Judges by shape, because the classes may be those of any package or realm.
+ * @param {any} value
+ * @returns {keyof ADVICE | undefined}
+ */
+function kindOf (value) {
+    const tag = value[Symbol.toStringTag]
+    if (tag === "Generator" || tag === "AsyncGenerator")
+        return "a generator"
+    if (typeof value.pipe !== "function")
+        return tag === "ReadableStream" ? "a stream" : undefined
+    if (typeof value.subscribe === "function")
+        return "an Observable"
+    // A stream that has ended has done its work, as has the response that `res.json()` returns.
+    return value.readable === true || value.writable === true && !value.writableEnded ? "a stream" : undefined
+}
+
+/**
+ * Warns, once for each kind, if `result` has yet to do its work. Never throws.
+ * @param {unknown} result of the function, awaited
+ * @param {{ name?: string, names?: readonly string[] }} lock under which it ran
+ */
+function warnIfLazy (result, lock) {
+    if (typeof result !== "object" || result === null)
+        return
+    try {
+        const kind = kindOf(result)
+        if (kind === undefined || warned.has(kind))
+            return
+        warned.add(kind)
+        const name = JSON.stringify((lock.name ?? lock.names?.[0])?.slice(0, 64))
+        process.emitWarning(`the function under lock ${name} returned ${kind}, which does its work after the release: ${ADVICE[kind]}`,
+            { type: "MutexWarning", code: "IPC_MUTEX_LAZY_RESULT" })
+    }
+    catch {
+        // A proxy may refuse any property.
+    }
+}
+
+module.exports = { warnIfLazy }
