@@ -502,6 +502,9 @@ declare namespace Mutex {
          * its siblings take turns. The outer call releases after its nested calls have ended. Only the outer call's `maxHold` and `token` count.
          * Exclusive inside shared, or a set that is held only in part, rejects with `ERR_DEADLOCK`. Other methods are never re-entrant.
          *
+         * **A task of another request can run beside the holder**, if a shared queue, pool or emitter calls it in the holder's asynchronous context.
+         * Prefer an inner method that does not lock. With this option, wrap each callback for shared code in `AsyncResource.bind()`.
+         *
          * It uses `AsyncLocalStorage`, which on Node.js 20 slows down every `await` of the process. Default `false`.
          */
         reentrant?: boolean | undefined
