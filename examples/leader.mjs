@@ -4,15 +4,12 @@
 //     node examples/leader.mjs [the URL of any server] [seconds between two statistics]
 import { LockManager } from "ipc-mutex"
 import { setTimeout as sleep } from "node:timers/promises"
+import { onShutdown } from "./shutdown/shutdown.mjs"
 
 const locks = new LockManager(process.argv[2] ?? process.env.IPC_MUTEX_URL ?? "redis://localhost")
 const period = Number(process.argv[3] ?? 30 * 60) // seconds
 
-for (const name of [ "SIGINT", "SIGTERM" ])
-    process.once(name, async () => {
-        setTimeout(() => process.exit(1), 25_000).unref() // an exit releases the locks
-        await locks.shutdown() // a web server closes first
-    })
+onShutdown(() => locks.shutdown()) // a web server closes first
 
 console.log(`${process.pid} serves`) // here the web server would listen
 await locks.lead("statistics", async ({ signal }) => {

@@ -25,10 +25,10 @@ const COPY = new URL("./redlock-copy.mjs", import.meta.url), LONG = { timeout: 1
 const OLD_KEY = "account:1", NEW_KEY = "account:1/lock.IPC-Mutex-rpm"
 const KEYS = { redlock: [ OLD_KEY ], both: [ OLD_KEY, NEW_KEY ], new: [ NEW_KEY ] }
 
-/** So that no machine is too slow. */
-const PATIENCE = {
+/** So that no machine is too slow, and the files run in another folder. */
+const CHANGES = {
     "locks.mjs": [ [ "TIMEOUT = 10_000", "TIMEOUT = 600_000" ], [ "fromRedis(client)", `fromRedis(client, ${JSON.stringify(PATIENT)})` ] ],
-    "main.mjs": [ [ "25_000", "600_000" ] ]
+    "main.mjs": [ [ "\"../shutdown/shutdown.mjs\"", JSON.stringify(new URL("../../examples/shutdown/shutdown.mjs", import.meta.url)) ] ]
 }
 
 /** Writes the files of the example into `folder`, with a lock of `duration` milliseconds. */
@@ -37,9 +37,9 @@ function install (folder, duration) {
     symlinkSync(root, join(folder, "node_modules/ipc-mutex"), "junction")
     for (const name of [ "ioredis", "redlock" ])
         symlinkSync(join(root, "node_modules", name), join(folder, "node_modules", name), "junction")
-    for (const file of Object.keys(PATIENCE)) {
+    for (const file of Object.keys(CHANGES)) {
         const code = readFileSync(join(root, "examples/redlock", file), "utf8")
-        const changes = [ ...PATIENCE[file], ...file === "locks.mjs" ? [ [ "DURATION = 2000", `DURATION = ${duration}` ] ] : [] ]
+        const changes = [ ...CHANGES[file], ...file === "locks.mjs" ? [ [ "DURATION = 2000", `DURATION = ${duration}` ] ] : [] ]
         assert.deepEqual(changes.filter(([ old ]) => !code.includes(old)), [])
         writeFileSync(join(folder, file), changes.reduce((changed, change) => changed.replace(...change), code))
     }
@@ -51,7 +51,8 @@ async function service (t, duration) {
     atEnd(t, () => client.quit())
     install(folder, duration)
     async function start (step) {
-        const file = join(folder, `history-${copies.length}`), env = { REDIS_URL: `redis://${host}:${port}`, STEP: step, PORT: "0" }
+        const file = join(folder, `history-${copies.length}`)
+        const env = { REDIS_URL: `redis://${host}:${port}`, STEP: step, PORT: "0", SHUTDOWN_TIMEOUT: "600000" }
         const copy = Object.assign(await startChild(t, COPY, [ join(folder, "main.mjs"), file ], { env }), { file, sent: 0 })
         copies.push(copy)
         copy.port = await waitFor(() => /listening on (\d+)/.exec(copy.stdout)?.[1], { ...LONG, what: () => `the start: ${copy.stderr}` })

@@ -1,7 +1,7 @@
 // The Express service of docs/web-servers.md, run whole: under requests, through SIGTERM and through a kill.
 import assert from "node:assert/strict"
 import { once } from "node:events"
-import { readFileSync, symlinkSync, mkdirSync, writeFileSync } from "node:fs"
+import { copyFileSync, readFileSync, symlinkSync, mkdirSync, writeFileSync } from "node:fs"
 import { request } from "node:http"
 import { connect } from "node:net"
 import { join } from "node:path"
@@ -29,8 +29,10 @@ async function startCopy (t, { timeout = 600_000, ttl = 30 } = {}) {
     symlinkSync(root, join(folder, "node_modules/ipc-mutex"), "junction")
     for (const name of [ "express", "ioredis" ])
         symlinkSync(join(root, "node_modules", name), join(folder, "node_modules", name), "junction")
-    writeFileSync(file, PROGRAM.replace("20_000", timeout).replace("25_000", 600_000))
-    const child = await startChild(t, file, [], { env: { REDIS_URL: standardUrl(server, { ttl }), HOST: "127.0.0.1", PORT: "0" } })
+    writeFileSync(file, PROGRAM.replace("20_000", timeout))
+    copyFileSync(join(root, "examples/shutdown/shutdown.mjs"), join(folder, "shutdown.mjs"))
+    const env = { REDIS_URL: standardUrl(server, { ttl }), HOST: "127.0.0.1", PORT: "0", SHUTDOWN_TIMEOUT: "600000" }
+    const child = await startChild(t, file, [], { env })
     const says = (pattern) => waitFor(() => pattern.exec(child.stdout), { ...LONG, what: () => `${pattern}: ${child.stderr}` })
     const [ , port ] = await says(/listening on port (\d+)\n/)
     return {

@@ -15,7 +15,7 @@ const STANDARD_FILES = [
     /^__test__\/leaders\/(calls|local|redis|pgsql\+table)\./,
     /^__test__\/((redis|pgsql|consul|etcd)\/formats|upgrade\/recorded)\./,
     /^__test__\/cli\/(?!operators\.)/,
-    /^__test__\/examples\/(api|examples|readme|web-servers)\./
+    /^__test__\/examples\/(api|examples|readme|reentrancy|shutdown|web-servers)\./
 ]
 
 /** The files of `npm run test:quick`, unless they need a server. */

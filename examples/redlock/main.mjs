@@ -1,4 +1,4 @@
-// A service that moves from redlock to ipc-mutex in two rolling deploys. At SIGTERM, it lets its requests finish before it shuts the manager down.
+// A service that moves from redlock to ipc-mutex in two rolling deploys. It lets its requests finish before it shuts the manager down.
 //
 //     npm install ioredis redlock@5.0.0-beta.2
 //     STEP=redlock REDIS_URL=redis://localhost PORT=3000 node main.mjs
@@ -6,6 +6,7 @@
 // 1. Deploy STEP=both. 2. When no older process is left, deploy STEP=new.
 import { createServer } from "node:http"
 import Redis from "ioredis"
+import { onShutdown, serverCloser } from "../shutdown/shutdown.mjs"
 import { createLocks } from "./locks.mjs"
 
 const client = new Redis(process.env.REDIS_URL)
@@ -18,15 +19,13 @@ const deposit = (account) => locks.withLock(`account:${account}`, async (lock) =
 })
 
 const server = createServer((request, response) => {
-    if (!server.listening)                        // during a shutdown, clients must not reuse their connections
-        response.setHeader("Connection", "close")
     deposit(request.url.slice(1)).then(() => response.end(), (error) => response.writeHead(503).end(error.message))
 })
+const closeServer = serverCloser(server)
 server.listen(Number(process.env.PORT), "127.0.0.1", () => console.log(`listening on ${server.address().port}`))
 
-process.once("SIGTERM", async () => {
-    setTimeout(() => process.exit(1), 25_000).unref()    // an exit releases the locks of ipc-mutex
-    await new Promise((done) => server.close(done))
+onShutdown(async () => {
+    await closeServer()
     await locks.shutdown()
     await client.quit()
 })

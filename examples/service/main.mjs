@@ -11,9 +11,10 @@ import { LockManager } from "ipc-mutex"
 import { createServer } from "node:http"
 import { text } from "node:stream/consumers"
 import { setTimeout as sleep } from "node:timers/promises"
+import { onShutdown, serverCloser } from "../shutdown/shutdown.mjs"
 import { accounts, countInvoices, hasInvoice, readPayments, writeInvoice, writePayments } from "./invoices.mjs"
 
-const { IPC_MUTEX_URL = "lpm:", SCHEDULE = "* * * * *", PORT = 3000, SHUTDOWN_TIMEOUT = 25_000 } = process.env
+const { IPC_MUTEX_URL = "lpm:", SCHEDULE = "* * * * *", PORT = 3000 } = process.env
 const DAY = 24 * 3_600_000, timeZone = "Europe/Berlin"
 const calendar = new Intl.DateTimeFormat("sv", { timeZone }) // 2030-12-31
 
@@ -53,21 +54,18 @@ async function answer (request) {
 
 const server = createServer(async (request, response) => {
     const [ status, body ] = await answer(request).catch((error) => [ 503, error.code ])
-    // A connection that stayed open would delay server.close().
-    response.writeHead(status, server.listening ? {} : { connection: "close" }).end(`${body}\n`)
+    response.writeHead(status).end(`${body}\n`)
 })
+const closeServer = serverCloser(server)
 await new Promise((listening) => server.listen(Number(PORT), "127.0.0.1", listening))
 
-for (const name of [ "SIGINT", "SIGTERM" ])
-    process.once(name, async () => {
-        console.log("stopping")
-        // An exit releases the locks. Choose a deadline below the time that your platform allows between SIGTERM and SIGKILL.
-        setTimeout(() => process.exit(1), Number(SHUTDOWN_TIMEOUT)).unref()
-        scheduler.stop()
-        await new Promise((done) => server.close(done))
-        await locks.shutdown()
-        console.log("stopped")
-    })
+onShutdown(async () => {
+    console.log("stopping")
+    scheduler.stop()
+    await closeServer()
+    await locks.shutdown()
+    console.log("stopped")
+})
 
 console.log(`started on port ${server.address().port}`)
 await locks.lead("statistics", async ({ signal }) => {

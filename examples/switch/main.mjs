@@ -5,6 +5,7 @@
 // 1. Deploy STEP=both. 2. When no older process is left, run copy-marks.sql. 3. Deploy STEP=table.
 import { createServer } from "node:http"
 import { setTimeout as sleep } from "node:timers/promises"
+import { onShutdown, serverCloser } from "../shutdown/shutdown.mjs"
 import { createLocks } from "./locks.mjs"
 
 const { DATABASE_URL, STEP, PORT = 0, TICK = 60_000 } = process.env
@@ -44,11 +45,9 @@ async function serve (path) {
 }
 
 const server = createServer(({ url }, response) => {
-    // A client that kept reusing its connection would hold up server.close().
-    if (!server.listening)
-        response.setHeader("Connection", "close")
     serve(url).then(() => response.end(), (error) => response.writeHead(503).end(error.message))
 })
+const closeServer = serverCloser(server)
 server.listen(Number(PORT), "127.0.0.1", () => console.log(`listening on ${server.address().port}`))
 
 // Every process asks at every tick. So the first process of the last step makes up for a day that began while no process ran jobs.
@@ -63,11 +62,10 @@ const scheduler = (async () => {
     }
 })()
 
-process.once("SIGTERM", async () => {
-    setTimeout(() => process.exit(1), Number(process.env.SHUTDOWN_TIMEOUT ?? 25_000)).unref()    // an exit releases the locks
+onShutdown(async () => {
     console.log("stopping")
     stopping.abort()
-    await Promise.all([ new Promise((done) => server.close(done)), scheduler ])
+    await Promise.all([ closeServer(), scheduler ])
     await locks.shutdown()
 })
 

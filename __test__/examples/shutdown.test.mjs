@@ -1,0 +1,114 @@
+// The programs of examples/shutdown, run whole: on Express and on Fastify, at each signal.
+import assert from "node:assert/strict"
+import { once } from "node:events"
+import { connect } from "node:net"
+import { after, test } from "node:test"
+import { LockManager } from "../../index.mjs"
+import { startChild, waitFor } from "../support/children.mjs"
+import { watchLeaks } from "../support/leaks.mjs"
+import { redis } from "../support/servers.mjs"
+import { onUnix } from "../support/systems.mjs"
+import { standardUrl } from "./urls.mjs"
+
+watchLeaks()
+
+const LONG = { timeout: 120_000 }, BODY = JSON.stringify({ amount: 1 })
+const PROGRAMS = { Express: "main.mjs", Fastify: "fastify.mjs" }
+const server = await redis(after)
+/** A lock that a process leaves behind outlasts the test. */
+const url = standardUrl(server, { ttl: 600 })
+
+const head = (account, more = "") =>
+    `POST /payments/${account} HTTP/1.1\r\nHost: bank\r\nContent-Type: application/json\r\nContent-Length: ${BODY.length}\r\n${more}\r\n`
+
+/** Starts a program and waits until it leads. The test's own manager holds the account "slow", as a request of another copy would. */
+async function startService (t, file, deadline = 600_000) {
+    await server.admin.command("DEL", "balance:slow", "balance:quick", "finished-terms")
+    const locks = new LockManager(url)
+    t.after(() => locks.close())
+    const env = { REDIS_URL: url, PORT: "0", SHUTDOWN_TIMEOUT: String(deadline) }
+    const child = await startChild(t, new URL("shutdown-copy.mjs", import.meta.url), [ file ], { env })
+    const until = (what, check) => waitFor(check, { ...LONG, what: () => `${what}: ${child.stderr}` })
+    const [ , port ] = await until("a leader", () => /listening on port (\d+)\nleading\n/.exec(child.stdout))
+
+    /** A client that never closes its connection. */
+    async function client (request = "") {
+        const socket = connect(port, "127.0.0.1").setEncoding("utf8")
+        let received = ""
+        socket.on("data", (text) => { received += text }).on("error", ({ code }) => { received += code })
+        t.after(() => socket.destroy())
+        await once(socket, "connect")
+        socket.write(request)
+        return {
+            socket,
+            gets: (pattern) => until(`an answer like ${pattern}`, () => pattern.test(received)),
+            isDropped: () => until("the end of a connection", () => socket.closed)
+        }
+    }
+
+    /** Sends a payment, and waits until it waits for its lock. */
+    async function waitingClient () {
+        const waiting = await client(head("slow") + BODY)
+        await until("a waiting request", async () => (await locks.query()).pending.some(({ pid }) => pid === child.pid))
+        return waiting
+    }
+
+    async function stop (signal) {
+        process.kill(child.pid, signal)
+        await until("the shutdown", () => child.stdout.includes("stopping"))
+    }
+
+    async function endsWith (code) {
+        assert.deepEqual(await child.exit(LONG), { code, signal: null }, child.stderr)
+        assert.equal(child.stdout.match(/stopping/g).length, 1)
+        await locks.withLock("auditor", LONG, () => {})
+    }
+
+    return { slow: await locks.lock("account:slow"), client, waitingClient, stop, endsWith }
+}
+
+const stored = (key) => server.admin.command("GET", key)
+
+for (const [ framework, file ] of Object.entries(PROGRAMS)) {
+    const options = { ...onUnix, ...framework === "Fastify" && Number.parseInt(process.versions.node) < 20 && { skip: "Fastify needs Node.js 20" } }
+
+    for (const signal of [ "SIGTERM", "SIGINT", "SIGUSR2" ])
+        test(`${framework}: ${signal}, sent twice, lets requests and the leader finish, and waits for no idle connection`, options, async (t) => {
+            const { slow, client, waitingClient, stop, endsWith } = await startService(t, file)
+            const unused = await client(), idle = await client(head("quick") + BODY)
+            await idle.gets(/200 OK[^]*Connection: keep-alive[^]*"balance":1/)
+            const waiting = await waitingClient(), uploading = await client(head("quick", "Expect: 100-continue\r\n"))
+            await uploading.gets(/100 Continue/)
+
+            await stop(signal)
+            await Promise.all([ unused.isDropped(), idle.isDropped() ])
+            await stop(signal)
+            await slow.release()
+            await waiting.gets(/200 OK[^]*"balance":1/)
+            await waiting.isDropped()
+            // This request asks for its lock only now, and another follows on its connection.
+            uploading.socket.write(BODY + head("quick") + BODY)
+            await uploading.gets(/200 OK[^]*200 OK[^]*Connection: close[^]*"balance"/)
+
+            await endsWith(0)
+            assert.deepEqual([ await stored("balance:quick"), await stored("finished-terms") ], [ "3", "1" ])
+        })
+
+    test(`${framework}: a request whose client has left ends before the database closes`, options, async (t) => {
+        const { slow, waitingClient, stop, endsWith } = await startService(t, file)
+        const { socket } = await waitingClient()
+        socket.destroy()
+        await stop("SIGTERM")
+        await waitFor(() => stored("finished-terms"), { ...LONG, what: "the end of the term" })
+        await slow.release()
+        await endsWith(0)
+        assert.equal(await stored("balance:slow"), "1")
+    })
+
+    test(`${framework}: a request that hangs ends at the deadline, and the leader's lock is free`, options, async (t) => {
+        const { waitingClient, stop, endsWith } = await startService(t, file, 100)
+        await waitingClient()
+        await stop("SIGTERM")
+        await endsWith(1)
+    })
+}

@@ -1,0 +1,25 @@
+// The service of main.mjs on Fastify.
+//
+//     npm install fastify ioredis
+//     REDIS_URL=redis://localhost node fastify.mjs
+import Fastify from "fastify"
+import { database, lead, locks, pay } from "./bank.mjs"
+import { onShutdown, serverCloser } from "./shutdown.mjs"
+
+const app = Fastify()
+app.post("/payments/:account", ({ params, body }) => pay(params.account, body.amount))
+app.addHook("onClose", () => database.quit()) // as the plugin of a database does
+
+const closeServer = serverCloser(app.server)
+// Give an address. For "localhost", Fastify can open a second server, which app.server does not cover.
+await app.listen({ port: Number(process.env.PORT ?? 3000), host: "127.0.0.1" })
+
+onShutdown(async () => {
+    console.log("stopping")
+    await closeServer()
+    await locks.shutdown()
+    await app.close()
+})
+
+console.log(`listening on port ${app.server.address().port}`)
+await lead()

@@ -1,0 +1,26 @@
+// An Express service with a leader. A deployment, Ctrl+C or nodemon stops it without a failed request or a blocked lock. fastify.mjs is the same on Fastify.
+//
+//     npm install express@5 ioredis
+//     REDIS_URL=redis://localhost node main.mjs
+//     curl --json '{ "amount": 100 }' localhost:3000/payments/ada
+import express from "express"
+import { once } from "node:events"
+import { database, lead, locks, pay } from "./bank.mjs"
+import { onShutdown, serverCloser } from "./shutdown.mjs"
+
+const app = express()
+app.post("/payments/:account", express.json(), async ({ params, body }, response) => response.json(await pay(params.account, body.amount)))
+
+const server = app.listen(Number(process.env.PORT ?? 3000), "127.0.0.1")
+const closeServer = serverCloser(server)
+await once(server, "listening")
+
+onShutdown(async () => {
+    console.log("stopping")
+    await closeServer()
+    await locks.shutdown()
+    await database.quit()
+})
+
+console.log(`listening on port ${server.address().port}`)
+await lead()
