@@ -444,12 +444,7 @@ declare namespace Mutex {
          *
          * Further calls of `shutdown()` and `close()` return the same promise. Do not await it under a lock of this manager: it waits for that lock.
          *
-         * @example
-         * process.once("SIGTERM", async () => {
-         *     setTimeout(() => process.exit(1), 25_000).unref()    // an exit releases the locks
-         *     await new Promise((done) => server.close(done))
-         *     await locks.shutdown()
-         * })
+         * `examples/shutdown/shutdown.mjs` in this package has the handler of the signals, with a deadline.
          */
         shutdown (options?: ShutdownOptions): Promise<void>
 
