@@ -90,6 +90,16 @@ for (const commands of recipes)
         assert.doesNotMatch(printed, /warning/i)
     })
 
+for (const tool of [ "esbuild", "webpack", "rollup", "vite", "bun" ])
+    test(`${tool}: the recipe leaves out subpaths too`, { skip: lacks(tool) }, () => {
+        const path = project("npm")
+        writeFileSync(join(path, "main.mjs"), "import { createServer } from \"ipc-mutex/testing\"\nconsole.log(typeof createServer)\n")
+        const printed = run(`rm -rf dist\n${recipes.find((commands) => commands.startsWith(`${tool} `))}`, path)
+        assert.match(printed, /^function\n$/m)
+        assert.doesNotMatch(printed, /warning|unresolved/i)
+        assert.match(run("cat dist/*js", path), /(from |require\()["']ipc-mutex\/testing["']/)
+    })
+
 /** How to bundle the JavaScript of the package too, and how to run the result. */
 const WHOLE = {
     esbuild: [ "main.cjs --bundle --platform=node --outfile=dist/whole.js", "node" ],

@@ -1,5 +1,5 @@
 export default {
     input: "main.mjs",
     output: { file: "dist/main.mjs", format: "es" },
-    external: [ "ipc-mutex" ]
+    external: /^ipc-mutex(\/.+)?$/
 }

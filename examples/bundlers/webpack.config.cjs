@@ -4,5 +4,5 @@ module.exports = {
     target: "node",
     entry: "./main.mjs",
     output: { path: `${__dirname}/dist`, filename: "main.cjs" },
-    externals: { "ipc-mutex": "commonjs ipc-mutex" }
+    externals: /^ipc-mutex(\/.+)?$/, externalsType: "commonjs"
 }
