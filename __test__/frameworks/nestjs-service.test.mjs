@@ -5,56 +5,25 @@
 import assert from "node:assert/strict"
 import { execFile } from "node:child_process"
 import { once } from "node:events"
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
+import { cpSync, readFileSync, writeFileSync } from "node:fs"
 import { request } from "node:http"
 import { connect } from "node:net"
-import { tmpdir } from "node:os"
 import { join } from "node:path"
-import { after, test } from "node:test"
+import { test } from "node:test"
 import { setTimeout as sleep } from "node:timers/promises"
 import { promisify } from "node:util"
-import platform from "../../lib/addon/platform.js"
 import { root } from "../../scripts/cargo.mjs"
-import { npm, pack } from "../../scripts/pack.mjs"
-import { binaryName } from "../../scripts/platforms.mjs"
 import { worldOf } from "../jobs/world.mjs"
 import { manager } from "../manager/world.mjs"
 import { startChild, waitFor } from "../support/children.mjs"
 import { postgresTable, redis } from "../support/servers.mjs"
+import { projectWith } from "./nestjs-project.mjs"
 
 const LONG = { timeout: 180_000 }
-/** A lock file pins NestJS 12 with all that it needs. NestJS 11 is among the development dependencies. */
-const NEST_12 = join(root, "__test__/frameworks/nestjs-12")
 const skip = !process.features.require_module && "needs Node.js 20.19 or 22.12"
 
-const folder = realpathSync(mkdtempSync(join(tmpdir(), "ipc-mutex-nestjs-")))
-after(() => rmSync(folder, { recursive: true, force: true }))
-const projects = new Map()
-let tarballs
-
-/** A folder in which the packed package and a version of NestJS are installed. */
-function install (version) {
-    const path = join(folder, `nest-${version}`), id = platform.platformId(), placeholder = join(folder, "placeholder")
-    mkdirSync(path)
-    if (version === 12)
-        cpSync(NEST_12, path, { recursive: true })
-    else
-        writeFileSync(join(path, "package.json"), "{}")
-    // As in package/bundlers.test.mjs, the addon is added afterwards.
-    writeFileSync(placeholder, "")
-    tarballs ??= pack(folder, placeholder)
-    npm([ "install", "--no-audit", "--no-fund", version === 12 ? "--prefer-offline" : "--offline", ...tarballs ], path)
-    cpSync(join(root, binaryName(id)), join(path, "node_modules", `@ipc-mutex/${id}`, binaryName(id)))
-    for (const name of [ "@nestjs", "@types/node" ].filter((each) => !existsSync(join(path, "node_modules", each)))) {
-        mkdirSync(join(path, "node_modules/@types"), { recursive: true })
-        symlinkSync(join(root, "node_modules", name), join(path, "node_modules", name))
-    }
-    return path
-}
-
 async function compile (version, type) {
-    projects.set(version, projects.get(version) ?? install(version))
-    const path = join(projects.get(version), type)
+    const path = join(projectWith(version), type)
     cpSync(join(path, "../node_modules/ipc-mutex/examples/nestjs"), path, { recursive: true })
     writeFileSync(join(path, "package.json"), JSON.stringify({ type }))
     writeFileSync(join(path, "journal.txt"), "")

@@ -3,7 +3,7 @@ import assert from "node:assert/strict"
 import { describe, it } from "node:test"
 import { setImmediate as turn } from "node:timers/promises"
 import { createRequire } from "node:module"
-import { LockManager } from "ipc-mutex"
+import { LockManager, MutexError } from "ipc-mutex"
 import { createServer } from "ipc-mutex/testing"
 import { aborted, deferred } from "../manager/world.mjs"
 import { waitFor } from "../support/waiting.mjs"
@@ -12,9 +12,9 @@ const DAY = 86_400_000
 const skip = Number.parseInt(process.versions.node) < 20 && "NestJS needs Node.js 20"
 
 describe("ipc-mutex/nestjs", { skip }, async () => {
-    const { ContextIdFactory, NestFactory } = await import("@nestjs/core")
-    const { Inject, Injectable, Module, Scope, SetMetadata } = await import("@nestjs/common")
-    const adapter = await import("ipc-mutex/nestjs"), { Leader, Locked, LocksModule, Once, currentLock } = adapter
+    const { APP_FILTER, ContextIdFactory, NestFactory } = await import("@nestjs/core")
+    const { Catch, Controller, Get, Inject, Injectable, Module, Scope, SetMetadata } = await import("@nestjs/common")
+    const adapter = await import("ipc-mutex/nestjs"), { Leader, LockBusyFilter, Locked, LocksModule, Once, currentLock } = adapter
 
     /** Gives methods their decorators, topmost first. */
     function decorate (type, decorators) {
@@ -168,6 +168,142 @@ describe("ipc-mutex/nestjs", { skip }, async () => {
         await Promise.all([ closing, job ])
         assert.deepEqual(steps, [ "job", "request" ])
         await assert.rejects(locks.lock("late"), { code: "ERR_CLOSED" })
+    })
+
+    /** A global module, as those of queues and databases are. */
+    const globalModule = (hooks) => ({ module: class Global {}, global: true, providers: [ { provide: Symbol("hooks"), useValue: hooks } ] })
+    /** Lets a shutdown that waits for nothing go on: its hooks follow each other without I/O. */
+    const settle = (promise) => promise.then(() => turn())
+
+    for (const [ place, ordered ] of [ [ "first", (locks, other) => [ locks, other ] ], [ "last", (locks, other) => [ other, locks ] ] ]) {
+        it(`imported ${place}, the module serves a queue that stops in onApplicationShutdown`, async (t) => {
+            const names = []
+            const queue = globalModule({ onApplicationShutdown: async () => names.push((await app.get(Orders).pay(1))[0].name) })
+            const { app, close } = await start(t, [ Orders ], ({ url }) => ordered(LocksModule.forRoot({ url, reentrant: true }), queue))
+            await close()
+            assert.deepEqual(names, [ "order:1" ])
+            await assert.rejects(app.get(Orders).pay(1), { code: "ERR_CLOSED" })
+        })
+
+        it(`imported ${place}, the module keeps databases open for a running method, but not for later ones`, async (t) => {
+            const steps = [], stopping = deferred(), first = deferred(), later = deferred()
+            const Work = decorate(class { async run (name, gate) { steps.push(await gate.promise ?? name) } }, { run: [ Locked((name) => name) ] })
+            const local = { provide: "database", useValue: { onApplicationShutdown: () => steps.push("local") } }
+            const database = globalModule({ onModuleDestroy: stopping.resolve, onApplicationShutdown: () => steps.push("global") })
+            const { app, close } = await start(t, [ Work, local ], ({ url }) => ordered(LocksModule.forRoot({ url }), database))
+            const calls = [ app.get(Work).run("first", first), close() ]
+            await settle(stopping.promise)
+            calls.push(app.get(Work).run("later", later))
+            first.resolve()
+            await waitFor(() => steps.includes("local")).finally(later.resolve)
+            await Promise.all(calls)
+            assert.deepEqual(steps.filter((step) => step !== "global"), [ "first", "local", "later" ])
+            assert.ok(steps.indexOf("global") > 0)
+        })
+    }
+
+    it("a global database that is imported before the module outlasts a call of withLock()", async (t) => {
+        const steps = [], stopping = deferred()
+        const database = globalModule({ onModuleDestroy: stopping.resolve, onApplicationShutdown: () => steps.push("database") })
+        const { app, close } = await start(t, [], ({ url }) => [ database, LocksModule.forRoot({ url }) ])
+        await Promise.all([ app.get(LockManager).withLock("a", () => settle(stopping.promise).then(() => steps.push("call"))), close() ])
+        assert.deepEqual(steps, [ "call", "database" ])
+    })
+
+    it("stubs of withLock() on a manager and on its class are called", async (t) => {
+        class Stubbed extends LockManager {}
+        const own = Object.assign(new LockManager("spm:"), { withLock: async () => "own" }), { withLock } = own
+        const apps = await Promise.all([ own, new Stubbed("spm:") ].map((locks) =>
+            start(t, [ Orders ], () => [ LocksModule.forRootAsync({ useFactory: () => locks }) ])))
+        Stubbed.prototype.withLock = async () => "inherited"
+        assert.deepEqual([ await Promise.all(apps.map(({ app }) => app.get(Orders).pay(1))), own.withLock ], [ [ "own", "inherited" ], withLock ])
+    })
+
+    describe("with two LocksModules", () => {
+        class Injected {
+            constructor (locks) {
+                this.locks = locks
+            }
+        }
+        Inject(LockManager)(Injected, undefined, 0)
+        class Typed {}
+        Reflect.defineMetadata("design:paramtypes", [ LockManager ], Typed)
+        Injectable({ scope: Scope.REQUEST })(Typed)
+        class Property {}
+        Inject(LockManager)(Property.prototype, "locks")
+        const Till = decorate(class Till { async use (fn) { return await fn() } }, { use: [ Locked("till") ] })
+        class ScopedTill extends Till {}
+        Injectable({ scope: Scope.REQUEST })(ScopedTill)
+
+        /** Two features, each with a LocksModule of its own. The first has the providers. */
+        const features = (providers, settings) => (server) => settings(server.url).map((given, index) =>
+            ({ module: class Feature {}, imports: [ LocksModule.forRootAsync({ useFactory: () => given }) ], providers: index === 0 ? providers : [] }))
+        const apart = (url) => [ { url, prefix: "a:" }, { url, prefix: "b:" } ]
+
+        for (const [ title, settings, warnings ] of [
+            [ "one manager", (url) => Array(2).fill(new LockManager(url)), 0 ],
+            [ "equal options", (url) => [ { url }, { url } ], 0 ],
+            [ "other options for the same locks", (url) => [ { url, label: "one" }, { url, maxPending: 9 } ], 1 ],
+            [ "two managers of the same locks", (url) => [ new LockManager(url), new class extends LockManager {}(url) ], 1 ]
+        ])
+            it(`${title}: a decorator excludes the injected manager, and a leader starts once`, async (t) => {
+                const warned = [], logger = { log () {}, warn: (text) => warned.push(text) }
+                const Clock = decorate(class { async tick (term) { await aborted(term.signal) } }, { tick: [ Leader("clock") ] })
+                const tick = t.mock.method(Clock.prototype, "tick")
+                const { app } = await start(t, [], features([ Till, Injected, Clock ], settings), logger)
+                assert.equal(await app.get(Till).use(() => app.get(Injected).locks.tryLock("till")), null)
+                assert.deepEqual([ tick.mock.callCount(), warned.length ], [ 1, warnings ])
+            })
+
+        it("the start fails if a decorator and another user would have different locks", async (t) => {
+            const other = createServer(), refused = { code: "ERR_INVALID_ARG_VALUE", message: /LocksModules have different locks.*overrideProvider/ }
+            t.after(() => other.close())
+            for (const user of [ Injected, Typed, Property, ScopedTill, { provide: "made", inject: [ LockManager ], useFactory: (locks) => ({ locks }) } ])
+                for (const settings of [ apart, (url) => [ new LockManager(url), { url: other.url } ] ])
+                    await assert.rejects(start(t, [], features([ Till, user ], settings)), refused, user.name ?? user.provide)
+        })
+
+        it("the start fails if the locks cannot be compared", async (t) => {
+            const closed = new LockManager("spm:")
+            await closed.close()
+            await assert.rejects(start(t, [], features([ Till, Injected ], (url) => [ closed, { url } ])),
+                (error) => /cannot be compared/.test(error.message) && error.cause.code === "ERR_CLOSED")
+        })
+
+        it("different locks cause only a warning if the application uses only decorators, or none", async (t) => {
+            const warned = [], logger = { log () {}, warn: (text) => warned.push(text) }
+            const decorators = (await start(t, [], features([ Till ], apart), logger)).app
+            assert.equal(await decorators.get(Till).use(() => decorators.get(LockManager).isHeld("till")), true)
+            const { app, server } = await start(t, [], features([ Injected ], apart), logger)
+            await server.hold("a:till")
+            assert.equal(await app.get(Injected).locks.tryLock("till"), null)
+            assert.deepEqual(warned.map((text) => /several LocksModules/.test(text)), [ true, true ])
+        })
+    })
+
+    it("LockBusyFilter answers 503 for a timeout and a full queue, and leaves other errors to other filters", async (t) => {
+        const Routes = decorate(class {
+            async timeout () {}
+            async full () {}
+            lost () { throw new MutexError("ERR_LOCK_LOST", "lost") }
+            foreign () { throw Object.assign(new Error("slow"), { code: "ERR_TIMEOUT" }) }
+        }, { timeout: [ Get("timeout"), Locked("a", { timeout: 1 }) ], full: [ Get("full"), Locked("b") ], lost: [ Get("lost") ], foreign: [ Get("foreign") ] })
+        Controller()(Routes)
+        class Others { catch (_error, host) { host.switchToHttp().getResponse().status(418).end() } }
+        Catch()(Others)
+        const server = createServer(), providers = [ Others, LockBusyFilter ].map((useClass) => ({ provide: APP_FILTER, useClass }))
+        const root = { module: class App {}, imports: [ LocksModule.forRoot({ url: server.url, maxPending: 1 }) ], controllers: [ Routes ], providers }
+        const app = await NestFactory.create(root, { logger: false, forceCloseConnections: true })
+        const holds = [ await server.hold("a"), await server.hold("b") ], waiting = app.get(LockManager).withLock("b", () => {})
+        t.after(() => Promise.all([ ...holds.map((hold) => hold.release()), waiting ]).then(() => app.close()).then(() => server.close()))
+        await app.listen(0, "127.0.0.1")
+        const answers = []
+        for (const path of [ "timeout", "full", "lost", "foreign" ]) {
+            const response = await fetch(`${await app.getUrl()}/${path}`)
+            answers.push([ response.status, response.headers.get("retry-after"), await response.text() ])
+        }
+        const busy = [ 503, "1", "{\"statusCode\":503,\"message\":\"Service Unavailable\"}" ]
+        assert.deepEqual(answers, [ busy, busy, [ 418, null, "" ], [ 418, null, "" ] ])
     })
 
     it("mistakes are named at the start", async (t) => {

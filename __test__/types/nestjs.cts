@@ -1,10 +1,13 @@
+import type { INestApplication } from "@nestjs/common" with { "resolution-mode": "import" }
 import { LockManager, type LockSet, type Term } from "ipc-mutex"
-import { Leader, Locked, LocksModule, Once, currentLock } from "ipc-mutex/nestjs"
+import { Leader, LockBusyFilter, Locked, LocksModule, Once, currentLock } from "ipc-mutex/nestjs"
 
 LocksModule.forRoot({ url: "redis://localhost", prefix: "shop:", reentrant: true })
 LocksModule.forRootAsync({ inject: [ "url" ], useFactory: async (url: string) => new LockManager(url) })
 // @ts-expect-error -- the URL is missing
 LocksModule.forRoot({ prefix: "shop:" })
+
+export const answerBusy = (app: INestApplication) => app.useGlobalFilters(new LockBusyFilter())
 
 export class Orders {
     @Locked((id: string) => `order:${id}`, { timeout: 10_000, token: false })

@@ -9,9 +9,19 @@ const account = (id: string) => `account:${id}`
 export class Accounts {
     constructor (private readonly database: Database) {}
 
-    /** Gives the entry the account's next number. */
     @Locked(account)
     async book (id: string, text: string) {
+        return await this.append(id, text)
+    }
+
+    /** A payment and its fee get consecutive numbers. */
+    @Locked(account)
+    async pay (id: string, amount: number) {
+        return [ await this.append(id, `payment of ${amount}`), await this.append(id, "fee") ]
+    }
+
+    /** Gives the entry the account's next number. The caller holds the account's lock. */
+    private async append (id: string, text: string) {
         const start = `entry ${JSON.stringify(id)} `
         const number = await this.database.count(start) + 1
         currentLock()?.signal.throwIfAborted()
@@ -24,11 +34,9 @@ export class Accounts {
 export class AccountsController {
     constructor (private readonly accounts: Accounts, private readonly locks: LockManager) {}
 
-    /** A payment and its fee get consecutive numbers. */
     @Post(":id/payments")
-    @Locked(account)
-    async pay (@Param("id") id: string, @Body("amount") amount: number) {
-        return [ await this.accounts.book(id, `payment of ${amount}`), await this.accounts.book(id, "fee") ]
+    pay (@Param("id") id: string, @Body("amount") amount: number) {
+        return this.accounts.pay(id, amount)
     }
 
     @Get(":id/busy")

@@ -4,14 +4,14 @@
 import { Module } from "@nestjs/common"
 import { NestFactory } from "@nestjs/core"
 import { ScheduleModule } from "@nestjs/schedule"
-import { LocksModule } from "ipc-mutex/nestjs"
+import { LockBusyFilter, LocksModule } from "ipc-mutex/nestjs"
 import type { ServerResponse } from "node:http"
 import { Database } from "./database.js"
 import { Jobs } from "./jobs.js"
 import { Accounts, AccountsController } from "./accounts.js"
 
 @Module({
-    imports: [ ScheduleModule.forRoot(), LocksModule.forRoot({ url: process.env.IPC_MUTEX_URL, prefix: "shop:", reentrant: true }) ],
+    imports: [ ScheduleModule.forRoot(), LocksModule.forRoot({ url: process.env.IPC_MUTEX_URL, prefix: "shop:" }) ],
     controllers: [ AccountsController ],
     providers: [ Database, Accounts, Jobs ]
 })
@@ -20,6 +20,7 @@ class AppModule {}
 async function main () {
     const app = await NestFactory.create(AppModule)
     app.enableShutdownHooks()
+    app.useGlobalFilters(new LockBusyFilter())
     // A client that kept reusing its connection would hold up the shutdown.
     app.use((_request: unknown, response: ServerResponse, next: () => void) => {
         if (!app.getHttpServer().listening)

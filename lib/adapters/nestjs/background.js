@@ -3,32 +3,30 @@
 
 const { LockManager, MutexError } = require("../../../index.js")
 const { isObject } = require("./arguments.js")
-
-/** @typedef {{ error: (message: string, stack?: string) => void, warn: (message: string) => void }} Log */
+const { Running } = require("./running.js")
 
 /** The pause after a leader has thrown, in milliseconds. It doubles from the first to the longest, and starts anew after a longer run. */
 const FIRST_PAUSE = 1000, LONGEST_PAUSE = 30_000
-/** How long `stop()` waits before it says for what, in milliseconds. */
-const SLOW_STOP = 10_000
 
 /**
  * The jobs and leaders of one manager. They must end while the application still has its database, but `shutdown()` would also refuse the
- * requests that are yet to come. So this takes the place of the manager's `once()` and `lead()`.
+ * requests that are yet to come. So this takes the place of the manager's `once()` and `lead()`. It also counts the calls of `withLock()`.
  */
 class Background {
     #log
     #isStopped = false
-    /** @type {Map<Promise<unknown>, unknown>} the calls, with their names */
-    #running = new Map()
+    #running
     /** @type {Set<() => void>} ends the campaigns and their pauses */
     #onStop = new Set()
 
     /**
      * @param {import("../../../index.js").LockManager} locks
-     * @param {Log} log
+     * @param {import("./running.js").Log} log
      */
     constructor (locks, log) {
-        this.#log = log
+        this.#log     = log
+        this.#running = new Running("jobs and leaders", log)
+        this.sections = new Running("calls of withLock()", log)
         // A test's mock stays as it is.
         if (!(locks instanceof LockManager))
             return
@@ -40,21 +38,10 @@ class Background {
             once: method((name, options, fn) => typeof options === "function" ? once(name, options, fn) : this.#once(name, () => once(name, options, fn))),
             lead: method((name, options, fn) => fn === undefined ? this.#lead(lead, name, {}, options) : this.#lead(lead, name, options, fn))
         })
-    }
-
-    /**
-     * @param {unknown} name
-     * @param {() => Promise<unknown>} call
-     */
-    async #track (name, call) {
-        const running = call()
-        this.#running.set(running, name)
-        try {
-            return await running
-        }
-        finally {
-            this.#running.delete(running)
-        }
+        // A stub on the manager stays, and one on its prototype may come later.
+        if (!Object.hasOwn(locks, "withLock"))
+            Object.defineProperty(locks, "withLock",
+                method((...args) => this.sections.track(args[0], () => Object.getPrototypeOf(locks).withLock.apply(locks, args))))
     }
 
     /**
@@ -62,7 +49,7 @@ class Background {
      * @param {() => Promise<unknown>} call
      */
     async #once (name, call) {
-        return this.#isStopped ? { ran: false, reason: "closing" } : await this.#track(name, call)
+        return this.#isStopped ? { ran: false, reason: "closing" } : await this.#running.track(name, call)
     }
 
     /**
@@ -83,7 +70,7 @@ class Background {
         signal?.addEventListener("abort", follow)
         this.#onStop.add(stop)
         try {
-            return await this.#track(name, () => lead(name, { ...options, signal: controller.signal }, fn))
+            return await this.#running.track(name, () => lead(name, { ...options, signal: controller.signal }, fn))
         }
         finally {
             signal?.removeEventListener("abort", follow)
@@ -100,7 +87,7 @@ class Background {
         for (let pause = FIRST_PAUSE; !this.#isStopped; pause = Math.min(2 * pause, LONGEST_PAUSE)) {
             const begun = performance.now()
             try {
-                return void await this.#track(name, async () => await call())
+                return void await this.#running.track(name, async () => await call())
             }
             catch (/** @type {any} */ error) {
                 if (performance.now() - begun > LONGEST_PAUSE)
@@ -130,10 +117,7 @@ class Background {
     async stop () {
         this.#isStopped = true
         this.#onStop.forEach((stop) => stop())
-        const names = () => [ ...new Set(this.#running.values()) ].slice(0, 10).map((name) => JSON.stringify(name)).join(", ")
-        const timer = setTimeout(() => this.#log.warn(`the shutdown has waited ${SLOW_STOP / 1000} s for the jobs and leaders ${names()}`), SLOW_STOP)
-        await Promise.allSettled(this.#running.keys())
-        clearTimeout(timer)
+        await this.#running.wait()
     }
 }
 

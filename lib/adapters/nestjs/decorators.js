@@ -15,9 +15,13 @@ const MANAGER = Symbol("LocksModule")
 
 /** What that property holds. A class, because a test's automatic mock of the token must not pass for it. */
 class Binding {
-    /** @param {LockManager} locks */
-    constructor (locks) {
+    /**
+     * @param {LockManager} locks
+     * @param {import("./running.js").Running} calls of decorated methods
+     */
+    constructor (locks, calls) {
         this.locks = locks
+        this.calls = calls
     }
 }
 
@@ -98,12 +102,13 @@ function decoratorsFor ({ Inject, Optional }) {
         }
         if (campaign !== undefined)
             decorated.get(prototype)?.push({ key, name: campaign })
+        const label = `${prototype.constructor.name}.${String(key)}()`
         descriptor.value = copyIdentity(method, /** @this {any} */ async function (/** @type {any[]} */ ...args) {
             const binding = this?.[MANAGER]
             if (!(binding instanceof Binding))
-                throw new MutexError("ERR_NOT_OPEN", `${title} ${prototype.constructor.name}.${String(key)}() needs LocksModule.forRoot(), `
-                    + "and must be called on a provider or controller")
-            return await guard({ locks: binding.locks, self: this, args }, (lock, given) => runWith(lock, () => method.apply(this, given)))
+                throw new MutexError("ERR_NOT_OPEN", `${title} ${label} needs LocksModule.forRoot(), and must be called on a provider or controller`)
+            return await binding.calls.track(label,
+                async () => await guard({ locks: binding.locks, self: this, args }, (lock, given) => runWith(lock, () => method.apply(this, given))))
         })
         return descriptor
     }

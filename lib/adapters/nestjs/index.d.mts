@@ -1,4 +1,5 @@
 // The same for ECMAScript modules; index.d.ts has the documentation.
 export {
-    Leader, Locked, LocksModule, Once, currentLock, type AsyncMethodDecorator, type LocksModuleAsyncOptions, type LocksModuleOptions, type OnceMethodOptions
+    Leader, LockBusyFilter, Locked, LocksModule, Once, currentLock,
+    type AsyncMethodDecorator, type LocksModuleAsyncOptions, type LocksModuleOptions, type OnceMethodOptions
 } from "./index.js"

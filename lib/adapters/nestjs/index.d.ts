@@ -1,4 +1,4 @@
-import type { DynamicModule, FactoryProvider, ModuleMetadata } from "@nestjs/common" with { "resolution-mode": "import" }
+import type { ArgumentsHost, DynamicModule, ExceptionFilter, FactoryProvider, ModuleMetadata } from "@nestjs/common" with { "resolution-mode": "import" }
 import Mutex = require("../../../index.js")
 
 export interface LocksModuleOptions extends Mutex.LockManagerOptions {
@@ -16,12 +16,21 @@ export interface LocksModuleAsyncOptions {
 /**
  * A global module that provides the `LockManager` and serves the decorators. Import it once, and call `app.enableShutdownHooks()`.
  *
- * In `onModuleDestroy` it ends the terms of leaders, starts no more jobs and waits for running ones. It serves locks until `onApplicationShutdown`.
+ * In `onModuleDestroy` it ends the terms of leaders, starts no more jobs and waits for running ones.
+ * In `beforeApplicationShutdown` it waits for running decorated methods. It serves locks until all other modules have shut down.
  * Close your database in `onApplicationShutdown`, so that jobs and requests keep it to their end.
  */
 export class LocksModule {
     static forRoot (options: LocksModuleOptions): DynamicModule
     static forRootAsync (options: LocksModuleAsyncOptions): DynamicModule
+}
+
+/**
+ * Answers an HTTP request with 503 and `Retry-After: 1` if it fails with `ERR_TIMEOUT` or `ERR_QUEUE_FULL`. Other errors do not reach this filter.
+ * Register it with `app.useGlobalFilters(new LockBusyFilter())`, `APP_FILTER` or `@UseFilters()`.
+ */
+export class LockBusyFilter implements ExceptionFilter<Mutex.MutexError> {
+    catch (error: Mutex.MutexError, host: ArgumentsHost): void
 }
 
 /** For a method of a provider or controller that returns a promise. Without `LocksModule`, the method rejects with `ERR_NOT_OPEN`. */
@@ -30,7 +39,7 @@ export type AsyncMethodDecorator =
 
 /**
  * Runs the method in `withLock()`. Write it above `@Transactional()`, so that the commit precedes the release.
- * If methods with one name call each other, give the module `reentrant: true`.
+ * Methods with one name must not call each other: let both call an inner method without a lock.
  *
  * @param name a name, several names, or a function of the method's arguments that gives either
  */

@@ -1,10 +1,12 @@
 // @ts-check
 // Not built on index.js: NestJS 12 consists of ECMAScript modules, which require() cannot load under Jest, or while they are being imported.
-import { Inject, Logger, Optional } from "@nestjs/common"
+import { Catch, Inject, Logger, Optional } from "@nestjs/common"
 import { ModulesContainer } from "@nestjs/core"
 import decorators from "./decorators.js"
+import filters from "./filter.js"
 import modules from "./module.js"
 
 export const { currentLock } = decorators
 export const { Leader, Locked, Once } = decorators.decoratorsFor({ Inject, Optional })
+export const LockBusyFilter = filters.filterFor({ Catch })
 export const LocksModule = modules.moduleFor({ Logger, ModulesContainer })

@@ -2,60 +2,33 @@
 "use strict"
 
 const { LockManager } = require("../../../index.js")
-const { isObject, wrongType } = require("./arguments.js")
+const { Application } = require("./application.js")
+const { wrongType } = require("./arguments.js")
 const { Background } = require("./background.js")
-const { Binding, MANAGER, campaignsOf } = require("./decorators.js")
+const { Binding, MANAGER } = require("./decorators.js")
+const { Running } = require("./running.js")
 
-/** @typedef {import("@nestjs/core").ModulesContainer} Modules */
-
-/** @param {unknown} given to `forRoot()`, or by the factory of `forRootAsync()` */
-function managerOf (given) {
-    if (given instanceof LockManager)
-        return given
-    if (!isObject(given) || "href" in given)
-        throw wrongType("LocksModule needs options such as { url: \"redis://localhost\" }, or a LockManager")
-    const { url, ...options } = given
-    return new LockManager(url, options)
-}
-
-/** The module's hooks in one application. NestJS serves requests until just before the last of them. */
+/** The hooks of one LocksModule, which run at its place among the global modules. */
 class Lifecycle {
     #binding
-    #modules
     #background
+    #application
 
     /**
      * @param {Binding} binding
      * @param {Background} background
-     * @param {Modules} modules
+     * @param {Application} application
      */
-    constructor (binding, background, modules) {
-        this.#binding    = binding
-        this.#background = background
-        this.#modules    = modules
-    }
-
-    /** The providers and controllers with decorated methods. An alias repeats an instance. */
-    #decorated () {
-        const wrappers = [ ...this.#modules.values() ].flatMap(({ providers, controllers }) => [ ...providers.values(), ...controllers.values() ])
-        return new Map(wrappers.flatMap((wrapper) => {
-            const campaigns = campaignsOf(wrapper.instance), isSingleton = campaigns && wrapper.isDependencyTreeStatic() && !wrapper.isTransient
-            return campaigns === undefined ? [] : [ [ /** @type {any} */ (wrapper.instance), { campaigns, isSingleton } ] ]
-        }))
-    }
-
-    onModuleInit () {
-        for (const [ instance, { campaigns, isSingleton } ] of this.#decorated()) {
-            if (campaigns.length > 0 && !isSingleton)
-                throw wrongType(`@Leader needs a provider of the default scope, but ${instance.constructor.name} is request-scoped or transient`)
-            // NestJS injects no properties into the objects of useFactory and useValue.
-            if (isSingleton)
-                instance[MANAGER] = this.#binding
-        }
+    constructor (binding, background, application) {
+        this.#binding     = binding
+        this.#background  = background
+        this.#application = application
     }
 
     onApplicationBootstrap () {
-        for (const [ instance, { campaigns } ] of this.#decorated())
+        if (this.#application.binding !== this.#binding)
+            return
+        for (const [ instance, { campaigns } ] of this.#application.decorated())
             for (const { key, name } of campaigns)
                 this.#background.campaign(name, () => instance[key]())
     }
@@ -64,9 +37,9 @@ class Lifecycle {
         return this.#background.stop()
     }
 
+    /** The global modules that were imported before this one close after it, so their databases outlast these calls. */
     onApplicationShutdown () {
-        // A test's mock may lack the method.
-        return this.#binding.locks.shutdown?.()
+        return this.#background.sections.wait()
     }
 }
 
@@ -74,16 +47,27 @@ class Lifecycle {
 function moduleFor ({ Logger, ModulesContainer }) {
     /** @type {WeakMap<object, Background>} */
     const backgrounds = new WeakMap()
+    const log = new Logger("LocksModule")
 
     /** @param {Binding["locks"]} locks is watched before any provider gets it; one that a test puts in its place, later */
     function watch (locks) {
-        const background = backgrounds.get(locks) ?? new Background(locks, new Logger("LocksModule"))
+        const background = backgrounds.get(locks) ?? new Background(locks, log)
         backgrounds.set(locks, background)
         return { locks, background }
     }
 
-    /** @type {(binding: Binding, modules: Modules) => Lifecycle} */
-    const lifecycleOf = (binding, modules) => new Lifecycle(binding, watch(binding.locks).background, modules)
+    /** @type {(binding: Binding, application: Application) => Lifecycle} */
+    const lifecycleOf = (binding, application) => new Lifecycle(binding, watch(binding.locks).background, application)
+
+    /** @param {Binding["locks"]} locks */
+    const bindingOf = (locks) => new Binding(locks, new Running("methods", log))
+
+    /** One object, so NestJS makes one module of it in each application. */
+    const core = {
+        module: class LocksCoreModule {},
+        providers: [ { provide: Application, inject: [ ModulesContainer ], useFactory: (/** @type {any} */ modules) => new Application(modules, log) } ],
+        exports: [ Application ]
+    }
 
     return class LocksModule {
         /** @param {unknown} options */
@@ -96,14 +80,16 @@ function moduleFor ({ Logger, ModulesContainer }) {
             const { imports = [], inject = [], useFactory } = options ?? {}
             if (typeof useFactory !== "function")
                 throw wrongType("LocksModule.forRootAsync() needs { useFactory }, a function that gives options or a LockManager")
+            /** @type {(application: Application, ...args: unknown[]) => Promise<Binding["locks"]>} */
+            const managerOf = async (application, ...args) => watch(application.managerOf(await useFactory(...args))).locks
             return {
                 module: LocksModule,
                 global: true,
-                imports,
+                imports: [ ...imports, core ],
                 providers: [
-                    { provide: LockManager, inject, useFactory: async (/** @type {unknown[]} */ ...args) => watch(managerOf(await useFactory(...args))).locks },
-                    { provide: MANAGER, inject: [ LockManager ], useFactory: (/** @type {Binding["locks"]} */ locks) => new Binding(locks) },
-                    { provide: Lifecycle, inject: [ MANAGER, ModulesContainer ], useFactory: lifecycleOf }
+                    { provide: LockManager, inject: [ Application, ...inject ], useFactory: managerOf },
+                    { provide: MANAGER, inject: [ LockManager ], useFactory: bindingOf },
+                    { provide: Lifecycle, inject: [ MANAGER, Application ], useFactory: lifecycleOf }
                 ],
                 exports: [ LockManager, MANAGER ]
             }

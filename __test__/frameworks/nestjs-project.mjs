@@ -1,0 +1,31 @@
+// Folders in which the packed package and a version of NestJS are installed. The lock files in nestjs-11/ and nestjs-12/ pin all that NestJS needs.
+import { cpSync, existsSync, mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
+import { tmpdir } from "node:os"
+import { join } from "node:path"
+import { after } from "node:test"
+import platform from "../../lib/addon/platform.js"
+import { root } from "../../scripts/cargo.mjs"
+import { npm, pack } from "../../scripts/pack.mjs"
+import { binaryName } from "../../scripts/platforms.mjs"
+
+const folder = realpathSync(mkdtempSync(join(tmpdir(), "ipc-mutex-nestjs-")))
+after(() => rmSync(folder, { recursive: true, force: true }))
+let tarballs
+
+/** Installs each version once, and returns its folder. */
+export function projectWith (version) {
+    const path = join(folder, `nest-${version}`), id = platform.platformId(), placeholder = join(folder, "placeholder")
+    if (existsSync(path))
+        return path
+    cpSync(join(root, `__test__/frameworks/nestjs-${version}`), path, { recursive: true })
+    // As in package/bundlers.test.mjs, the addon is added afterwards.
+    writeFileSync(placeholder, "")
+    tarballs ??= pack(folder, placeholder)
+    npm([ "install", "--no-audit", "--no-fund", "--ignore-scripts", "--prefer-offline", ...tarballs ], path)
+    cpSync(join(root, binaryName(id)), join(path, "node_modules", `@ipc-mutex/${id}`, binaryName(id)))
+    if (!existsSync(join(path, "node_modules/@types/node"))) {
+        mkdirSync(join(path, "node_modules/@types"), { recursive: true })
+        symlinkSync(join(root, "node_modules/@types/node"), join(path, "node_modules/@types/node"))
+    }
+    return path
+}

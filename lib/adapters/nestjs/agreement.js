@@ -1,0 +1,50 @@
+// @ts-check
+"use strict"
+
+/* Whether the managers of several LocksModules guard the same locks. */
+
+const { randomUUID } = require("node:crypto")
+const { LockManager } = require("../../../index.js")
+
+const ADVICE = "Import LocksModule once; in a test, use overrideProvider(LockManager)"
+
+/**
+ * Asks the store. Settings cannot tell: a server has many URLs, and a factory may give a manager.
+ * @param {LockManager} one
+ * @param {LockManager} other
+ */
+async function excludeEachOther (one, other) {
+    const name = `LocksModule:${randomUUID()}`
+    const held = await one.tryLock(name, { token: false })
+    try {
+        const second = await other.tryLock(name, { token: false })
+        await second?.release()
+        return !second
+    }
+    finally {
+        await held?.release()
+    }
+}
+
+/**
+ * @param {string} problem
+ * @param {ErrorOptions} [options]
+ */
+const refusal = (problem, options) => Object.assign(new TypeError(`${problem}. ${ADVICE}`, options), { code: "ERR_INVALID_ARG_VALUE" })
+
+/**
+ * Rejects unless the managers exclude each other. A single manager does not connect, and a test's mocks are left out.
+ * @param {Set<unknown>} managers
+ */
+async function requireAgreement (managers) {
+    const [ first, ...others ] = [ ...managers ].filter((each) => each instanceof LockManager)
+    for (const other of others) {
+        const agree = await excludeEachOther(first, other).catch((cause) => {
+            throw refusal(`two LocksModules differ, and their locks cannot be compared: ${cause?.message}`, { cause })
+        })
+        if (!agree)
+            throw refusal("two LocksModules have different locks, so decorators and injected managers would not exclude each other")
+    }
+}
+
+module.exports = { ADVICE, requireAgreement }

@@ -1,0 +1,40 @@
+// @ts-check
+"use strict"
+
+const { MutexError } = require("../../../index.js")
+
+const BODY = { statusCode: 503, message: "Service Unavailable" }
+
+/** NestJS chooses a filter by `instanceof`. This class matches two codes only, so that other errors still reach the application's filters. */
+class Busy {
+    /** @param {unknown} error */
+    static [Symbol.hasInstance] (error) {
+        return error instanceof MutexError && (error.code === "ERR_TIMEOUT" || error.code === "ERR_QUEUE_FULL")
+    }
+}
+
+/** @param {Pick<typeof import("@nestjs/common"), "Catch">} nest */
+function filterFor ({ Catch }) {
+    class LockBusyFilter {
+        /**
+         * @param {unknown} error
+         * @param {import("@nestjs/common").ArgumentsHost} host
+         */
+        catch (error, host) {
+            if (host.getType() !== "http")
+                throw error
+            // Fastify wraps the response of Node.js, except in a middleware. Express extends it.
+            const response = host.switchToHttp().getResponse(), raw = response.raw ?? response
+            if (raw.headersSent)
+                raw.destroy()
+            else if (typeof response.status === "function")
+                response.status(503).header("Retry-After", "1").header("Content-Type", "application/json").send(JSON.stringify(BODY))
+            else
+                raw.writeHead(503, { "Retry-After": "1", "Content-Type": "application/json" }).end(JSON.stringify(BODY))
+        }
+    }
+    Catch(Busy)(LockBusyFilter)
+    return LockBusyFilter
+}
+
+module.exports = { filterFor }

@@ -1,0 +1,53 @@
+// @ts-check
+"use strict"
+
+/** @typedef {{ error: (message: string, stack?: string) => void, warn: (message: string) => void }} Log */
+
+/** How long a shutdown waits before it says for what, in milliseconds. */
+const SLOW_STOP = 10_000
+
+/** Calls for which a shutdown waits. */
+class Running {
+    #kind
+    #log
+    /** @type {Map<unknown, unknown>} the calls' promises, with their names */
+    #calls = new Map()
+
+    /**
+     * @param {string} kind what a warning calls them
+     * @param {Log} log
+     */
+    constructor (kind, log) {
+        this.#kind = kind
+        this.#log  = log
+    }
+
+    /**
+     * @param {unknown} name
+     * @param {() => Promise<unknown>} call
+     */
+    async track (name, call) {
+        const running = call()
+        this.#calls.set(running, name)
+        try {
+            return await running
+        }
+        finally {
+            this.#calls.delete(running)
+        }
+    }
+
+    /** Waits for the present calls only, because a busy application always has later ones. */
+    async wait () {
+        const present = [ ...this.#calls.keys() ]
+        const timer = setTimeout(() => {
+            const names = new Set(present.flatMap((call) => this.#calls.get(call) ?? []))
+            const shown = [ ...names ].slice(0, 10).map((name) => JSON.stringify(name)).join(", ")
+            this.#log.warn(`the shutdown has waited ${SLOW_STOP / 1000} s for the ${this.#kind} ${shown}`)
+        }, SLOW_STOP)
+        await Promise.allSettled(present)
+        clearTimeout(timer)
+    }
+}
+
+module.exports = { Running }
