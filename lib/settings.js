@@ -32,10 +32,18 @@ const PARAMETERS = [ "ttl", "connect_timeout", "idle_timeout", "max_hold" ]
 /** Options by which other lock packages say whether to wait. */
 const WAITING = [ "ifAvailable", "wait", "retryCount" ]
 
+/** Options of other clients for TLS. */
+const TLS = [ "ca", "tls", "ssl" ]
+
 /** What to write in place of an unknown option. */
 function adviceFor (name, known) {
     if (WAITING.includes(name))
         return ": tryLock() gives up at once; lock() and withLock() wait, up to their \"timeout\""
+    if (TLS.includes(name) && known.includes("label")) {
+        return known.includes("parameters")
+            ? ": give the client its TLS settings, or write { parameters: { ca: <file> } }"
+            : ": write ?tls=true in the URL, or ?ca=<file> to trust your provider's CA"
+    }
     if (!PARAMETERS.includes(name) || !known.includes("label"))
         return `, expected ${known.join(", ")}`
     const place = known.includes("parameters") ? `write { parameters: { ${name}: <seconds> } }` : `write ?${name}=<seconds> in the URL`

@@ -36,6 +36,8 @@ if (options.long)
 // The same random cases in each run, so that a failure is about what was changed. These variables choose others.
 process.env.IPC_MUTEX_TEST_SEED ??= "1"
 process.env.PROPTEST_RNG_SEED ??= "1"
+// No test may log in with the password file of whoever runs it.
+process.env.PGPASSFILE = join(root, "no-password-file")
 // Many tests in Rust wait for a lease to end.
 process.env.RUST_TEST_THREADS ??= "4"
 

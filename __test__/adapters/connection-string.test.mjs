@@ -12,7 +12,7 @@ import { noLeftovers, postgres, took } from "../pgsql/patient.mjs"
 import { conString, session } from "./databases.mjs"
 
 watchLeaks()
-for (const name of Object.keys(process.env).filter((each) => each.startsWith("PG")))
+for (const name of Object.keys(process.env).filter((each) => each.startsWith("PG") && each !== "PGPASSFILE"))
     delete process.env[name]
 const me = process.env.USER || userInfo().username
 

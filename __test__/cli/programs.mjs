@@ -12,7 +12,7 @@ const bin = (name) => fileURLToPath(new URL(`../../bin/${name}.js`, import.meta.
 
 /** What of this process's environment must not decide about a test. */
 const UNSET = Object.fromEntries([ "NODE_TEST_CONTEXT", "NODE_V8_COVERAGE", "IPC_MUTEX_URL", "PG_CONNECTION_STRING",
-    ...Object.keys(process.env).filter((name) => name.startsWith("PG")) ].map((name) => [ name, undefined ]))
+    ...Object.keys(process.env).filter((name) => name.startsWith("PG") && name !== "PGPASSFILE") ].map((name) => [ name, undefined ]))
 
 /**
  * Starts a command of the package; it ends with test `t`.

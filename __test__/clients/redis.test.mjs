@@ -158,3 +158,25 @@ test("a call in the style of redlock says what to write instead", () => {
     assert.throws(() => from([ client ]), failure("ERR_INVALID_ARG_TYPE", /pass one client/))
     assert.throws(() => from(client, { ttl: 30 }), failure("ERR_INVALID_ARG_VALUE", /"ttl": write { parameters: { ttl: <seconds> } }/))
 })
+
+test("db: NaN selects no database, as in ioredis", async (t) => {
+    const server = await redis(t), { host, port } = server
+    for (const client of [ { host, port, db: NaN }, new Redis({ host, port, db: NaN, lazyConnect }), { socket: { host, port }, database: NaN } ])
+        await assertLocks(from(client), server.url("job", parameters))
+})
+
+test("an invalid value is reported as a setting, not as a part of a URL", () => {
+    const host = "cache.example"
+    for (const [ client, message, options ] of [
+        [ { host, port: NaN }, /^invalid setting "port": expected a number from 1 to 65535$/ ],
+        [ { host: "redis://:hunter2@cache.example" }, /^invalid setting "host": .*without scheme or port$/ ],
+        [ { host: "${REDIS_HOST}" }, /^invalid setting "host": .*not expanded$/ ],
+        [ { host, db: -1 }, /^invalid setting "db": / ],
+        [ { socket: { host }, database: "a" }, /^invalid setting "database": / ],
+        [ { url: "redis://cache.example/a" }, /^invalid setting "db" or "url": / ],
+        [ { path: "/run/redis.sock", tls: true }, /^invalid settings: a Unix socket/ ],
+        [ { host }, /^invalid option "parameters.ttl": /, { parameters: { ttl: "a" } } ]
+    ])
+        assert.throws(() => from(client, options), failure("ERR_INVALID_URL", message))
+    assert.throws(() => from({ url: "${REDIS_URL}" }), failure("ERR_INVALID_ARG_VALUE", /"url".*not expanded/))
+})

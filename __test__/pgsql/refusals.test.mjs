@@ -17,7 +17,7 @@ import { Mutex, MutexError, freshId, opened, rejection } from "../conformance/wo
 import { noLeftovers, pgbouncer, postgres, took, waitFor } from "./patient.mjs"
 
 watchLeaks()
-for (const name of Object.keys(process.env).filter((each) => each.startsWith("PG")))
+for (const name of Object.keys(process.env).filter((each) => each.startsWith("PG") && each !== "PGPASSFILE"))
     delete process.env[name]
 
 /** What URLs say that do not come from a server: as those of patient.mjs. */

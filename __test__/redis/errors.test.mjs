@@ -159,7 +159,7 @@ test("a read-only replica", async (t) => {
 test("a Sentinel, which says HELLO like any Redis", async (t) => {
     const proxy = await startProxy(await redis(t), t)
     proxy.lie((bytes) => Buffer.from(bytes.toString("latin1").replace("$10\r\nstandalone", "$8\r\nsentinel"), "latin1"))
-    assert.match((await fails(`rpm+redis://127.0.0.1:${proxy.port}/foo`, "ERR_SERVER", proxy.port)).message, /Sentinel/)
+    assert.match((await fails(`rpm+redis://127.0.0.1:${proxy.port}/foo`, "ERR_SERVER", proxy.port)).message, /Sentinel: add \+sentinel/)
 })
 
 test("a server that is out of memory refuses new locks, and still lets go of old ones", async (t) => {

@@ -41,7 +41,7 @@ test("with TLS and separate logins", async (t) => {
             [ url({ sentinel_user: undefined, sentinel_password: undefined }), "ERR_AUTH", /required.*sentinel_password/ ],
             [ url({}, { password: "wrong" }), "ERR_AUTH", /Redis at .*password refused/ ],
             [ url({}, { database: "other" }), "ERR_SERVER", /service name/ ],
-            [ url({ sentinel_user: "app", sentinel_password: server.password }, { port: server.nodes[0].port }), "ERR_SERVER", /no Sentinel/ ]
+            [ url({ sentinel_user: "app", sentinel_password: server.password }, { port: server.nodes[0].port }), "ERR_SERVER", /no Sentinel: .*remove \+sentinel/ ]
         ])
             await assert.rejects(opened(t, wrong), { code, message })
     })

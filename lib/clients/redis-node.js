@@ -20,7 +20,13 @@ const { tlsParameters } = require("./tls.js")
  * @property {Fields} [provider] the `credentialsProvider` of node-redis
  */
 
+const VARIABLE = /^\$|\$\{.*\}/
+const UNEXPANDED = "it has a variable that was not expanded"
+
 const ROUTING = [ "natMap", "nodeAddressMap", "Connector", "useSRVRecords" ]
+
+/** `Number()` of an unset variable is NaN, for which the clients select no database. @param {unknown} value */
+const isDatabase = (value) => value !== undefined && value !== null && !Number.isNaN(value)
 
 /**
  * @param {unknown} given
@@ -36,7 +42,7 @@ function urlFields (given) {
         // That error quotes the URL.
     }
     if (url === undefined || !/^rediss?:$/.test(url.protocol) || `${url.pathname}${url.search}${url.hash}`.includes("@"))
-        throw refusal("url", "expected redis:// or rediss://, with user and password percent-encoded")
+        throw refusal("url", VARIABLE.test(written) ? UNEXPANDED : "expected redis:// or rediss://, with user and password percent-encoded")
     return Object.fromEntries(Object.entries({
         host: url.hostname.replace(/^\[|\]$/g, ""),
         port: url.port,
@@ -87,11 +93,11 @@ function readNode (fields, tlsField = "tls") {
         session: {
             user: text("username", url.username ?? fields.username),
             password,
-            db: text("db", url.db ?? fields.db ?? fields.database),
+            db: text("db", [ url.db, fields.db, fields.database ].find(isDatabase)),
             ...url.query
         },
         provider
     }
 }
 
-module.exports = { ROUTING, readNode }
+module.exports = { ROUTING, UNEXPANDED, VARIABLE, readNode }

@@ -3,9 +3,11 @@
 
 /* From a client of ioredis or node-redis, or its options, to the arguments of a manager. */
 
+const { MutexError } = require("../errors.js")
 const { wrongValue } = require("../settings.js")
+const { inspectUrl } = require("../url.js")
 const { checkProtection, checkRouting, isObject, queryOf, readArguments, refusal, text } = require("./fields.js")
-const { ROUTING, readNode } = require("./redis-node.js")
+const { ROUTING, UNEXPANDED, VARIABLE, readNode } = require("./redis-node.js")
 
 /** @typedef {import("./fields.js").Fields} Fields */
 /** @typedef {import("./redis-node.js").RedisNode} RedisNode */
@@ -16,6 +18,8 @@ const COMMANDS = [ "get", "set", "del", "eval", "evalsha", "connect", "quit" ]
 const FOR_TESTS = "give new LockManager() the url of createServer() from ipc-mutex/testing"
 /** More nodes than any URL has room for. */
 const MAX_NODES = 2048
+/** @type {Record<string, string | undefined>} in place of advice about the syntax of a URL */
+const EXPECTED = { host: "expected a name or an IP address, without scheme or port", port: "expected a number from 1 to 65535" }
 
 /**
  * @param {Fields} client or its options
@@ -128,6 +132,30 @@ function credentialsOf (provider) {
 }
 
 /**
+ * The caller has never seen the URL that is made of the settings, so an error about a part of it names the setting.
+ * @param {string} url
+ * @param {Fields} fields
+ * @param {Fields} parameters
+ */
+function checkUrl (url, fields, parameters) {
+    try {
+        inspectUrl(url, "namespace")
+    }
+    catch (/** @type {any} */ error) {
+        if (error.code !== "ERR_INVALID_URL")
+            throw error
+        const [ , name, reason ] = /^invalid (?:parameter )?(\w+) in URL: (.*)/.exec(error.message) ?? []
+        if (name === undefined)
+            throw new MutexError(error.code, `invalid settings: ${error.message.replace(/ in URL|^URL /, "")}`, error.cause)
+        const field = name === "db" && fields.database !== undefined ? "database" : name
+        if (name in parameters)
+            throw new MutexError(error.code, `invalid option "parameters.${name}": ${reason}`)
+        const advice = VARIABLE.test(String(fields.socket?.[field] ?? fields[field])) ? UNEXPANDED : EXPECTED[name] ?? reason
+        throw new MutexError(error.code, `invalid setting "${field}"${fields.url ? " or \"url\"" : ""}: ${advice}`)
+    }
+}
+
+/**
  * @param {Fields} client
  * @param {unknown} [given] the options of `fromRedis()`
  * @returns {[ url: string, options: Fields ]}
@@ -142,7 +170,9 @@ function managerArguments (client, given) {
     // The manager reports a prefix of another type.
     if (typeof prefix === "string")
         options.prefix = (text("keyPrefix", fields.keyPrefix || fields.redisOptions?.keyPrefix) ?? "") + prefix
-    return [ `${scheme}://${address}?${queryOf({ ...session, ...tls, ...parameters })}`, options ]
+    const url = `${scheme}://${address}?${queryOf({ ...session, ...tls, ...parameters })}`
+    checkUrl(url, fields, parameters)
+    return [ url, options ]
 }
 
 module.exports = { managerArguments }

@@ -3,6 +3,7 @@ import { existsSync } from "node:fs"
 import { appendFile, chmod, chown, copyFile, mkdir, mkdtemp, rename, rm, writeFile } from "node:fs/promises"
 import { execFile } from "node:child_process"
 import { promisify } from "node:util"
+import { tmpdir } from "node:os"
 import { dirname, join } from "node:path"
 import { setTimeout as sleep } from "node:timers/promises"
 import { cacheFolder } from "../apt.mjs"
@@ -13,6 +14,8 @@ import { Daemon } from "./daemon.mjs"
 import { Server, serverCertificate, tlsFiles } from "./server.mjs"
 
 const run = promisify(execFile)
+// As in scripts/test.mjs, for a file that runs alone.
+process.env.PGPASSFILE = join(tmpdir(), "ipc-mutex-no-password-file")
 const ADMIN = "support"
 const METHODS = { scram: "scram-sha-256", md5: "md5", password: "password", trust: "trust" }
 

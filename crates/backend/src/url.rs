@@ -8,6 +8,7 @@
 
 pub mod authority;
 mod environment;
+mod leftovers;
 mod mask;
 pub mod parts;
 pub mod protection;

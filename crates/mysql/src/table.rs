@@ -38,7 +38,7 @@ impl Table {
         let (database, name) = name.split_once('.').unwrap_or((default, name));
         if database.is_empty() {
             return Err(invalid(
-                "missing database in URL: write mysql://host/<database>, or rpm+mysql://host/<database>/<id>",
+                "missing database in URL: write /<database> after the host, and before any id",
             ));
         }
         let sql = Statements::new(database, name);

@@ -2,6 +2,7 @@
 
 use ipc_mutex_backend::options::{RemoteOptions, StoreOptions};
 use std::borrow::Cow;
+use std::path::PathBuf;
 
 /// Whether the login with SCRAM is bound to the TLS connection, which exposes a proxy that decrypts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
@@ -69,6 +70,8 @@ pub struct Options {
     pub search_path: Option<String>,
     /// Where locks in a table are kept, as `schema.name`, in the same characters as `marks`.
     pub table: Cow<'static, str>,
+    /// Where to look for a password if none is given. It comes from the environment.
+    pub password_file: Option<PathBuf>,
 }
 
 impl StoreOptions for Options {
@@ -83,6 +86,7 @@ impl StoreOptions for Options {
         marks: Cow::Borrowed("ipc_mutex_marks"),
         search_path: None,
         table: Cow::Borrowed("ipc_mutex.records"),
+        password_file: None,
     };
 }
 

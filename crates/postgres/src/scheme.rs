@@ -13,9 +13,12 @@ use ipc_mutex_backend::url::query::Query;
 use ipc_mutex_backend::url::scheme::{Advice, Scheme, Socket, Standard};
 use ipc_mutex_backend::url::{Server, Variables, invalid, protection};
 use ipc_mutex_core::error::Result;
+use std::path::PathBuf;
 
 /// PostgreSQL has no lease: a heartbeat more often than a few times a second would be mere load.
 const TTL: Span = Span::from_ms(1_000, Span::DAY_MS);
+
+const HOME: &str = if cfg!(windows) { "APPDATA" } else { "HOME" };
 
 pub static SCHEME: Scheme = Scheme {
     socket: Socket::Folder,
@@ -38,6 +41,8 @@ pub static SCHEME: Scheme = Scheme {
     variables: &[
         "PGUSER",
         "PGPASSWORD",
+        "PGPASSFILE",
+        HOME,
         "PGSSLMODE",
         "PGSSLROOTCERT",
         "PGSSLCERT",
@@ -54,6 +59,10 @@ pub static SCHEME: Scheme = Scheme {
     advice: Advice {
         meant: &[(&["postgres", "postgresql", "pg", "pgsql"], "rpm+pgsql://")],
         namespace: Some("end the database with a slash, as in rpm+pgsql://host/app/"),
+        login: |name| match name {
+            "passfile" => "set PGPASSFILE in its place",
+            _ => (Advice::GENERAL.login)(name),
+        },
         ..Advice::GENERAL
     },
     ..Scheme::plain("PostgreSQL", "rpm+pgsql", 5432, TTL)
@@ -69,6 +78,10 @@ fn complete(server: &mut Server, variables: Variables) {
         .password
         .take()
         .or_else(|| variables.get("PGPASSWORD").map(Secret::new));
+    if credentials.password.is_none() {
+        let file = password_file(variables);
+        options.own.change(|own: &mut Options| own.password_file = file);
+    }
     let is_open = !options.is_tls_chosen;
     if let Some(mode) = variables.get("PGSSLMODE").filter(|mode| is_open && mode != "disable") {
         // A value that is not known asks for all there is.
@@ -80,6 +93,16 @@ fn complete(server: &mut Server, variables: Variables) {
         options.crt = variables.get("PGSSLCERT").map(Into::into);
         options.key = variables.get("PGSSLKEY").map(Into::into);
     }
+}
+
+/// Where libpq looks. Without `HOME`, as in a service of systemd, that is the home folder of the account.
+fn password_file(variables: Variables) -> Option<PathBuf> {
+    let home = variables.get(HOME).map(PathBuf::from);
+    let usual = || match cfg!(windows) {
+        true => Some(home?.join("postgresql").join("pgpass.conf")),
+        false => Some(home.or_else(std::env::home_dir)?.join(".pgpass")),
+    };
+    variables.get("PGPASSFILE").map(PathBuf::from).or_else(usual)
 }
 
 fn read_parameter(query: &mut Query, name: &str, value: String) -> Result<()> {

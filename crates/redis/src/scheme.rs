@@ -51,6 +51,11 @@ pub static SCHEME: Scheme = Scheme {
             (&["redis", "valkey"], "rpm+redis://"),
             (&["rediss", "valkeys"], "rpm+redis:// with tls=true"),
             (&["sentinel", "redis-sentinel"], "redis+sentinel://<hosts>/<service>"),
+            (
+                &["rediss+sentinel", "valkeys+sentinel"],
+                "rpm+redis+sentinel:// with tls=true",
+            ),
+            (&["sentinels", "rediss-sentinel"], "rediss+sentinel://<hosts>/<service>"),
         ],
         namespace: Some("write rpm+redis://host/, or rpm+redis://host/?db=1"),
         login: |name| match name.contains("sentinel") {
@@ -96,7 +101,7 @@ fn check_parameters(options: &RemoteOptions) -> Result<()> {
 fn sentinel<'a>(name: &str, options: &'a mut Options) -> Result<&'a mut Sentinel> {
     let misplaced = || {
         invalid(format!(
-            "parameter {name} needs a URL that begins with redis+sentinel:// or rpm+redis+sentinel://"
+            "parameter {name} needs Sentinels: add +sentinel to the scheme of the URL, and /<service> after its hosts"
         ))
     };
     options.sentinel.as_mut().ok_or_else(misplaced)

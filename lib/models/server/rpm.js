@@ -7,6 +7,7 @@ const credentials = require("./credentials.js")
 const { MutexError } = require("../../errors.js")
 const { now } = require("../../host/timing.js")
 const { variables } = require("../../url.js")
+const { checkService, withIgnoredSwitch } = require("./environment.js")
 const { startHeartbeat } = require("./heartbeat.js")
 const lanes = require("./lane.js")
 const { Place, Sequence } = require("./sequence.js")
@@ -59,6 +60,7 @@ class RpmModel {
     async open () {
         const { url, target } = this.session
         completeRoots(target)
+        checkService(target)
         port.enter()
         this.number = credentials.enter(this.provide)
         try {
@@ -71,7 +73,7 @@ class RpmModel {
             port.mutexes.delete(this.mutex)
             credentials.leave(this.number)
             port.leave()
-            throw error
+            throw withIgnoredSwitch(error)
         }
         this.lane = lanes.enter(native.laneOf(this.mutex))
         if (this.maxStall !== Infinity)

@@ -118,6 +118,9 @@ pub fn describe(error: &(dyn StdError + 'static), peer: &str) -> Option<Error> {
     Some(Error::new(Kind::Tls, format!("TLS to {peer} failed: {what}")).because(cause))
 }
 
+/// The advice in each error about a missing CA.
+pub const ADD_CA: &str = "add ?ca=<file> to the URL";
+
 /// The name that the server's certificate must carry.
 pub fn server_name(host: &str) -> Result<ServerName<'static>> {
     ServerName::try_from(host.to_owned())
@@ -127,7 +130,7 @@ pub fn server_name(host: &str) -> Result<ServerName<'static>> {
 fn reject(reason: &CertificateError) -> String {
     use CertificateError as C;
     match reason {
-        C::UnknownIssuer => "the server's certificate was issued by an unknown CA (see option `ca`)".to_owned(),
+        C::UnknownIssuer => format!("the server's certificate was issued by an unknown CA: {ADD_CA}"),
         C::Expired | C::ExpiredContext { .. } => "the server's certificate has expired".to_owned(),
         C::NotValidYet | C::NotValidYetContext { .. } => "the server's certificate is not valid yet".to_owned(),
         C::NotValidForName | C::NotValidForNameContext { .. } => {

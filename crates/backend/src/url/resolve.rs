@@ -5,7 +5,7 @@ use super::parts::{Caret, Parts, split};
 use super::scheme::Standard;
 use super::standard::Translation;
 use super::warning::{self, Warning};
-use super::{PAIR, Schemes, Target, invalid, parse, typed, unknown};
+use super::{PAIR, Schemes, Target, invalid, leftovers, parse, typed, unknown};
 use ipc_mutex_core::error::{Error, Result};
 
 /// Stands in for the id while a manager's URL is checked.
@@ -70,6 +70,12 @@ fn standard_for(schemes: Schemes, text: &str, role: Role) -> Option<&'static Sta
 /// # Errors
 /// `InvalidUrl`, which says what is wrong and what would be right, and contains no secret.
 pub fn resolve(schemes: Schemes, given: &str, role: Role, caret: Caret, variables: Variables) -> Result<Resolved> {
+    // Refuses overlong text unread.
+    typed::trimmed(given)?;
+    leftovers::explained(given, role, |given| read(schemes, given, role, caret, variables))
+}
+
+fn read(schemes: Schemes, given: &str, role: Role, caret: Caret, variables: Variables) -> Result<Resolved> {
     let text = typed::trimmed(given)?;
     let Some(standard) = standard_for(schemes, text, role) else {
         let url = typed::normalized(schemes, text, caret);
@@ -179,5 +185,12 @@ fn not_a_namespace(schemes: Schemes, url: &str) -> Error {
             .map_or_else(|| format!("write \"{prefix}://host/\""), str::to_owned),
         (_, None) => return unknown::with_advice(schemes, url),
     };
-    invalid(format!("a URL for locks by name must not contain an id: {advice}"))
+    // They may demand TLS.
+    let kept = match Parts::of(url).query.is_empty() || schemes.of(prefix).is_none() {
+        true => "",
+        false => "; keep the parameters",
+    };
+    invalid(format!(
+        "a URL for locks by name must not contain an id: {advice}{kept}"
+    ))
 }

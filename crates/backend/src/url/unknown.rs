@@ -17,7 +17,14 @@ pub(super) fn for_mutex(schemes: Schemes, text: &str) -> Error {
     if is_quoted(text) {
         return error.because(QUOTED);
     }
-    let hint = meant(schemes, text).map_or_else(String::new, |(_, meant)| format!("did you mean {meant}? "));
+    if let Some(advice) = other_syntax(text) {
+        return error.because(advice);
+    }
+    let hint = match meant(schemes, text) {
+        Some((_, meant)) => format!("did you mean {meant}? "),
+        None if asks_for_tls(schemes, text) => "for TLS, add ?tls=true; ".to_owned(),
+        None => String::new(),
+    };
     let (ours, standard) = (ours(schemes), standard(schemes));
     error.because(format!(
         "{hint}a URL begins with spm:, mpm:, lpm:, {ours}; for locks by name also with {standard}"
@@ -33,26 +40,77 @@ pub(super) fn with_advice(schemes: Schemes, text: &str) -> Error {
     if is_quoted(text) {
         return invalid(QUOTED);
     }
+    if let Some(advice) = other_syntax(text) {
+        return invalid(advice);
+    }
     if text.is_empty() {
         return invalid("the URL is empty: write one such as redis://localhost or postgres://localhost/app")
             .because("if it comes from an environment variable, that variable is empty");
     }
     if let Some((scheme, meant)) = meant(schemes, text) {
         let standard = scheme.standard.as_ref().filter(|_| meant.starts_with("rpm+"));
+        // The prefix that was tried may ask for TLS.
+        let tried = tried_prefix(text);
         let meant = standard
-            .and_then(|standard| standard.shown.first())
+            .and_then(|standard| (standard.prefixes.iter().find(|&&prefix| prefix == tried)).or(standard.shown.first()))
             .map_or(meant.to_owned(), |prefix| format!("{prefix}://"));
         return invalid(format!("unknown scheme in URL \"{url}\": begin it with {meant}"));
     }
     let fault = if text.contains("://") { "unknown" } else { "missing" };
-    invalid(format!(
-        "{fault} scheme in URL \"{url}\": begin it with one such as redis://, postgres:// or lpm:"
-    ))
-    .because(format!(
+    let examples = match asks_for_tls(schemes, text) {
+        true => "one such as rediss://, or with another and add ?tls=true",
+        false => "one such as redis://, postgres:// or lpm:",
+    };
+    invalid(format!("{fault} scheme in URL \"{url}\": begin it with {examples}")).because(format!(
         "a URL begins with spm:, mpm:, lpm:, {}, or with {}",
         standard(schemes),
         ours(schemes)
     ))
+}
+
+/// Advice for a connection string that is no URL. It quotes nothing, as a password may stand anywhere.
+fn other_syntax(text: &str) -> Option<&'static str> {
+    let text = text.to_ascii_lowercase();
+    if text.starts_with("jdbc:") {
+        return Some("this is a URL of JDBC: remove \"jdbc:\", and write <user>:<password>@ before the host");
+    }
+    let (first, _) = text.split_once('=').filter(|(first, _)| !first.contains(['/', '?']))?;
+    let is_key = |keys: &str| keys.split(',').any(|key| key == first.trim());
+    if first.contains(',') {
+        Some(
+            "this is a connection string of Azure or StackExchange.Redis: write rediss://:<password>@<host>:<port>, or redis:// without ssl=True",
+        )
+    } else if text.contains(';') && is_key("server,host,data source,database,user id,username,uid") {
+        Some(
+            "this is a connection string of Azure or .NET: write postgres:// or mysql://, then <user>:<password>@<host>/<database>?sslmode=require",
+        )
+    } else if is_key("host,hostaddr,port,dbname,user,password,sslmode,service") {
+        Some(
+            "these are key=value pairs of libpq: write postgres://<user>:<password>@<host>/<dbname>, with sslmode and the other pairs as parameters",
+        )
+    } else {
+        None
+    }
+}
+
+/// In lower case, and without `rpm+`.
+fn tried_prefix(text: &str) -> String {
+    let prefix = text.split_once(':').unwrap_or_default().0.to_ascii_lowercase();
+    prefix.trim_start_matches("rpm+").to_owned()
+}
+
+/// Whether an unknown scheme is one such as `https`, `etcds` or `redis+tls`.
+fn asks_for_tls(schemes: Schemes, text: &str) -> bool {
+    let mut known = schemes
+        .iter()
+        .flat_map(|scheme| scheme.advice.meant)
+        .flat_map(|(tried, _)| *tried);
+    let prefix = tried_prefix(text);
+    text.contains("://")
+        && (["tls", "ssl", "https", "grpcs"]
+            .iter()
+            .any(|word| prefix.contains(word))
+            || known.any(|&plain| prefix.starts_with(&format!("{plain}s"))))
 }
 
 fn shown(text: &str) -> String {
@@ -85,15 +143,10 @@ fn choice(prefixes: impl Iterator<Item = &'static str>) -> String {
 
 /// What a URL that begins as other libraries have it would be here.
 fn meant(schemes: Schemes, text: &str) -> Option<(&'static Scheme, &'static str)> {
-    let (prefix, rest) = text.split_once(':')?;
-    let prefix = prefix.to_ascii_lowercase();
+    let (prefix, rest) = (tried_prefix(text), text.split_once(':')?.1);
     schemes
         .iter()
         .filter(|scheme| !scheme.needs_host || rest.starts_with("//"))
         .flat_map(|scheme| scheme.advice.meant.iter().map(move |advice| (scheme, advice)))
-        .find_map(|(scheme, (tried, meant))| {
-            tried
-                .contains(&prefix.trim_start_matches("rpm+"))
-                .then_some((scheme, *meant))
-        })
+        .find_map(|(scheme, (tried, meant))| tried.contains(&prefix.as_str()).then_some((scheme, *meant)))
 }

@@ -2,6 +2,7 @@
 
 use super::parts::Parts;
 use super::{Parsed, Remote, Target, mask, query, shown, typed};
+use crate::options::Tls;
 use std::time::Duration;
 
 /// A time to live that is probably meant in milliseconds. Holds are renewed, so nobody needs such a long one.
@@ -91,7 +92,14 @@ fn collect(parsed: &Parsed, hint: &str) -> Vec<Warning> {
     if !ignored.is_empty() {
         let advice = (remote.server.scheme.advice.long_path)(&remote.id)
             .filter(|_| ignored.starts_with('/'))
-            .unwrap_or_else(|| "in a name, write \"%2F\" for \"/\" and \"%23\" for \"#\"".to_owned());
+            .map(|advice| match remote.server.options.tls {
+                Tls::Off => advice,
+                _ => format!("{advice}, and keep the parameters for TLS"),
+            })
+            .unwrap_or_else(|| match ignored.starts_with("#%20") {
+                true => "move a comment to a line of its own".to_owned(),
+                false => "in a name, write \"%2F\" for \"/\" and \"%23\" for \"#\"".to_owned(),
+            });
         warnings.push(Warning::path(format!(
             "\"{ignored}\" behind the id in a mutex URL is ignored: {}; {advice}",
             taken(remote)

@@ -325,6 +325,7 @@ impl Client {
         if config.server.addresses.is_empty() {
             error.message = error
                 .message
+                .replace(tls::ADD_CA, "check the cluster's certificate-authority")
                 .replace("option `ca`", "the cluster's certificate-authority");
         }
         self.disconnect(pool);

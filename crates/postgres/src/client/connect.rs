@@ -236,7 +236,7 @@ pub(super) async fn dial(
     }
     let permit = timeout_at(deadline, login.budget.take()).await;
     let permit = Arc::new(permit.map_err(|_| fault::timed_out(login))?);
-    let config = (login.current().await?, permit);
+    let config = (login.current(address).await?, permit);
     let unreachable =
         |error| Error::new(Kind::Connect, format!("PostgreSQL at {address} cannot be reached")).because(error);
     // A socket in the file system needs no encryption, as everywhere with PostgreSQL.
@@ -312,7 +312,7 @@ async fn log_in(
             if fault::is_out_of_connections(&failure) {
                 login.budget.refused(&error);
             }
-            Err(error)
+            Err(login.with_password_note(address, error))
         }
         Err(_) => Err(fault::silent(&peer, limit)),
     }

@@ -3,15 +3,18 @@
 use super::abandoned::Attempts;
 use super::budget::Budget;
 use super::notifications::Notifications;
+use super::password_file::{self, Lookup};
 use crate::options::{ChannelBinding, Options};
 use ipc_mutex_backend::Context;
 use ipc_mutex_backend::net::endpoints::Endpoints;
 use ipc_mutex_backend::net::tls;
 use ipc_mutex_backend::options::{Credentials, RemoteOptions, Tls};
-use ipc_mutex_backend::url::Server;
+use ipc_mutex_backend::secret::Secret;
+use ipc_mutex_backend::url::{Address, Server};
 use ipc_mutex_core::error::{Error, Kind, Result};
 use ipc_mutex_core::lease::LeaseConfig;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
 use std::time::Duration;
 use tokio_postgres::Config;
 use tokio_postgres::config::{self, SslMode};
@@ -39,6 +42,8 @@ pub struct Login {
     /// Whether a statement has ever found itself in a session that was not its own.
     pub is_shared: Cell<bool>,
     pub credentials: Credentials,
+    /// What the password file said for the latest connection to each host.
+    lookups: RefCell<HashMap<Address, Lookup>>,
 }
 
 impl Login {
@@ -77,11 +82,13 @@ impl Login {
             notifications: Notifications::default(),
             is_shared: Cell::new(false),
             credentials: server.credentials.clone(),
+            lookups: RefCell::default(),
         }
     }
 
-    /// The driver's configuration for a connection that is made now: user and password may come from a function of the program.
-    pub async fn current(&self) -> Result<Config> {
+    /// The driver's configuration for a connection that is made now: user and password may come from a function of the program, and
+    /// the password file may have changed.
+    pub async fn current(&self, address: &Address) -> Result<Config> {
         let mut config = self.config.clone();
         let given = self.credentials.current(self.options.connect_timeout).await?;
         if let Some(user) = given.user {
@@ -102,7 +109,39 @@ impl Login {
             let name = tokio::task::spawn_blocking(|| whoami::username().ok()).await;
             config.user(name.ok().flatten().ok_or_else(nameless)?);
         }
+        if config.get_password().is_none()
+            && let Some(lookup) = self.look_up(address, &config).await
+        {
+            if let Some(password) = &lookup.password {
+                config.password(password);
+            }
+            self.lookups.borrow_mut().insert(address.clone(), lookup);
+        }
         Ok(config)
+    }
+
+    async fn look_up(&self, address: &Address, config: &Config) -> Option<Lookup> {
+        let path = Options::of(&self.options).password_file.clone()?;
+        let (database, user) = (config.get_dbname()?.to_owned(), config.get_user()?.to_owned());
+        let address = address.clone();
+        // A home folder may be on a network that does not answer, and the server may need no password.
+        let reading = tokio::task::spawn_blocking(move || password_file::look_up(&path, &address, &database, &user));
+        match tokio::time::timeout(self.options.connect_timeout / 2, reading).await {
+            Ok(lookup) => lookup.ok(),
+            Err(_) => Some(Lookup::none("the password file could not be read in time")),
+        }
+    }
+
+    /// Tells in the cause of a refused login where the password came from, or why there was none.
+    pub fn with_password_note(&self, address: &Address, error: Error) -> Error {
+        match (self.lookups.borrow().get(address), error.cause.clone()) {
+            (Some(Lookup { password, note }), Some(cause))
+                if error.kind == Kind::Auth && (password.is_some() || cause.contains("password missing")) =>
+            {
+                error.because(format!("{cause}; {note}"))
+            }
+            _ => error,
+        }
     }
 
     /// What encrypts a connection that is made now: the certificate files may have been replaced since the last one.
@@ -116,6 +155,15 @@ impl Login {
 
     /// Foreign text without the password.
     pub fn masked(&self, text: &str) -> String {
-        self.credentials.mask(text)
+        let lookups = self.lookups.borrow();
+        let passwords = lookups.values().filter_map(|lookup| lookup.password.as_deref());
+        passwords.fold(self.credentials.mask(text), |text, password| {
+            let from_file = Credentials {
+                user: self.credentials.user.clone(),
+                password: Some(Secret::new(String::from_utf8_lossy(password))),
+                ..Credentials::default()
+            };
+            from_file.mask(&text)
+        })
     }
 }

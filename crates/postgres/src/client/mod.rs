@@ -9,5 +9,6 @@ pub mod fault;
 mod key_data;
 pub mod login;
 pub mod notifications;
+mod password_file;
 mod pooler;
 mod wire;

@@ -66,6 +66,7 @@ pub(super) fn read(text: &str, dialect: Dialect) -> Result<Settings> {
         Some((prefix, _)) if prefix.ends_with("+table") && !prefix.contains('=') => Err(invalid(
             "this interface takes advisory locks; for locks in a table, use LockManager or ipc-mutex exec",
         )),
+        Some((prefix, _)) if prefix.starts_with("jdbc:") => Err(invalid("this is a URL of JDBC: remove \"jdbc:\"")),
         _ => from_pairs(text).ok_or_else(|| {
             invalid("expected postgres://... or pairs such as host=localhost dbname=app password='with spaces'")
         }),

@@ -37,7 +37,7 @@ pub static SCHEME: Scheme = Scheme {
             "rpm+pgsql+table://",
         )],
         namespace: Some("end the database with a slash, as in rpm+pgsql+table://host/app/"),
-        ..Advice::GENERAL
+        ..advisory::SCHEME.advice
     },
     discovery: None,
     ..advisory::SCHEME

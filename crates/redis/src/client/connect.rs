@@ -351,8 +351,12 @@ impl Hello {
 fn inspect(answer: &Value, peer: &Peer) -> Result<Hello, Fault> {
     let hello = Hello::read(answer).ok_or_else(|| peer.unexpected())?;
     let mismatch = match (hello.is_sentinel, peer.role == Role::Sentinel) {
-        (true, false) => Some("this is a Redis Sentinel: write rpm+redis+sentinel://<hosts>/<service>/<id>"),
-        (false, true) => Some("this server is no Sentinel: name the Sentinels, or write rpm+redis://"),
+        (true, false) => {
+            Some("this is a Redis Sentinel: add +sentinel to the scheme of the URL, and /<service> after its hosts")
+        }
+        (false, true) => {
+            Some("this server is no Sentinel: name the Sentinels, or remove +sentinel and /<service> from the URL")
+        }
         (true, true) | (false, false) => None,
     };
     if let Some(what) = mismatch {

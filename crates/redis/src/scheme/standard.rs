@@ -35,7 +35,7 @@ pub fn translate(text: &str) -> Result<Translation> {
             (sentinel::PREFIX, format!("/{}", encode(&service)), rest)
         }
     };
-    let mut database = database(path)?;
+    let mut database = database(hosts, path)?;
     let mut lacks_tls = matches!(protocol, "rediss" | "valkeys");
     let (mut parameters, mut warnings) = (Vec::new(), Vec::new());
     for part in parts.query.split('&').filter(|part| !part.is_empty()) {
@@ -57,7 +57,7 @@ pub fn translate(text: &str) -> Result<Translation> {
             "db" => fill(&mut database),
             "tls" if lacks_tls && value == "false" => {
                 return Err(invalid(
-                    "tls=false contradicts the scheme of the URL: write redis:// for plain text",
+                    "tls=false contradicts the scheme of the URL: remove it, or write redis:// for plain text",
                 ));
             }
             name if !query::is_known(&SCHEME, name) && is_listed(IGNORED, name) => {
@@ -97,12 +97,17 @@ pub fn translate(text: &str) -> Result<Translation> {
 }
 
 /// Empty if the path names none.
-fn database(path: &str) -> Result<String> {
+fn database(hosts: &str, path: &str) -> Result<String> {
     let number = path.trim_matches('/');
-    if !number.bytes().all(|byte| byte.is_ascii_digit()) {
-        return Err(invalid(
-            "invalid database in URL: a Redis database is a number, such as /0; pass a lock's name apart from the URL",
-        ));
+    if number.bytes().all(|byte| byte.is_ascii_digit()) {
+        return Ok(number.to_owned());
     }
-    Ok(number.to_owned())
+    Err(invalid(match hosts.is_empty() || number.ends_with(".sock") {
+        true => {
+            "the path in URL seems to be a Unix socket: write it as the host, with \"%2F\" for \"/\", as in %2Frun%2Fredis.sock"
+        }
+        false => {
+            "invalid database in URL: a Redis database is a number, such as /0; pass a lock's name apart from the URL"
+        }
+    }))
 }

@@ -108,7 +108,7 @@ fn a_mistake_is_named_without_a_password() {
         (
             "rpm+redis://a/job?sentinel_password=hunter2",
             Role::Lock,
-            "redis+sentinel://",
+            "add +sentinel to the scheme",
         ),
         ("rpm+redis://a/job?grace=-1", Role::Lock, "from 0 to 86400"),
     ] {

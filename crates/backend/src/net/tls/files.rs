@@ -97,7 +97,7 @@ pub fn roots(options: &RemoteOptions) -> Result<RootCertStore> {
     if store.is_empty() {
         let error = Error::new(
             Kind::Tls,
-            "the system has no CA certificates: name a file by option `ca`",
+            format!("the system has no CA certificates: {}", super::ADD_CA),
         );
         return Err(match found.errors.first() {
             Some(cause) => error.because(cause),

@@ -1,0 +1,102 @@
+// A setting that comes from another client or from a file is told its cause, and the advice keeps TLS.
+import { test } from "node:test"
+import assert from "node:assert/strict"
+import { inspect } from "node:util"
+import { LockManager, Mutex } from "ipc-mutex"
+import advisoryLock from "ipc-mutex/advisory-lock"
+import { redis, tlsFiles } from "../support/servers.mjs"
+
+/** `shown` must match the message of a manager, and the message or cause of a `Mutex`. */
+function assertRefused (url, shown, make = (text) => new LockManager(text)) {
+    assert.throws(() => make(url), (error) => {
+        assert.equal(error.code, "ERR_INVALID_URL")
+        assert.match(make === mutex ? `${error.message}: ${error.cause?.message}` : error.message, shown)
+        assert.doesNotMatch(inspect(error), /hunter2/)
+        return true
+    }, url)
+}
+
+const mutex = (url) => new Mutex(url)
+
+function warningsOf (t, action) {
+    const { mock } = t.mock.method(process, "emitWarning", () => {})
+    action()
+    const messages = mock.calls.map((call) => call.arguments[0]).join("\n")
+    mock.restore()
+    return messages
+}
+
+test("advice for a URL with TLS keeps TLS", () => {
+    for (const [ url, advice ] of [
+        [ "rpm+rediss://h/", /begin it with rediss:\/\/$/ ],
+        [ "rpm+valkeys://h/", /begin it with valkeys:\/\/$/ ],
+        [ "rpm+rediss+sentinel://h/main/", /begin it with rediss\+sentinel:\/\/$/ ],
+        [ "rediss-sentinel://h/main", /begin it with rediss\+sentinel:/ ],
+        ...[ "https", "etcds", "redis+tls" ].map((scheme) => [ `${scheme}://h`, /such as rediss:\/\/, .*\?tls=true$/ ]),
+        [ "rpm+redis://h/job?tls=true", /keep the parameters$/ ],
+        [ "rediss://h?sentinel_password=hunter2", /add \+sentinel to the scheme/ ]
+    ])
+        assertRefused(url, advice)
+    assertRefused("rpm+rediss+sentinel://h/main/job", /with tls=true/, mutex)
+    assertRefused("https://h/job", /add \?tls=true/, mutex)
+})
+
+test("the advice for a database in the place of an id keeps TLS", (t) => {
+    assert.match(warningsOf(t, () => mutex("rpm+redis://h/0/job?tls=true")), /\?db=0, and keep the parameters for TLS$/)
+})
+
+test("a connection string of another syntax is named", () => {
+    for (const [ text, cause ] of [
+        [ "shop.example:6380,password=hunter2,ssl=True,abortConnect=False", /Azure.*rediss:\/\// ],
+        [ "Server=db.example;Database=shop;User Id=app;Password=hunter2;Ssl Mode=Require;", /Azure.*sslmode=require/ ],
+        [ "jdbc:postgresql://db.example/shop?user=app&password=hunter2&ssl=true", /JDBC/ ],
+        [ "host=db.example dbname=shop password=hunter2 sslmode=require", /libpq.*sslmode/ ]
+    ]) {
+        assertRefused(text, cause)
+        assertRefused(text, cause, mutex)
+    }
+    assertRefused("jdbc:postgresql://db.example/shop?password=hunter2", /JDBC/, advisoryLock)
+    assertRefused("redis:///run/redis.sock", /Unix socket.*%2Frun%2Fredis\.sock/)
+    assertRefused("postgres://h/shop?passfile=a", /set PGPASSFILE/)
+})
+
+test("a variable that was not expanded is named", (t) => {
+    for (const url of [ "${REDIS_URL}", "$REDIS_URL", "%REDIS_URL%", "${{ Redis.URL }}", "redis://:hunter2@${HOST}:6379", "redis://$HOST", "postgres://h:$(PORT)/d" ])
+        assertRefused(url, /variable .* not expanded/)
+    assertRefused("${LOCK_URL}", /^unknown implementation strategy .* not expanded/, mutex)
+    const warning = warningsOf(t, () => new LockManager("redis://:${hunter2}@h"))
+    assert.match(warning, /variable .* not expanded/)
+    assert.doesNotMatch(warning, /hunter2/)
+    assert.equal(warningsOf(t, () => new LockManager("redis://:$hunter2@h")), "")
+})
+
+test("a comment is named where it does harm", (t) => {
+    for (const url of [ "redis://:hunter2@h:6379 # live", "redis://h/0 # live", "\"redis://h\" # live", "lpm: # live" ])
+        assertRefused(url, /# comment/)
+    assertRefused("spm:job # live", /^invalid mutex id given: .*# comment/, mutex)
+    assert.match(warningsOf(t, () => assert.equal(mutex("rpm+redis://h/job # live").id, "job%20")), /# comment.*changes what the URL means/)
+    assert.match(warningsOf(t, () => new LockManager("redis://h/0\t# live")), /move a comment to a line of its own$/)
+    assert.equal(warningsOf(t, () => new LockManager("postgres://u@h/d # live")), "")
+    assert.equal(warningsOf(t, () => advisoryLock("host=h user=u password='a # b'")), "")
+})
+
+test("an option for TLS is told its place", (t) => {
+    for (const name of [ "ca", "tls", "ssl" ]) {
+        assert.throws(() => new LockManager("rediss://h", { [name]: {} }), { message: /\?ca=<file>/ })
+        assert.throws(() => LockManager.fromRedis({ host: "h" }, { [name]: {} }), { message: /{ parameters: { ca: <file> } }/ })
+    }
+    assert.throws(() => new Mutex("rpm+redis://h/job", { tls: true }), { message: /\?ca=<file>/ })
+    assert.match(warningsOf(t, () => new Mutex("rpm+redis://h/job", { ca: "a" })), /\?ca=<file>/)
+})
+
+test("the error for an unknown CA says what helps, and what does not", async (t) => {
+    const { host, port } = await redis(t, { tls: true })
+    const url = `rediss://${host}:${port}?connect_timeout=60`
+    await assert.rejects(new LockManager(url).open(), { code: "ERR_TLS", message: /unknown CA: add \?ca=<file> to the URL$/ })
+    process.env.NODE_TLS_REJECT_UNAUTHORIZED = "0"
+    t.after(() => delete process.env.NODE_TLS_REJECT_UNAUTHORIZED)
+    await assert.rejects(new LockManager(url).withLock("job", () => {}), { code: "ERR_TLS", message: /\?ca=<file>.*NODE_TLS_REJECT_UNAUTHORIZED=0 is not obeyed/ })
+    const locks = new LockManager(`${url}&ca=${encodeURIComponent(tlsFiles.ca)}`)
+    await locks.open()
+    await locks.close()
+})

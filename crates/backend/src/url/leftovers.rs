@@ -1,0 +1,57 @@
+//! What a file of settings leaves in a URL if its reader is no shell: variables and comments. Nothing is quoted, as either may be part of a password.
+
+use super::{Resolved, Role, Warning, typed};
+use ipc_mutex_core::error::{Error, Result};
+
+const VARIABLE: &str = "the URL has a variable such as ${NAME} that was not expanded: write its value";
+const COMMENT: &str = "the URL is followed by a \"# comment\": move it to a line of its own";
+
+/// Reads `text` by `read`, and names a leftover: in the error if the text is refused, else in a warning.
+pub(super) fn explained(text: &str, role: Role, read: impl Fn(&str) -> Result<Resolved>) -> Result<Resolved> {
+    let uncommented = before_comment(text).and_then(|bare| read(bare).ok());
+    let mut resolved = read(text).map_err(|error| match uncommented {
+        Some(_) => blamed(error, role, COMMENT),
+        None if has_variable(text) || has_bare_variable(text) => blamed(error, role, VARIABLE),
+        None => error,
+    })?;
+    let leftover = match uncommented {
+        Some(bare) if bare.target != resolved.target => Some(format!("{COMMENT}, as it changes what the URL means")),
+        _ => has_variable(before_comment(text).unwrap_or(text)).then(|| VARIABLE.to_owned()),
+    };
+    resolved.warnings.extend(leftover.map(|message| Warning {
+        code: "IPC_MUTEX_URL_LEFTOVER",
+        message,
+    }));
+    Ok(resolved)
+}
+
+/// A `Mutex` keeps the messages of 1.x, so there the leftover is the cause.
+fn blamed(mut error: Error, role: Role, leftover: &str) -> Error {
+    if role == Role::Lock {
+        return error.because(leftover);
+    }
+    let symptom = std::mem::replace(&mut error.message, leftover.to_owned());
+    error.because(symptom)
+}
+
+fn before_comment(text: &str) -> Option<&str> {
+    let start = [" #", "\t#"].into_iter().filter_map(|sign| text.find(sign)).min()?;
+    Some(&text[..start])
+}
+
+/// `${NAME}`, `${{ name }}`, or `$(NAME)` of Kubernetes.
+fn has_variable(text: &str) -> bool {
+    [("${", '}'), ("$(", ')')]
+        .into_iter()
+        .any(|(open, close)| text.split_once(open).is_some_and(|(_, rest)| rest.contains(close)))
+}
+
+/// `$NAME` or `%NAME%` in the place of the URL or its host. Elsewhere these are ordinary characters.
+fn has_bare_variable(text: &str) -> bool {
+    let is_name = |name: &str| name.len() > 2 && name.bytes().all(|byte| byte.is_ascii_uppercase() || byte == b'_');
+    let text = typed::trimmed(text).unwrap_or(text);
+    let host = text.rsplit_once('@').or_else(|| text.split_once("://"));
+    let rest = host.map_or(text, |(_, host)| host);
+    rest.starts_with('$')
+        || (rest.strip_prefix('%').and_then(|rest| rest.split_once('%'))).is_some_and(|(name, _)| is_name(name))
+}

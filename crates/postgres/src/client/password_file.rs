@@ -1,0 +1,178 @@
+//! The password file of libpq: lines of `host:port:database:user:password`, of which the first match counts.
+
+use ipc_mutex_backend::url::Address;
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::path::Path;
+
+/// The folders in which builds of libpq look for a socket by default. libpq calls such a socket `localhost`.
+const USUAL_FOLDERS: [&str; 3] = ["/var/run/postgresql", "/run/postgresql", "/tmp"];
+
+/// What the file says about one login.
+pub struct Lookup {
+    /// As the bytes of the file, which need not be UTF-8.
+    pub password: Option<Vec<u8>>,
+    /// Where the password is from, or why there is none. For the error of a refused login.
+    pub note: String,
+}
+
+impl Lookup {
+    pub fn none(note: impl Into<String>) -> Self {
+        Self {
+            password: None,
+            note: note.into(),
+        }
+    }
+}
+
+/// Reads the file, and blocks meanwhile. A file that cannot be used gives no password: the server may ask for none.
+pub fn look_up(path: &Path, address: &Address, database: &str, user: &str) -> Lookup {
+    let file = format!("the password file {}", path.display());
+    let text = match read(path) {
+        Ok(bytes) => decoded(bytes),
+        // The path is not shown: `PGPASSFILE` may have been taken for the place of the password itself.
+        Err(_) if !path.exists() => return Lookup::none("no password file was found (PGPASSFILE, or its default)"),
+        Err(error) => return Lookup::none(format!("{file} is ignored: {error}")),
+    };
+    let port = address.port.to_string();
+    let found = names(&address.host)
+        .into_iter()
+        .find_map(|host| first_match(&text, [host, &port, database, user]));
+    match found {
+        None => Lookup::none(format!("no line of {file} matches host, port, database and user")),
+        Some((line, password)) if password.is_empty() => Lookup::none(format!("line {line} of {file} has no password")),
+        Some((line, password)) => {
+            // `echo ... > file` of cmd.exe leaves one, and libpq counts it too.
+            let space = match password.ends_with(b" ") {
+                true => ", and ends with a space",
+                false => "",
+            };
+            Lookup {
+                password: Some(password),
+                note: format!("the password is from line {line} of {file}{space}"),
+            }
+        }
+    }
+}
+
+fn read(path: &Path) -> io::Result<Vec<u8>> {
+    let metadata = fs::metadata(path)?;
+    if !metadata.is_file() {
+        return Err(io::Error::new(ErrorKind::InvalidInput, "it is not a plain file"));
+    }
+    #[cfg(unix)]
+    if std::os::unix::fs::MetadataExt::mode(&metadata) & 0o077 != 0 {
+        return Err(io::Error::other("its group or others have access; run chmod 600 on it"));
+    }
+    fs::read(path)
+}
+
+/// Notepad may write a byte order mark, and `>` of Windows PowerShell writes UTF-16.
+fn decoded(bytes: Vec<u8>) -> Vec<u8> {
+    let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
+        let units = Vec::from_iter(bytes.as_chunks().0.iter().copied().map(unit));
+        String::from_utf16_lossy(&units).into_bytes()
+    };
+    match bytes.as_slice() {
+        [0xef, 0xbb, 0xbf, rest @ ..] => rest.to_vec(),
+        [0xff, 0xfe, rest @ ..] | rest @ [_, 0, ..] => utf16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] | rest @ [0, ..] => utf16(rest, u16::from_be_bytes),
+        _ => bytes,
+    }
+}
+
+/// The names of a host in the file. The first is the one that libpq looks for.
+fn names(host: &str) -> Vec<&str> {
+    match host {
+        _ if USUAL_FOLDERS.contains(&host) => vec!["localhost", host],
+        _ if host.starts_with('/') => vec![host, "localhost"],
+        _ => vec![host],
+    }
+}
+
+/// The number of the line, and its password.
+fn first_match(text: &[u8], wanted: [&str; 4]) -> Option<(usize, Vec<u8>)> {
+    let lines = text
+        .split(|&byte| byte == b'\n')
+        .flat_map(|line| line.strip_suffix(b"\r").unwrap_or(line).split(|&byte| byte == b'\r'));
+    (1..)
+        .zip(lines)
+        .filter(|(_, line)| !line.starts_with(b"#"))
+        .find_map(|(number, line)| Some((number, password(wanted.into_iter().try_fold(line, after_field)?))))
+}
+
+/// What follows the first field of `line`, if that field matches. As in libpq, a colon of `wanted` needs no backslash.
+fn after_field<'a>(line: &'a [u8], wanted: &str) -> Option<&'a [u8]> {
+    let after_byte = |rest: &'a [u8], expected: u8| match rest {
+        [b'\\', byte, rest @ ..] | [byte, rest @ ..] => (*byte == expected).then_some(rest),
+        [] => None,
+    };
+    line.strip_prefix(b"*:")
+        .or_else(|| wanted.bytes().try_fold(line, after_byte)?.strip_prefix(b":"))
+}
+
+/// The last field, which ends at a colon without a backslash.
+fn password(mut rest: &[u8]) -> Vec<u8> {
+    let mut password = Vec::new();
+    loop {
+        match rest {
+            [] | [b':', ..] => return password,
+            [b'\\', byte, after @ ..] | [byte, after @ ..] => {
+                password.push(*byte);
+                rest = after;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn found(text: &[u8], host: &str) -> Option<(usize, String)> {
+        let (line, password) = first_match(&decoded(text.to_vec()), [host, "5432", "app", "me"])?;
+        Some((line, String::from_utf8(password).unwrap()))
+    }
+
+    #[test]
+    fn the_first_line_that_matches_in_all_four_fields_counts() {
+        let text = b"#h:*:*:*:a\n\nhh:*:*:*:b\nh:543:*:*:c\nh:*:App:*:d\nh:*:*:you:e\n\\*:*:*:*:f\nh:*:*:me\n*:5432:app:*:g\nh:5432:app:me:i";
+        assert_eq!(found(text, "h"), Some((9, "g".into())));
+        assert_eq!(found(b"#h:*:*:*:a\nh*:*:*:*:b", "#h"), None);
+    }
+
+    #[test]
+    fn a_backslash_escapes_the_next_character() {
+        for (line, password) in [
+            (r"\:\:1:*:*:m\e:a\:b\\c:rest", r"a:b\c"),
+            (r"::1:*:*:*: a#b \", r" a#b \"),
+        ] {
+            assert_eq!(found(line.as_bytes(), "::1"), Some((1, password.into())));
+        }
+    }
+
+    #[test]
+    fn encodings_and_line_ends_change_nothing() {
+        for end in ["\n", "\r\n", "\r"] {
+            for mark in ["", "\u{feff}"] {
+                let text = format!("{mark}a:*:*:*:ä{end}b:*:*:*:€{end}");
+                let utf16 = |bytes: fn(u16) -> [u8; 2]| Vec::from_iter(text.encode_utf16().flat_map(bytes));
+                for bytes in [
+                    text.clone().into_bytes(),
+                    utf16(u16::to_le_bytes),
+                    utf16(u16::to_be_bytes),
+                ] {
+                    assert_eq!(found(&bytes, "a"), Some((1, "ä".into())));
+                    assert_eq!(found(&bytes, "b"), Some((2, "€".into())));
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_socket_is_first_looked_for_by_the_name_that_libpq_gives_it() {
+        assert_eq!(names("/var/run/postgresql"), ["localhost", "/var/run/postgresql"]);
+        assert_eq!(names("/sql/a"), ["/sql/a", "localhost"]);
+        assert_eq!(names("127.0.0.1"), ["127.0.0.1"]);
+    }
+}
