@@ -83,7 +83,7 @@ test("a finished stream, an array and an object that refuses all properties caus
         const response = new (require("node:http").ServerResponse)({}), read = Readable.from([ 1 ])
         await read.toArray()
         const strict = new Proxy({}, { get (_, key) { if (key !== "then") throw new Error("no such property") } })
-        for (const result of [ response.end(), read, [ 1 ], new Map(), null, strict ])
+        for (const result of [ new response.constructor({}).writeHead(200), response.end(), read, [ 1 ], new Map(), null, strict ])
             if (await locks.withLock("a", () => result) !== result)
                 throw new Error("another result")`), [])
 })

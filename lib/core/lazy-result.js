@@ -26,8 +26,8 @@ function kindOf (value) {
         return tag === "ReadableStream" ? "a stream" : undefined
     if (typeof value.subscribe === "function")
         return "an Observable"
-    // A stream that has ended has done its work, as has the response that `res.json()` returns.
-    return value.readable === true || value.writable === true && !value.writableEnded ? "a stream" : undefined
+    // A stream that has ended has done its work. So has the response that `res.json()` returns, even if a middleware defers its end.
+    return value.readable === true || value.writable === true && !value.writableEnded && !value.headersSent ? "a stream" : undefined
 }
 
 /**
