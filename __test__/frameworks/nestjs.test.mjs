@@ -210,6 +210,36 @@ describe("ipc-mutex/nestjs", { skip }, async () => {
         assert.deepEqual(steps, [ "call", "database" ])
     })
 
+    for (const [ title, run ] of Object.entries({
+        "a semaphore's withLock()": (locks, fn) => locks.semaphore("a", { permits: 1 }).withLock(fn),
+        "request()": (locks, fn) => locks.request("a", fn)
+    }))
+        it(`a global database that is imported after the module outlasts ${title}`, async (t) => {
+            const steps = [], stopping = deferred(), database = globalModule({ onApplicationShutdown: () => steps.push("database") })
+            const local = { provide: "local", useValue: { onApplicationShutdown: stopping.resolve } }
+            const { app, close } = await start(t, [ local ], ({ url }) => [ LocksModule.forRoot({ url }), database ])
+            const call = run(app.get(LockManager), () => stopping.promise.then(turn).then(turn).then(() => steps.push("call")))
+            await Promise.all([ close(), call ])
+            assert.deepEqual(steps, [ "call", "database" ])
+        })
+
+    it("a method that only onApplicationShutdown ends does not hang the shutdown, and keeps its global database", async (t) => {
+        const steps = [], stopping = deferred(), database = globalModule({ onApplicationShutdown: () => steps.push("database") })
+        const Loop = decorate(class Loop {
+            async run () {
+                await stopping.promise.then(turn).then(turn)
+                steps.push("method")
+            }
+
+            onApplicationShutdown () {
+                stopping.resolve()
+            }
+        }, { run: [ Locked("loop") ] })
+        const { app, close } = await start(t, [ Loop ], ({ url }) => [ LocksModule.forRoot({ url }), database ])
+        await Promise.all([ app.get(Loop).run(), close() ])
+        assert.deepEqual(steps, [ "method", "database" ])
+    })
+
     it("stubs of withLock() on a manager and on its class are called", async (t) => {
         class Stubbed extends LockManager {}
         const own = Object.assign(new LockManager("spm:"), { withLock: async () => "own" }), { withLock } = own

@@ -27,11 +27,14 @@ async function main () {
             response.setHeader("Connection", "close")
         next()
     })
-    // An exit releases the locks.
-    process.once("SIGTERM", () => {
-        setTimeout(() => process.exit(1), Number(process.env.SHUTDOWN_TIMEOUT ?? 25_000)).unref()
-        console.log("stopping")
-    })
+    for (const signal of [ "SIGTERM", "SIGINT" ])
+        process.once(signal, () => {
+            // An exit releases the locks.
+            setTimeout(() => process.exit(1), Number(process.env.SHUTDOWN_TIMEOUT ?? 25_000)).unref()
+            // A connection that is busy now ends soon after its response.
+            app.getHttpServer().keepAliveTimeout = 1
+            console.log("stopping")
+        })
     await app.listen(process.env.PORT ?? 3000, "127.0.0.1")
     console.log(`started on ${await app.getUrl()}`)
 }

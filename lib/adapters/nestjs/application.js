@@ -7,6 +7,9 @@ const { ADVICE, requireAgreement } = require("./agreement.js")
 const { isObject, wrongType } = require("./arguments.js")
 const { Binding, MANAGER, campaignsOf } = require("./decorators.js")
 
+/** The token of the provider that shuts down between the other modules and the global ones. */
+const BARRIER = Symbol("LocksModule: barrier")
+
 /**
  * What a provider asks to have injected. NestJS resolves the tokens of a request-scoped provider only at a request, so this reads the declarations.
  * @param {{ inject?: unknown[] | null, metatype: unknown }} provider
@@ -39,6 +42,8 @@ class Application {
         for (const module of modules.values())
             if (module.providers.has(Application))
                 module.distance = Infinity
+            else if (module.providers.has(BARRIER))
+                module.distance = Number.MAX_SAFE_INTEGER
     }
 
     /**
@@ -99,9 +104,14 @@ class Application {
         this.#log.warn(`the application has several LocksModules, each with its own manager. ${ADVICE}`)
     }
 
-    /** Any module may close a database in the next hook. */
+    /** Any module may close a database in the next hook. But that hook may also be what ends a method, or frees the lock that it waits for. */
     async beforeApplicationShutdown () {
-        await Promise.all(this.#bindings().map(({ calls }) => calls.wait()))
+        await Promise.all(this.#bindings().map(({ calls }) => calls.wait({ givesUp: true })))
+    }
+
+    /** The modules that are not global have shut down, and the global ones, such as TypeORM's, follow. */
+    async beforeGlobalModules () {
+        await Promise.all(this.#bindings().flatMap(({ calls, sections }) => [ calls.wait(), sections.wait() ]))
     }
 
     /** The workers of queues have stopped by now. A test's mock may lack the method. */
@@ -110,4 +120,4 @@ class Application {
     }
 }
 
-module.exports = { Application }
+module.exports = { Application, BARRIER }

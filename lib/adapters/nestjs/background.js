@@ -10,7 +10,7 @@ const FIRST_PAUSE = 1000, LONGEST_PAUSE = 30_000
 
 /**
  * The jobs and leaders of one manager. They must end while the application still has its database, but `shutdown()` would also refuse the
- * requests that are yet to come. So this takes the place of the manager's `once()` and `lead()`. It also counts the calls of `withLock()`.
+ * requests that are yet to come. So this takes the place of the manager's `once()` and `lead()`. It also counts the calls of `withLock()` and `request()`.
  */
 class Background {
     #log
@@ -39,9 +39,13 @@ class Background {
             lead: method((name, options, fn) => fn === undefined ? this.#lead(lead, name, {}, options) : this.#lead(lead, name, options, fn))
         })
         // A stub on the manager stays, and one on its prototype may come later.
-        if (!Object.hasOwn(locks, "withLock"))
-            Object.defineProperty(locks, "withLock",
-                method((...args) => this.sections.track(args[0], () => Object.getPrototypeOf(locks).withLock.apply(locks, args))))
+        /** @type {(object: any, key: string, around: (call: () => any, args: any[]) => unknown) => any} */
+        const wrap = (object, key, around) => !isObject(object) || Object.hasOwn(object, key)
+            ? object
+            : Object.defineProperty(object, key, method((...args) => around(() => Object.getPrototypeOf(object)[key].apply(object, args), args)))
+        for (const key of [ "withLock", "request" ])
+            wrap(locks, key, (call, [ name ]) => this.sections.track(name, call))
+        wrap(locks, "semaphore", (create, [ name ]) => wrap(create(), "withLock", (call) => this.sections.track(name, call)))
     }
 
     /**

@@ -18,10 +18,12 @@ class Binding {
     /**
      * @param {LockManager} locks
      * @param {import("./running.js").Running} calls of decorated methods
+     * @param {import("./running.js").Running} sections functions that the manager runs under a lock
      */
-    constructor (locks, calls) {
-        this.locks = locks
-        this.calls = calls
+    constructor (locks, calls, sections) {
+        this.locks    = locks
+        this.calls    = calls
+        this.sections = sections
     }
 }
 

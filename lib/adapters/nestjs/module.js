@@ -2,7 +2,7 @@
 "use strict"
 
 const { LockManager } = require("../../../index.js")
-const { Application } = require("./application.js")
+const { Application, BARRIER } = require("./application.js")
 const { wrongType } = require("./arguments.js")
 const { Background } = require("./background.js")
 const { Binding, MANAGER } = require("./decorators.js")
@@ -36,11 +36,6 @@ class Lifecycle {
     onModuleDestroy () {
         return this.#background.stop()
     }
-
-    /** The global modules that were imported before this one close after it, so their databases outlast these calls. */
-    onApplicationShutdown () {
-        return this.#background.sections.wait()
-    }
 }
 
 /** @param {{ Logger: typeof import("@nestjs/common").Logger, ModulesContainer: typeof import("@nestjs/core").ModulesContainer }} nest */
@@ -60,13 +55,21 @@ function moduleFor ({ Logger, ModulesContainer }) {
     const lifecycleOf = (binding, application) => new Lifecycle(binding, watch(binding.locks).background, application)
 
     /** @param {Binding["locks"]} locks */
-    const bindingOf = (locks) => new Binding(locks, new Running("methods", log))
+    const bindingOf = (locks) => new Binding(locks, new Running("methods", log), watch(locks).background.sections)
 
     /** One object, so NestJS makes one module of it in each application. */
     const core = {
         module: class LocksCoreModule {},
         providers: [ { provide: Application, inject: [ ModulesContainer ], useFactory: (/** @type {any} */ modules) => new Application(modules, log) } ],
         exports: [ Application ]
+    }
+
+    /** @param {Application} application */
+    const barrierOf = (application) => ({ onApplicationShutdown: () => application.beforeGlobalModules() })
+    const barrier = {
+        module: class LocksBarrierModule {},
+        imports: [ core ],
+        providers: [ { provide: BARRIER, inject: [ Application ], useFactory: barrierOf } ]
     }
 
     return class LocksModule {
@@ -85,7 +88,7 @@ function moduleFor ({ Logger, ModulesContainer }) {
             return {
                 module: LocksModule,
                 global: true,
-                imports: [ ...imports, core ],
+                imports: [ ...imports, core, barrier ],
                 providers: [
                     { provide: LockManager, inject: [ Application, ...inject ], useFactory: managerOf },
                     { provide: MANAGER, inject: [ LockManager ], useFactory: bindingOf },

@@ -37,16 +37,23 @@ class Running {
         }
     }
 
-    /** Waits for the present calls only, because a busy application always has later ones. */
-    async wait () {
+    /**
+     * Waits for the present calls only, because a busy application always has later ones.
+     * @param {{ givesUp?: boolean }} [options] whether the wait ends with the warning
+     * @returns {Promise<void>}
+     */
+    wait ({ givesUp = false } = {}) {
         const present = [ ...this.#calls.keys() ]
-        const timer = setTimeout(() => {
-            const names = new Set(present.flatMap((call) => this.#calls.get(call) ?? []))
-            const shown = [ ...names ].slice(0, 10).map((name) => JSON.stringify(name)).join(", ")
-            this.#log.warn(`the shutdown has waited ${SLOW_STOP / 1000} s for the ${this.#kind} ${shown}`)
-        }, SLOW_STOP)
-        await Promise.allSettled(present)
-        clearTimeout(timer)
+        return new Promise((resolve) => {
+            const timer = setTimeout(() => {
+                const names = new Set(present.flatMap((call) => this.#calls.get(call) ?? []))
+                const shown = [ ...names ].slice(0, 10).map((name) => JSON.stringify(name)).join(", ")
+                this.#log.warn(`the shutdown has waited ${SLOW_STOP / 1000} s for the ${this.#kind} ${shown}${givesUp ? ", and goes on" : ""}`)
+                if (givesUp)
+                    resolve()
+            }, SLOW_STOP)
+            Promise.allSettled(present).then(() => resolve(clearTimeout(timer)))
+        })
     }
 }
 
