@@ -8,10 +8,15 @@ import { PATIENT } from "./world.mjs"
 // What is left behind may be waited for after the last test.
 watchLeaks({ grace: 120_000 })
 const server = await etcd(after, { password: true })
+/** These have odd numbers. A process that closes while others still read under its common lease leaves that to expire, see common_leases.rs. */
+const COMMON_LEASE = /^lease \d*[13579]$/
 conformance({
     name: "etcd",
     model: "rpm",
     processes: true,
     url: (id, params) => server.url(id, { ...PATIENT, ...params }),
-    clean: (timeout) => noLeftovers(server, { timeout })
+    async clean (timeout) {
+        await noLeftovers(server, { timeout, ignore: COMMON_LEASE })
+        await noLeftovers(server, { timeout: 120_000 })
+    }
 })
