@@ -144,10 +144,16 @@ for (const [ phase, holds ] of [ [ "holds", true ], [ "waits", false ] ])
         await noLeftovers(server)
     })
 
-/** A balancer, behind which the server has no time limit for idle sessions, as before version 14. `forget()` says which of its connections go silent. */
+/**
+ * A balancer, behind which the server has no time limit for idle sessions, as before version 14. `forget()` says which of its connections go silent,
+ * and `admit()` whether it takes new ones.
+ */
 async function startBalancer (t, server) {
     const links = []
+    let admits = true
     const balancer = createServer((client) => {
+        if (!admits)
+            return client.destroy()
         const link = connect(server.port, "127.0.0.1")
         links.push(client)
         client.on("data", (data) => {
@@ -160,14 +166,14 @@ async function startBalancer (t, server) {
     })
     await new Promise((resolve) => balancer.listen(0, "127.0.0.1", resolve))
     t.after(() => balancer.close())
-    return { port: balancer.address().port, forget: (from) => links.splice(from).length }
+    return { port: balancer.address().port, forget: (from) => links.splice(from).length, admit: (value) => { admits = value } }
 }
 
 test("a balancer that silently forgets connections keeps no lock() waiting for ever, nor a lock that is given back", async (t) => {
     const server = await postgres(t)
-    const { port, forget } = await startBalancer(t, server)
+    const { port, forget, admit } = await startBalancer(t, server)
     const id = freshId()
-    const mutex = await opened(t, server.url(id, { ttl: 3, connect_timeout: 3 }, port))
+    const mutex = await opened(t, server.url(id, { ttl: LEASE, connect_timeout: 3 }, port))
     await (await mutex.lock()).release()
     await mutex.query()
     // The first one has signs of life all the time. The others are for tokens, and for looking after such as wait.
@@ -179,10 +185,25 @@ test("a balancer that silently forgets connections keeps no lock() waiting for e
     await waitFor(async () => await locks(server, false) === 1, { what: "the other one to wait" })
     await other.release()
     const lock = await waiting
+    // A new connection could confirm the release.
+    admit(false)
     forget(0)
-    await assert.rejects(lock.release())
-    await (await other.lock({ timeout: 20_000 })).release()
+    await assert.rejects(lock.release(), { code: "ERR_CONNECT" })
+    admit(true)
+    await (await other.lock({ timeout: 120_000 })).release()
     await other.close()
+    await mutex.close()
+    await noLeftovers(server)
+})
+
+test("a release on a forgotten connection resolves if a new connection confirms it within connect_timeout", async (t) => {
+    const server = await postgres(t)
+    const { port, forget } = await startBalancer(t, server)
+    const mutex = await opened(t, server.url(freshId(), { ttl: LEASE, connect_timeout: 120 }, port))
+    const lock = await mutex.lock()
+    forget(0)
+    await lock.release()
+    assert.equal(await locks(server, true), 0)
     await mutex.close()
     await noLeftovers(server)
 })
