@@ -75,8 +75,9 @@ Examples:
 `
 
 const STATUS = `Shows who holds a lock and who waits for it, the semaphore with the same name,
-and the last period of the job. With a URL that names no lock, such as lpm: or
-redis://db.example, shows all locks and semaphores. postgres:// needs --name.
+and the last period in which the job was started. With a URL that names no lock,
+such as lpm: or redis://db.example, shows all locks and semaphores. postgres://
+needs --name. A name begins with the prefix of its manager, if that has one.
 
 Usage: ipc-mutex status [options] <url>
 
@@ -104,6 +105,8 @@ const RELEASE = `Ends the holds of a stuck lock, and lets the next waiter in.
 Usage: ipc-mutex release [options] <url>
 
       --name <n>  the name of the lock, as for exec
+      --pid <n>   act only if this process is the only holder, as status shows
+      --host <h>  with --pid: and only if it runs on this host
   -h, --help      this text
   -V, --version   the version
 
@@ -112,7 +115,8 @@ when the next one begins. If you can, end the holder's process instead.
 You can set the URL as the environment variable IPC_MUTEX_URL.
 
 Exit code: 0, whether the lock was held or free, or
-    1  only a semaphore has holders, and permits cannot be taken away
+    1  another process than --pid holds the lock, or only a semaphore has
+       holders: permits cannot be taken away
    64  wrong arguments                    69  the server cannot be used
 `
 

@@ -1,9 +1,10 @@
 // @ts-check
 "use strict"
 
-const { EXIT, Exit } = require("./exit.js")
+const { EXIT, Exit, usage } = require("./exit.js")
 const help = require("./help.js")
 const { inspect, operatorCommand } = require("./operator.js")
+const { prefixed } = require("./prefixed.js")
 const { directions } = require("./report.js")
 const { oneLine } = require("./say.js")
 const { inTheWay } = require("./words.js")
@@ -11,13 +12,18 @@ const { inTheWay } = require("./words.js")
 /** How long a steal may take beyond two leases, in milliseconds. Without a limit, it would wait for a server that is gone. */
 const STEAL_MARGIN = 60_000
 
-/** `ipc-mutex release <url> [--name <name>]` */
-const release = operatorCommand({ word: "release", help: help.RELEASE }, ({ subject, target, signals, speaker, write }) =>
-    inspect({ subject, signals, speaker }, async (inspector, elsewhere) => {
+const OPTIONS = { pid: { type: "string" }, host: { type: "string" } }
+
+/** @typedef {{ pid: number, host?: string }} Suspect the process that is to lose the lock */
+
+/** `ipc-mutex release <url> [--name <name>] [--pid <n> [--host <name>]]` */
+const release = operatorCommand({ word: "release", help: help.RELEASE, options: OPTIONS }, ({ subject, target, values, signals, speaker, write }) => {
+    const suspect = suspectOf(values)
+    return inspect({ subject, signals, speaker }, async (inspector, elsewhere) => {
         const lock = await inspector.lock(), name = oneLine(lock.name)
-        if (lock.held.length > 0) {
-            await endHolds(subject, 2 * (target.ttl ?? 0) + STEAL_MARGIN)
-            await write(`released lock "${name}", which was ${oneLine(inTheWay(lock))}\n`)
+        const ended = lock.held.length === 0 ? undefined : await endHolds(subject, name, suspect, 2 * (target.ttl ?? 0) + STEAL_MARGIN)
+        if (ended !== undefined) {
+            await write(`released lock "${name}", which was ${oneLine(inTheWay(ended))}\n`)
             return new Exit(EXIT.OK)
         }
         // The permissions may cover the lock only.
@@ -26,20 +32,67 @@ const release = operatorCommand({ word: "release", help: help.RELEASE }, ({ subj
             return new Exit(EXIT.CONFLICT, `semaphore "${name}" is ${inTheWay(semaphore)}; permits cannot be taken away: end the holder's process`)
         const found = directions(await elsewhere.users())
         await write(found === "" ? `lock "${name}" is free: nothing to release\n` : `nothing to release with this URL\n${found}`)
+        if (found === "")
+            await write(await prefixed(inspector, target))
         return new Exit(EXIT.OK)
-    }))
+    })
+})
 
 /**
- * Steals the lock and passes it on.
- * @param {import("./operator.js").Call["subject"]} subject
- * @param {number} timeout in milliseconds
+ * @param {import("./operator.js").Call["values"]} values
+ * @returns {Suspect | undefined}
+ * @throws {Exit} of usage
  */
-async function endHolds ({ url, name }, timeout) {
+function suspectOf ({ pid, host }) {
+    if (pid === undefined && host !== undefined)
+        throw usage("--host needs --pid")
+    if (pid === undefined)
+        return undefined
+    if (!/^[1-9]\d{0,9}$/.test(String(pid)))
+        throw usage("--pid takes the id of a process, as status shows it")
+    return { pid: Number(pid), host: host === undefined ? undefined : String(host) }
+}
+
+/**
+ * @param {import("../../index.js").Snapshot} seen
+ * @param {Suspect} suspect
+ * @returns {string | undefined} why a steal could hit another process
+ */
+function objection ({ held, pending }, { pid, host }) {
+    const others = held.filter((info) => info.pid !== pid || host !== undefined && info.host !== host)
+    if (others.length > 0)
+        return `it is ${others.length < held.length ? "also " : ""}${inTheWay({ held: others })}`
+    // In containers, all copies of a service may have the same process id.
+    const hosts = new Set([ ...held, ...pending ].filter((info) => info.pid === pid).map((info) => info.host))
+    return host === undefined && hosts.size > 1 ? `pid ${pid} holds or waits on several hosts, so give --host` : undefined
+}
+
+/**
+ * Steals the lock and passes it on. No store steals on a condition, so the holders are read on the open connection, just before.
+ * @param {import("./operator.js").Call["subject"]} subject
+ * @param {string} shownName
+ * @param {Suspect | undefined} suspect
+ * @param {number} timeout in milliseconds
+ * @returns {Promise<import("../../index.js").Snapshot | undefined>} the former holders; undefined if the lock has become free
+ * @throws {Exit} if another process holds the lock
+ */
+async function endHolds ({ url, name }, shownName, suspect, timeout) {
     const { Mutex } = require("../../index.js")
     const mutex = new Mutex(url, { name, label: "ipc-mutex release" })
     await mutex.open()
-    await mutex.withLock({ steal: true, timeout }, () => {})
-    await mutex.close().catch(() => {})
+    try {
+        const seen = await mutex.query()
+        if (seen.held.length === 0)
+            return undefined
+        const reason = suspect && objection(seen, suspect)
+        if (reason !== undefined)
+            throw new Exit(EXIT.CONFLICT, `lock "${shownName}" was not released: ${reason}`)
+        await mutex.withLock({ steal: true, timeout }, () => {})
+        return seen
+    }
+    finally {
+        await mutex.close().catch(() => {})
+    }
 }
 
 module.exports = { release }

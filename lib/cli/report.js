@@ -34,7 +34,8 @@ function text (report) {
     const tables = directions(elsewhere) || (permits === undefined ? [ report ] : [ report, permits ].filter(isInUse)).map(table).join("")
     if (!mark)
         return tables
-    return `${tables}job "${oneLine(name)}" last ran for the period from ${dateOf(mark)}${mark > new Date().getTime() ? ", which lies in the future" : ""}\n`
+    const period = `${dateOf(mark)}${mark > new Date().getTime() ? ", which lies in the future" : ""}`
+    return `${tables}job "${oneLine(name)}" was started (the mark does not show whether it succeeded) for the period from ${period}\n`
 }
 
 /**

@@ -4,6 +4,7 @@ const { setTimeout: sleep } = require("node:timers/promises")
 const { EXIT, Exit, usage, verdict } = require("./exit.js")
 const { inspect, operatorCommand } = require("./operator.js")
 const { checkNamed } = require("./permits.js")
+const { prefixed } = require("./prefixed.js")
 const { isInUse, json, text } = require("./report.js")
 const help = require("./help.js")
 
@@ -28,12 +29,17 @@ function show ({ subject, isOne, target, values: { json: asJson = false, watch =
     return inspect({ subject: isOne ? subject : { ...subject, name: "anchor" }, signals, speaker }, async (inspector, elsewhere) => {
         const look = semaphore ? () => lookAtSemaphore(inspector, elsewhere) : isOne ? lookAtName(inspector, elsewhere, speaker) : () => list(inspector)
         if (watch)
-            await follow(look, render, { asJson, signals, speaker, write })
-        else
-            await write(render(await look()))
+            return await follow(look, render, { asJson, signals, speaker, write })
+        const reports = await look()
+        await write(render(reports))
+        if (isOne && !asJson && isUnused(reports[0]))
+            await write(await prefixed(inspector, target))
         return new Exit(EXIT.OK)
     })
 }
+
+/** @param {import("./report.js").Report} report */
+const isUnused = (report) => !isInUse(report) && !report.permits && !report.mark && report.elsewhere.length === 0
 
 const list = async (inspector) => (await inspector.list()).filter(isInUse).sort((a, b) => a.name < b.name || a.name === b.name && b.semaphore ? -1 : 1)
 
