@@ -665,7 +665,7 @@ declare namespace Mutex {
     export interface TokenOption {
         /**
          * Whether to fetch a fencing token. With `false`, the handle has no `token`, and a {@link LockSet} no `tokens`. With advisory locks, that saves a
-         * WAL flush. Default `true`.
+         * WAL flush. Default `true`; with advisory locks, an arrow function without parameters leaves its token to a query.
          */
         token: boolean | undefined
     }

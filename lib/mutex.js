@@ -5,6 +5,7 @@ const { ObservedEmitter, beforeListener } = require("./emitter.js")
 const errors = require("./errors.js")
 const settings = require("./settings.js")
 const { createModel } = require("./models/index.js")
+const { optionsFor } = require("./unread-token.js")
 const { readUrl } = require("./url.js")
 // Takes the timers before a test can put others in their place.
 require("./host/timing.js")
@@ -208,7 +209,8 @@ class Mutex extends ObservedEmitter {
         catch (error) {
             return Promise.reject(error)
         }
-        return withLock(() => this.lock(options), fn, rejectOnLoss)
+        // A subclass's lock() sees the token.
+        return withLock(() => this.lock(this.lock === plainLock ? optionsFor(options, fn, this.#target) : options), fn, rejectOnLoss)
     }
 
     isHeld () {
@@ -245,5 +247,7 @@ class Mutex extends ObservedEmitter {
         this.#session?.observe()
     }
 }
+
+const plainLock = Mutex.prototype.lock
 
 module.exports = { Mutex }

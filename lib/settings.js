@@ -3,6 +3,7 @@
 /* What callers pass: checked, with the defaults filled in. */
 
 const { checkLabel, outOfRange } = require("./limits.js")
+const { UNREAD } = require("./unread-token.js")
 const { inspectUrl } = require("./url.js")
 
 /** The longest time that a timer of Node can wait. */
@@ -196,10 +197,10 @@ const tryLockOptions = (options) => acquireOptions(options, TRY_LOCK)
 
 /**
  * A wrong type only warns: programs for earlier releases pass objects with a `token` of their own, such as an outer lock for its `signal`.
- * @returns {boolean | undefined}
+ * @returns {any} a boolean, undefined, or `UNREAD` from the package's own call
  */
 function tokenOption ({ token }, known) {
-    if (token === undefined || typeof token === "boolean")
+    if (token === undefined || typeof token === "boolean" || token === UNREAD)
         return token
     if (known.includes("token"))
         warnOnce(`option "token" is ignored: it must be a boolean, not ${token === null ? "null" : typeof token}`)

@@ -26,7 +26,7 @@ async function relay (t) {
 /** A manager behind a relay, whose sessions are open. */
 async function distant (t) {
     const proxy = await relay(t), locks = manager(t, server, { ttl: 600 }, { port: proxy.port })
-    await locks.withLock(freshId(), () => locks.lock(freshId()))
+    await locks.withLock(freshId(), { token: true }, () => locks.lock(freshId()))
     proxy.delay(5)
     return { locks, proxy }
 }
@@ -64,9 +64,9 @@ test("one release admits all waiters that fit together", (t) => assertAtMost(t, 
 test("a permit costs few round trips beside 999 holders", async (t) => {
     const { locks, proxy } = await distant(t), name = freshId()
     const [ near, far ] = [ manager(t, server), locks ].map((each) => each.semaphore(name, { permits: 1000 }))
-    await far.withLock(() => {})
+    await far.withLock({ token: true }, () => {})
     await times(999, (at) => (at % 2 ? near : far).lock({ token: false }))
-    await assertAtMost(t, 10, () => proxy.roundTrips(() => far.withLock(() => {})))
+    await assertAtMost(t, 10, () => proxy.roundTrips(() => far.withLock({ token: true }, () => {})))
 })
 
 test("in a burst of tries, each one that fits gets its permits", async (t) => {
@@ -115,7 +115,7 @@ test("after a shortage, busy processes stop queueing, so tries get the free perm
 
 test("tries that wait behind each other for longer than connect_timeout all get their locks", async (t) => {
     const proxy = await relay(t), locks = manager(t, server, { connect_timeout: 8, lock_key: 64 }, { port: proxy.port })
-    await locks.withLock(freshId(), () => {})
+    await locks.withLock(freshId(), { token: true }, () => {})
     // 64 tries share a round trip.
     proxy.delay(150)
     const holds = await times(64 * 28, (at) => locks.tryLock(`invoice:${at}`))

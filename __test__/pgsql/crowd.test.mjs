@@ -324,7 +324,7 @@ test("a call for many names needs far fewer statements than names, since each co
     const proxy = await startProxy(server, t)
     const [ manager, other ] = [ proxy.port, server.port ].map((port) => new Mutex.LockManager(server.url("", {}, port), { label: "batch" }))
     atEnd(t, () => Promise.all([ manager.close(), other.close() ]))
-    await manager.withLock("first", () => {})
+    await manager.withLock("first", { token: true }, () => {})
     const names = Array.from({ length: 1000 }, (_, number) => `record:${number}`)
     let statements = 0
     // No answer comes before all requests are made, however slow this thread is.

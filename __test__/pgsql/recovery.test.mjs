@@ -144,7 +144,7 @@ test("a silent connection that holds nothing is replaced long before the ttl", a
     const server = await postgres(t, { database: "postgres" })
     const relay = await startRelay(t, server)
     const mutex = await opened(t, server.url("foo", { ttl: 600, connect_timeout: 5 }, relay.port))
-    await mutex.withLock(() => {})
+    await mutex.withLock({ token: true }, () => {})
     relay.mute()
     await assert.rejects(mutex.acquire({ timeout: 1 }), { code: "ERR_TIMEOUT" })
     await mutex.acquire({ timeout: 120_000 })

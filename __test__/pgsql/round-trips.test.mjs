@@ -42,7 +42,7 @@ async function relayed (t, method = "lock") {
     const locks = manager(t, server, { ttl: 600 }, { port: relay.address().port })
     atEnd(t, () => { relay.close() })
     // A hold keeps the sessions open.
-    await locks.withLock(freshId(), () => locks[method](freshId()))
+    await locks.withLock(freshId(), { token: true }, () => locks[method](freshId()))
     const [ main, tokens ] = links
     main.statements = main.answers = tokens.statements = tokens.answers = 0
     return { locks, main, tokens, name: freshId() }
@@ -102,7 +102,7 @@ test("a token that was drawn after the next holder's is not given", async (t) =>
 test("calls that find their locks taken do not each waste a commit", async (t) => {
     const { locks, tokens } = await relayed(t), other = manager(t, server)
     for (const name of [ freshId(), freshId(), freshId() ]) {
-        const held = await other.lock(name), waiting = locks.withLock(name, () => {})
+        const held = await other.lock(name), waiting = locks.withLock(name, tokenOf)
         await queued()
         await held.release()
         await waiting

@@ -80,7 +80,7 @@ test("calls that give up while a commit waits for a synchronous standby leave no
     const token = () => mutexes[0].withLock((lock) => lock.token)
     const before = await token()
     await server.configure("synchronous_standby_names", "away")
-    await waitFor(() => mutexes[0].withLock({ timeout: 500 }, () => false).catch(() => commitWaits(server)), { what: "commits to wait" })
+    await waitFor(() => mutexes[0].withLock({ timeout: 500, token: true }, () => false).catch(() => commitWaits(server)), { what: "commits to wait" })
     const stalled = BigInt((await server.admin.query("SELECT txid_snapshot_xmax(txid_current_snapshot())"))[0][0])
     const withdrawn = new AbortController()
     const calls = mutexes.map((mutex) => assert.rejects(mutex.lock({ signal: withdrawn.signal })))
@@ -212,7 +212,7 @@ test("a silent connection for tokens is replaced although each call gives up ear
     const server = await postgres(t, { database: "postgres" })
     const { port, forget } = await startBalancer(t, server)
     const mutex = await opened(t, server.url(freshId(), { ttl: LEASE }, port))
-    const use = (options) => mutex.withLock(options, () => {}).catch((error) => assert.match(error.code, /ERR_(TIMEOUT|LOCK_LOST|CONNECT)/))
+    const use = (options) => mutex.withLock({ ...options, token: true }, () => {}).catch((error) => assert.match(error.code, /ERR_(TIMEOUT|LOCK_LOST|CONNECT)/))
     await use({})
     const silent = (await server.admin.sessions()).find(({ query }) => query.includes("pg_logical_emit_message"))
     forget(1)
@@ -229,10 +229,10 @@ test("a silent connection for tokens is replaced although it is a former user's,
     const { port, forget } = await startBalancer(t, server)
     let user = "former"
     const mutex = await opened(t, server.url(freshId(), { ttl: LEASE }, port), { credentials: () => ({ user, password: "any" }) })
-    await mutex.withLock(() => {})
+    await mutex.withLock({ token: true }, () => {})
     user = "present"
     forget(1)
-    await mutex.withLock({ timeout: 120_000 }, () => {}).catch((error) => assert.equal(error.code, "ERR_LOCK_LOST"))
+    await mutex.withLock({ timeout: 120_000, token: true }, () => {}).catch((error) => assert.equal(error.code, "ERR_LOCK_LOST"))
     await mutex.close()
 })
 
@@ -242,7 +242,7 @@ test("a token waits for its commit even if synchronous_commit is switched off af
     await held.lock()
     await server.configure("synchronous_commit", "off")
     await server.configure("synchronous_standby_names", "away")
-    await waitFor(() => mutex.withLock({ timeout: 500 }, () => false).catch(() => commitWaits(server)), { what: "a commit to wait for the standby" })
+    await waitFor(() => mutex.withLock({ timeout: 500, token: true }, () => false).catch(() => commitWaits(server)), { what: "a commit to wait" })
     await server.configure("synchronous_standby_names", "")
 })
 

@@ -9,7 +9,7 @@ const EVENT = Object.freeze({
 })
 const TABLE   = Object.freeze({ UNKNOWN: -1, GRANTED_ALREADY: -3 })
 const LANE    = Object.freeze({ TOGETHER: 0, NO_LINE: 1, FENCED: 16, DEPARTING: 4096 })
-const REQUEST = Object.freeze({ SHARED: 1, WAIT: 2, STEAL: 4, FENCED: 8, PERMITS: 16 })
+const REQUEST = Object.freeze({ SHARED: 1, WAIT: 2, STEAL: 4, FENCED: 8, DEFERS_TOKEN: 16, PERMITS: 32 })
 
 /**
  * Packs a request for permits as `Permits::to_bits` does. 0 stands for a lock.
@@ -23,10 +23,11 @@ const decodePermits = (bits) => ({ weight: bits & 1023, permits: bits >> 10 })
 
 /**
  * Packs what a request asks for into one number.
- * @param {{ shared?: boolean, wait?: boolean, steal?: boolean, fenced?: boolean, permits?: number }} request
+ * @param {{ shared?: boolean, wait?: boolean, steal?: boolean, fenced?: boolean, defersToken?: boolean, permits?: number }} request
  * @returns {import("./native.js").RequestFlags}
  */
-const encodeRequest = ({ shared, wait, steal, fenced, permits = 0 }) => permits * REQUEST.PERMITS |
-    (shared ? REQUEST.SHARED : 0) | (wait ? REQUEST.WAIT : 0) | (steal ? REQUEST.STEAL : 0) | (fenced ? REQUEST.FENCED : 0)
+const encodeRequest = ({ shared, wait, steal, fenced, defersToken, permits = 0 }) => permits * REQUEST.PERMITS |
+    (shared ? REQUEST.SHARED : 0) | (wait ? REQUEST.WAIT : 0) | (steal ? REQUEST.STEAL : 0) | (fenced ? REQUEST.FENCED : 0) |
+    (defersToken ? REQUEST.DEFERS_TOKEN : 0)
 
 module.exports = { EVENT, TABLE, LANE, REQUEST, decodePermits, encodePermits, encodeRequest }

@@ -9,6 +9,7 @@ const { HoldLimit } = require("./hold-limit.js")
 const { Member } = require("../host/members.js")
 const { Context } = require("./notify.js")
 const { microtask } = require("../host/timing.js")
+const { UNREAD } = require("../unread-token.js")
 
 const ASKED = "asked", GRANTED = "granted", BUSY = "busy", FAILED = "failed", WITHDRAWN = "withdrawn"
 
@@ -58,6 +59,7 @@ class Request extends Member {
     #timer
     /** The other requests under the same signal. */
     #watch
+    #isTokenUnread
     #isSent = false
     #hasExpired = false
     #isPending = false
@@ -82,6 +84,7 @@ class Request extends Member {
         this.steal    = given.steal === true
         /** Whether a fencing token is wanted. */
         this.fenced   = kind.handle && given.token !== false
+        this.#isTokenUnread = given.token === UNREAD
         /**
          * Whether its answer must not overtake those of earlier such requests of its manager. Not with a signal, which may be a deadline: in a backlog,
          * a grant that is held back would miss one deadline after the other.
@@ -115,6 +118,11 @@ class Request extends Member {
     /** Whether to queue when the lock is taken. */
     get wait () {
         return this.#kind.wait
+    }
+
+    /** Whether only a query can see its token: not the caller's function, nor a listener or tracing subscriber. */
+    get defersToken () {
+        return this.#isTokenUnread && !this.session.isObserved && this.span === undefined
     }
 
     /** Whether it is an `acquire()` without options. */

@@ -10,6 +10,7 @@ const { Jobs } = require("../jobs/jobs.js")
 const { Reentrancy } = require("../reentrancy/reentrancy.js")
 const { Sets } = require("../sets/sets.js")
 const { check: checkSet } = require("../sets/several.js")
+const { optionsFor } = require("../unread-token.js")
 const { Queries } = require("./queries.js")
 const { Semaphore } = require("./semaphore.js")
 
@@ -68,7 +69,9 @@ class Parts {
         const hold = manager.lock === plainLock && !rejectOnLoss ? this.connection.sessions.takeFree(name, given) : undefined
         if (hold !== undefined)
             return withLock(hold.handle, fn, false, undefined, this.#work)
-        return withLock(deferredLock(manager, name, given), fn, rejectOnLoss, Array.isArray(name) ? checkSet : undefined, this.#work)
+        // A subclass's lock() sees the token, and so do nested calls.
+        const options = manager.lock === plainLock && !this.#setup.options.reentrant ? optionsFor(given, fn, this.#setup.place.target) : given
+        return withLock(deferredLock(manager, name, options), fn, rejectOnLoss, Array.isArray(name) ? checkSet : undefined, this.#work)
     }
 
     /**
@@ -76,15 +79,17 @@ class Parts {
      * @param {unknown} options
      */
     semaphore (name, options) {
-        const where = this.#setup.place.semaphoreOf(name), work = this.#work
+        const where = this.#setup.place.semaphoreOf(name), work = this.#work, { target } = this.#setup.place
         /** @type {import("./semaphore.js").Host} */
-        const host = { send: (kind, given) => this.connection.request(name, kind, given), query: () => this.queries.one(name, where), work }
+        const host = { send: (kind, given) => this.connection.request(name, kind, given), query: () => this.queries.one(name, where), work, target }
         return new Semaphore(host, name, options)
     }
 
     /** @param {unknown[]} args of `request()` */
     webRequest (args) {
-        return webLocks.request((name, kind, given) => this.connection.request(name, /** @type {any} */ (kind), /** @type {Given} */ (given)), args)
+        /** @type {(name: string, kind: any, given: any, callback: Function) => Promise<unknown>} */
+        const send = (name, kind, given, callback) => this.connection.request(name, kind, optionsFor(given, callback, this.#setup.place.target))
+        return webLocks.request(send, args)
     }
 }
 

@@ -5,6 +5,7 @@ const { encodePermits } = require("../addon/codes.js")
 const { withLock } = require("../core/with-lock.js")
 const { MAX_PERMITS, outOfRange } = require("../limits.js")
 const settings = require("../settings.js")
+const { optionsFor } = require("../unread-token.js")
 
 const TRY = [ "weight", "token", "maxHold" ], LOCK = [ ...TRY, "timeout", "signal" ], WITH_LOCK = [ ...LOCK, "rejectOnLoss" ]
 
@@ -16,6 +17,7 @@ const TRY = [ "weight", "token", "maxHold" ], LOCK = [ ...TRY, "timeout", "signa
  * @property {(kind: "LOCK" | "TRY_LOCK", given: Given) => Promise<any>} send may throw
  * @property {() => Promise<object>} query
  * @property {import("../connection/work.js").Work} work
+ * @property {{ hashesNames?: boolean }} target what the manager's URL means
  */
 
 /**
@@ -84,7 +86,8 @@ class Semaphore {
     withLock (options, fn) {
         try {
             const { given, fn: call, rejectOnLoss } = settings.withFunction(options, fn, WITH_LOCK)
-            return withLock(() => this.#ask("LOCK", given && options, WITH_LOCK), /** @type {any} */ (call), rejectOnLoss, undefined, this.#host.work)
+            const ask = () => this.#ask("LOCK", given && options, WITH_LOCK, undefined, call)
+            return withLock(ask, /** @type {any} */ (call), rejectOnLoss, undefined, this.#host.work)
         }
         catch (error) {
             return Promise.reject(error)
@@ -100,12 +103,13 @@ class Semaphore {
      * @param {any} options
      * @param {string[]} known
      * @param {unknown} [extra]
+     * @param {Function} [fn] the only code that gets the permit
      */
-    #ask (kind, options, known, extra) {
+    #ask (kind, options, known, extra, fn) {
         try {
             const given = options === undefined ? this.#plain : this.#read(options, known)
             settings.checkNoFunction(extra)
-            return this.#host.send(kind, given)
+            return this.#host.send(kind, fn === undefined ? given : /** @type {Given} */ (optionsFor(given, fn, this.#host.target)))
         }
         catch (error) {
             return Promise.reject(error)

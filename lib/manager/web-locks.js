@@ -55,8 +55,8 @@ function check (name, { ifAvailable, mode, signal, steal }) {
 }
 
 /**
- * @param {(name: string, kind: string, given: object) => Promise<unknown>} send makes the request. If the manager has to open first, it may resolve to
- *     `[ promise ]`
+ * @param {(name: string, kind: string, given: object, callback: Function) => Promise<unknown>} send makes the request. If the manager has to open first,
+ *     it may resolve to `[ promise ]`
  * @param {unknown[]} args of the call
  */
 async function request (send, args) {
@@ -71,7 +71,7 @@ async function request (send, args) {
     const { ifAvailable, mode, signal, steal } = options
     let held
     try {
-        held = await send(name, ifAvailable ? "TRY_LOCK" : "LOCK", { shared: mode === "shared", signal, steal, inOrder: true })
+        held = await send(name, ifAvailable ? "TRY_LOCK" : "LOCK", { shared: mode === "shared", signal, steal, inOrder: true }, callback)
         if (Array.isArray(held))
             held = await held[0]
     }

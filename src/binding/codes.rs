@@ -62,8 +62,10 @@ groups! {
         WAIT = 2,
         STEAL = 4,
         FENCED = 8,
+        /// Beside `FENCED`: only a query can see the token.
+        DEFERS_TOKEN = 16,
         /// The factor of `Permits::to_bits`.
-        PERMITS = 16,
+        PERMITS = 32,
     }
 }
 
@@ -85,6 +87,8 @@ pub struct RequestFlags {
     pub attempt: Attempt,
     /// Whether the grant must carry a fencing token.
     pub fenced: bool,
+    /// Whether the store may leave that token to a query.
+    pub defers_token: bool,
 }
 
 impl RequestFlags {
@@ -105,6 +109,7 @@ impl RequestFlags {
                 (false, false) => Attempt::Try,
             },
             fenced: has(request::FENCED),
+            defers_token: has(request::DEFERS_TOKEN),
         }
     }
 }

@@ -128,14 +128,14 @@ entry! {
     /// in the lane, 0 for none; `id` that of the lock if it is not the mutex's own. `maxHold` is 0 for none; see [`MaxHold`].
     request(8) |js, args| {
         let call = call(js, args[0], args[1]);
-        let RequestFlags { mode, attempt, fenced } = RequestFlags::decode(js.u32(args[3]));
+        let RequestFlags { mode, attempt, fenced, defers_token } = RequestFlags::decode(js.u32(args[3]));
         let line = line(js, args[4]);
         let lock = Wanted { mutex: MutexId(js.u32(args[2])), id: js.shared_string(args[5]) };
         let max_hold = length(js, args[6]).map(|length| match js.bool(args[7]) {
             true => MaxHold::Announced(length),
             false => MaxHold::FromGrant(length),
         });
-        express(js, |express| express.request(lock, call, Ask { mode, attempt, fenced, max_hold }, line))
+        express(js, |express| express.request(lock, call, Ask { mode, attempt, fenced, defers_token, max_hold }, line))
     }
 }
 

@@ -31,6 +31,7 @@ pub struct Ask {
     pub mode: Mode,
     pub attempt: Attempt,
     pub fenced: bool,
+    pub defers_token: bool,
     pub max_hold: Option<MaxHold>,
 }
 
@@ -42,6 +43,7 @@ impl Ask {
             mode,
             attempt,
             fenced: false,
+            defers_token: false,
             max_hold: None,
         }
     }

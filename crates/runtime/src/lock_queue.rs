@@ -308,6 +308,7 @@ fn are_alike(one: &LockRequest, other: &LockRequest) -> bool {
         && waits_alone(other)
         && one.mode == other.mode
         && one.fenced == other.fenced
+        && one.defers_token == other.defers_token
         && one.label == other.label
         && one.limit.asked() == other.limit.asked()
 }

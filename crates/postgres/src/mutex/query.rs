@@ -75,6 +75,11 @@ impl Wanted {
         Self(names.map(|id| (id.clone(), Keys::of(&id, width))).collect())
     }
 
+    /// Each id with its keys.
+    pub fn locks(&self) -> impl Iterator<Item = (&str, Keys)> {
+        self.0.iter().map(|(id, keys)| (&**id, *keys))
+    }
+
     /// The key, if there is only one.
     pub fn only_key(&self) -> Option<Key> {
         match self.0[..] {

@@ -14,6 +14,7 @@ use crate::mutex::sql::OLDEST_ID;
 use crate::mutex::tokens::{Ticket, Tokens};
 use crate::session::control::Control;
 use crate::session::dedicated::Session;
+use futures_util::future::OptionFuture;
 use ipc_mutex_core::error::Result;
 use std::cell::Cell;
 use std::rc::Rc;
@@ -112,7 +113,18 @@ impl Fence {
         self.pause.set(PAUSE);
     }
 
-    /// The token of a request that has been granted its lock.
+    /// What a caller waits for when the server has granted its lock: the token, unless the request defers it, and the session's new name.
+    /// So other processes see the label of a hold from its start.
+    pub async fn before_grant(&self, request: &Rc<Request>, tried: Option<Tried>) -> Result<Option<u64>> {
+        let token = OptionFuture::from(request.wants_token().then(|| self.token(request, tried))).await;
+        let token = token.transpose()?;
+        if let Some(session) = request.held_at().filter(|session| session.is_renaming()) {
+            Box::pin(session.confirm()).await?;
+        }
+        Ok(token)
+    }
+
+    /// The token of a request that has been granted its lock. It is valid if the request still holds afterwards.
     pub async fn token(&self, request: &Rc<Request>, tried: Option<Tried>) -> Result<u64> {
         let (token, position) = self.draw(request, tried).await?;
         let fences = request
@@ -120,10 +132,7 @@ impl Fence {
             .mode
             .permits()
             .is_none_or(|wanted| wanted.weight() == wanted.limit());
-        // The heartbeat also waits for the session's new name, so that other processes see the label of a hold from its start.
-        if let Some(session) = request.held_at()
-            && ((fences && position != Position::Adjacent) || session.is_renaming())
-        {
+        if let Some(session) = request.held_at().filter(|_| fences && position != Position::Adjacent) {
             Box::pin(session.confirm()).await?;
         }
         Ok(token)

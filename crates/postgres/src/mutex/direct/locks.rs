@@ -78,7 +78,7 @@ pub struct Locks {
     /// For each owner, the request for the first of two keys, and the one for the last or only key.
     pub requests: RefCell<HashMap<Owner, [Option<Rc<Request>>; 2]>>,
     pub claims: Rc<Claims>,
-    fence: Fence,
+    pub fence: Fence,
     labels: Labels,
     batches: Batches,
     /// When the server last answered a try.
@@ -408,7 +408,8 @@ impl Locks {
         if let Some(session) = request.held_at() {
             self.labels.show(&session, &request).await;
         }
-        if !request.wants_token() {
+        let awaits_label = || request.held_at().is_some_and(|session| session.is_renaming());
+        if !(request.wants_token() || request.defers_token() && awaits_label()) {
             return Self::settle(&request, None);
         }
         let this = self.clone();
@@ -416,10 +417,10 @@ impl Locks {
             let token = tokio::select! {
                 biased;
                 error = request.withdrawal() => Err(error),
-                token = this.fence.token(&request, tried) => token,
+                token = this.fence.before_grant(&request, tried) => token,
             };
             match token {
-                Ok(token) => Self::settle(&request, Some(token)),
+                Ok(token) => Self::settle(&request, token),
                 Err(error) => {
                     Box::pin(this.give_back(&request)).await;
                     // Unless its session has ended meanwhile.
@@ -557,7 +558,8 @@ impl Locks {
 
     /// Whether `ask` needs a connection that was closed for being idle.
     pub fn needs_login(&self, ask: &LockRequest) -> bool {
-        let is_open = || self.main.current().is_some() && (!ask.fenced || self.control.tokens.current().is_some());
+        let draws = ask.fenced && !ask.defers_token;
+        let is_open = || self.main.current().is_some() && (!draws || self.control.tokens.current().is_some());
         self.idle.has_closed.update(|has_closed| has_closed && !is_open());
         self.idle.has_closed.get()
     }

@@ -24,6 +24,7 @@
 mod allowance;
 mod batch;
 mod calls;
+mod deferred;
 mod fence;
 mod labels;
 mod locks;
@@ -108,6 +109,7 @@ impl Direct {
     async fn snapshots(&self, wanted: Wanted) -> Result<Snapshots> {
         let locks = &self.locks;
         locks.tidy_soon();
+        deferred::draw_tokens(locks, &wanted).await;
         let rows = calls::who(&locks.control, wanted.only_key()).await;
         // The server may have been replaced, and only a request would find that out.
         let rows = rows.inspect_err(|_| locks.leave_if_unused())?;

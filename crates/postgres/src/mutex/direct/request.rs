@@ -72,8 +72,14 @@ impl Request {
         self.phase.borrow().clone()
     }
 
+    /// Whether its grant waits for a token.
     pub fn wants_token(&self) -> bool {
-        self.ask.fenced && self.is_last
+        self.ask.fenced && self.is_last && !self.ask.defers_token
+    }
+
+    /// Whether its token is left to the first query that shows the hold.
+    pub fn defers_token(&self) -> bool {
+        self.ask.defers_token && self.is_last
     }
 
     pub fn is_asking(&self) -> bool {

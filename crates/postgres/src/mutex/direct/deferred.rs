@@ -1,0 +1,60 @@
+//! Tokens that are drawn for a query, because the holder cannot read its own.
+//!
+//! Such a token is drawn during the hold, and a heartbeat then finds the lock still held. So it lies between the tokens of earlier and later holders,
+//! like any other. A hold that begins during the query is shown without a token.
+//!
+//! Behind a transaction pooler no token is deferred: its draw also proves that the pool has a session to spare, and leads to one server.
+
+use super::locks::Locks;
+use super::request::{Phase, Request};
+use crate::mutex::key::Key;
+use crate::mutex::query::Wanted;
+use futures_util::future::join_all;
+use ipc_mutex_backend::Grant;
+use std::collections::HashSet;
+use std::rc::Rc;
+use tokio::time::timeout;
+
+/// Draws the tokens that this process's holds of the `wanted` locks lack. If the server cannot commit, the query goes on without them.
+pub async fn draw_tokens(locks: &Rc<Locks>, wanted: &Wanted) {
+    let draws = Vec::from_iter(lacking(locks, wanted).into_iter().map(|request| {
+        // A draw outlasts the query, so that a slow commit serves the next one.
+        tokio::task::spawn_local(draw(locks.clone(), request))
+    }));
+    // The runtime gives a query `connect_timeout`, of which a quarter may have passed.
+    let _ = timeout(locks.group.login.options.connect_timeout / 2, join_all(draws)).await;
+}
+
+/// The holds without their token, oldest first.
+fn lacking(locks: &Locks, wanted: &Wanted) -> Vec<Rc<Request>> {
+    let requests = locks.requests.borrow();
+    let deferring = |request: &&Rc<Request>| request.defers_token() && bare_grant(request).is_some();
+    let mut holds = Vec::from_iter(requests.values().flatten().flatten().filter(deferring).cloned());
+    let keys: HashSet<Key> = wanted.locks().flat_map(|(_, keys)| keys.iter()).collect();
+    // The key of a hold of permits is its badge.
+    let ids: HashSet<&str> = wanted.locks().map(|(id, _)| id).collect();
+    holds.retain(|hold| keys.contains(&hold.key) || ids.contains(&*hold.ask.id));
+    holds.sort_by_key(|hold| (hold.since.get(), hold.ask.owner.0.len(), hold.ask.owner.clone()));
+    holds
+}
+
+/// The grant of a hold that has no token yet.
+fn bare_grant(request: &Request) -> Option<Grant> {
+    match request.phase() {
+        Phase::Held(grant) if grant.token.is_none() && request.held_at().is_some() => Some(grant),
+        _ => None,
+    }
+}
+
+/// Of concurrent draws for one hold, the first one counts.
+async fn draw(locks: Rc<Locks>, request: Rc<Request>) {
+    let drawn = tokio::select! {
+        biased;
+        _ = request.leaves(|_| bare_grant(&request).is_some()) => return,
+        drawn = locks.fence.token(&request, None) => drawn,
+    };
+    if let (Ok(token), Some(grant)) = (drawn, bare_grant(&request)) {
+        let token = Some(token);
+        request.enters(Phase::Held(Grant { token, ..grant }));
+    }
+}
