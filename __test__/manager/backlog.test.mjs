@@ -17,11 +17,12 @@ const COUNT = 1000
 /**
  * Begins to measure traffic. The result fails if `calls` calls have caused `bytesEach` bytes each.
  * Redis counts commands instead: the first use of a script sends 20 kB, and scheduling decides which client sends them.
+ * A call sends its script whole at most after a miss. The other whole scripts are each new connection's probe for shards, and do not count.
  */
 async function measureTraffic (server, proxy, calls, bytesEach) {
     const commands = async () => {
         const counts = await server.admin.commandCounts()
-        return [ "ping", "eval", "evalsha" ].reduce((sum, name) => sum + (counts[name] ?? 0), 0)
+        return [ "ping", "evalsha" ].reduce((sum, name) => sum + (counts[name] ?? 0), 0)
     }
     const [ read, most, unit ] = server.name === "redis" ? [ commands, calls / 10, "commands" ] : [ () => proxy.bytes.requests, calls * bytesEach, "bytes" ]
     const before = await read()

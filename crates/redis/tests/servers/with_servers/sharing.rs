@@ -1,8 +1,9 @@
 //! Concurrent calls for different locks share a script call. The calls of one `join_all` are concurrent for certain: the store has one thread.
 //! The first of them goes alone.
 
-use super::{Private, assert_clean, process, server};
+use super::{Private, assert_clean, server};
 use futures_util::future::join_all;
+use ipc_mutex_backend::url::Server;
 use ipc_mutex_backend::{AcquireError, Attempt, Grant, LockRequest, Released};
 use ipc_mutex_core::error::{Kind, Result};
 use ipc_mutex_core::mode::Mode;
@@ -46,6 +47,16 @@ async fn relay(target: u16, sent: Sent) -> u16 {
         }
     });
     port
+}
+
+/// A process whose probe for shards has been answered. Until then, it shares no call.
+async fn process(server: &Server, name: &str) -> Process {
+    let process = super::process(server, name).await;
+    // The probe leaves in the background: it may follow the first ping, but not the second.
+    for _ in 0..2 {
+        process.backend.ping().await.unwrap();
+    }
+    process
 }
 
 fn asks(owner: &str, attempt: Attempt, ids: &[&str]) -> Vec<Rc<LockRequest>> {
