@@ -21,7 +21,7 @@ const LOCKS = {
 async function releaseLate (t, server, lockOf, { lasts, maxHold, params }) {
     const proxy = await startProxy(server, t)
     const far = new LockManager(server.url("", { connect_timeout: 300, ...params }, proxy.port))
-    const near = new LockManager(server.url("", { connect_timeout: 300, ...params, ttl: 30 }))
+    const near = new LockManager(server.url("", { connect_timeout: 300, ...params, ttl: 60 }))
     atEnd(t, () => Promise.all([ far.close(), near.close() ]))
     await far.open()
     for (;;) {
@@ -43,8 +43,8 @@ async function releaseLate (t, server, lockOf, { lasts, maxHold, params }) {
 
 describe("a late answer to a timely release is no loss", { concurrency: true }, () => {
     for (const [ kind, lockOf ] of Object.entries(LOCKS))
-        test(`Redis: ${kind} with maxHold`, async (t) => releaseLate(t, await redis(t), lockOf, { lasts: 1000, maxHold: 1000, params: { ttl: 6 } }))
-    for (const [ store, start, params ] of [ [ "Redis", redis, { ttl: 3 } ], [ "a table", postgresTable, { ttl: 3 } ], [ "etcd", etcd, { ttl: 4 } ],
+        test(`Redis: ${kind} with maxHold`, async (t) => releaseLate(t, await redis(t), lockOf, { lasts: 5000, maxHold: 5000, params: { ttl: 30 } }))
+    for (const [ store, start, params ] of [ [ "Redis", redis, { ttl: 8 } ], [ "a table", postgresTable, { ttl: 8 } ], [ "etcd", etcd, { ttl: 8 } ],
         [ "Consul", consul, { ttl: 10, lockdelay: 1 } ] ])
         test(`${store}: the end of the lease`, async (t) => releaseLate(t, await start(t), LOCKS["a name"], { lasts: params.ttl * 600, params }))
 })

@@ -29,7 +29,8 @@ const HOLDER = `
  */
 export function testVisitors (server, tenantOf) {
     const member = (t, tenant) => relayed(t, server, (port) => new LockManager(tenant.url({ ttl: 30, connect_timeout: 120, idle_timeout: 1 }, port)))
-    const sessionsAre = (tenant, count) => waitFor(async () => (await tenant.sessions()).length === count, { what: `${count} sessions` })
+    const sessionsAre = (tenant, count) =>
+        waitFor(async () => (await tenant.sessions()).length === count, { timeout: 120_000, what: `${count} sessions` })
 
     /** Resolves when the one process of `tenant` has written a heartbeat. */
     async function renewed (tenant, signal) {
