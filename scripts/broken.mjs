@@ -12,7 +12,8 @@ import { copy, patch } from "./patched.mjs"
 import { RECORD_FAULTS } from "./record-faults.mjs"
 
 const SEED = 1
-const env = { ...process.env, CARGO_TARGET_DIR: join(root, "target") }
+// A folder of its own, or cargo would take a broken build for one of the real sources, which are older.
+const env = { ...process.env, CARGO_TARGET_DIR: join(root, "target", "broken") }
 
 /** A copy with all faults of the addon, none of which is on before it is chosen. */
 function brokenAddon () {
@@ -39,8 +40,8 @@ function run (folder, { name, target, only, minutes, long = 0.05, isTest = false
 
 /** @returns {string} what the tests of the record engine with `test` in their names printed in the copy */
 function testRecords (folder, test) {
-    // A folder of its own, or cargo would take a mutant for a build of the real sources, which are older. The simulation runs about 100 seeds.
-    const own = { ...env, CARGO_TARGET_DIR: join(root, "target", "record-faults"), IPC_MUTEX_FUZZ: "12" }
+    // The simulation runs about 100 seeds.
+    const own = { ...env, IPC_MUTEX_FUZZ: "12" }
     const args = [ "test", "--package", "ipc-mutex-records", "--lib", test ]
     const { stdout, stderr } = spawnSync("cargo", args, { cwd: folder, env: own, encoding: "utf8" })
     return `${stderr}${stdout}`
