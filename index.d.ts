@@ -273,7 +273,7 @@ declare namespace Mutex {
         /**
          * Makes a manager with the address, login, database, TLS and `keyPrefix` of a Redis client. The manager opens its own connections.
          * @param client a client or cluster of ioredis or node-redis, or the options of one
-         * @throws {TypeError} `ERR_INVALID_ARG_VALUE`: there is no address, or a setting cannot be obeyed
+         * @throws {TypeError} `ERR_INVALID_ARG_VALUE`: there is no address, a setting cannot be obeyed, or `table` is true, which needs PostgreSQL
          * @throws {MutexError} `ERR_INVALID_URL`: the address or a parameter is invalid
          */
         static fromRedis (client: object, options?: FromClientOptions): LockManager

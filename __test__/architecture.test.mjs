@@ -180,6 +180,9 @@ test("adapters and commands stand on the package's public surface only", () => {
             // The public surface shows no marks and no stored ids.
             else if (name === "lib/inspector.js" && path.startsWith("lib/cli/"))
                 continue
+            // The public surface cannot wait for holds without closing the manager.
+            else if (name === "lib/manager.js" && path === "lib/adapters/nestjs/module.js")
+                continue
             // The grammar of URLs and the limits exist once.
             else if ([ "lib/url.js", "lib/limits.js" ].includes(name) && path.startsWith("lib/"))
                 continue

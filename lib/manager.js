@@ -24,6 +24,9 @@ let Parts
 /** @type {typeof Symbol.asyncDispose} as in lib/lock.js */
 const asyncDispose = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose")
 
+/** Names the method by which the module for NestJS waits for the present holds. */
+const presentHolds = Symbol("ipc-mutex: wait for the present holds")
+
 const debug = debuglog("ipc-mutex")
 
 /** @param {unknown} name */
@@ -269,6 +272,10 @@ class LockManager extends ObservedEmitter {
         return `LockManager ${inspect({ model: place.model, state: shutdown.isServing ? state : shutdown.state }, options)}`
     }
 
+    [presentHolds] () {
+        return this.#setup.shutdown.presentHolds(this.#builtParts?.connection)
+    }
+
     [beforeListener] () {
         this.#isObserved = true
         this.#builtParts?.connection.sessions.observe()
@@ -277,4 +284,4 @@ class LockManager extends ObservedEmitter {
 
 const plainLock = LockManager.prototype.lock
 
-module.exports = { LockManager: /** @satisfies {typeof import("../index.js").LockManager} */ (LockManager) }
+module.exports = { LockManager: /** @satisfies {typeof import("../index.js").LockManager} */ (LockManager), presentHolds }

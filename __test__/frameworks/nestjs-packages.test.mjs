@@ -1,4 +1,4 @@
-// ipc-mutex/nestjs beside the real BullMQ and @nestjs/testing, on NestJS 11 and 12.
+// ipc-mutex/nestjs beside the real BullMQ and @nestjs/testing, on NestJS 10, 11 and 12.
 // time limit: 900 s
 // time limit of a test: 600 s
 import assert from "node:assert/strict"
@@ -32,7 +32,7 @@ function decorate ({ prototype }, key, decorator) {
     Object.defineProperty(prototype, key, Reflect.decorate([ decorator ], prototype, key, Object.getOwnPropertyDescriptor(prototype, key)))
 }
 
-for (const version of [ 11, 12 ]) {
+for (const version of [ 10, 11, 12 ])
     for (const place of [ "first", "last" ])
         test(`NestJS ${version}, LocksModule ${place}: no job of BullMQ fails at the shutdown`, { skip }, async (t) => {
             const { BullModule, Locked, LocksModule, Module, NestFactory, Processor, WorkerHost, getQueueToken } = await load(version)
@@ -72,6 +72,8 @@ for (const version of [ 11, 12 ]) {
             await assert.rejects(app.get(Payments).pay(1), { code: "ERR_CLOSED" })
         })
 
+// NestJS 10 merges two LocksModules into one.
+for (const version of [ 11, 12 ])
     test(`NestJS ${version}: a second LocksModule fails a test's start, and overrideProvider() moves decorators and providers`, { skip }, async (t) => {
         const { Inject, LockManager, Locked, LocksModule, Test, createServer } = await load(version)
         const server = createServer()
@@ -99,4 +101,3 @@ for (const version of [ 11, 12 ]) {
         await module.close()
         await assert.rejects(locks.lock("order"), { code: "ERR_CLOSED" })
     })
-}

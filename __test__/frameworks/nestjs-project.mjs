@@ -1,4 +1,4 @@
-// Folders in which the packed package and a version of NestJS are installed. The lock files in nestjs-11/ and nestjs-12/ pin all that NestJS needs.
+// Folders in which the packed package and a version of NestJS are installed. The lock files in nestjs-<version>/ pin all that NestJS needs.
 import { cpSync, existsSync, mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"

@@ -223,6 +223,38 @@ describe("ipc-mutex/nestjs", { skip }, async () => {
             assert.deepEqual(steps, [ "call", "database" ])
         })
 
+    for (const [ title, take ] of Object.entries({
+        "lock()": (locks) => locks.lock("a"),
+        "tryLock()": (locks) => locks.tryLock("a"),
+        "several names": (locks) => locks.lock([ "a", "b" ]),
+        "a semaphore": (locks) => locks.semaphore("a", { permits: 1 }).lock()
+    }))
+        it(`a global database that is imported before the module outlasts a hold of ${title}, which a module imported after it ends`, async (t) => {
+            const steps = [], stopping = deferred()
+            const database = globalModule({ onApplicationShutdown: () => steps.push("database") })
+            const holder = globalModule({ onApplicationShutdown: stopping.resolve })
+            const { app, close } = await start(t, [], ({ url }) => [ database, LocksModule.forRoot({ url }), holder ])
+            const locks = app.get(LockManager), lock = await take(locks), closing = close()
+            await settle(stopping.promise)
+            // The manager still serves, and the database does not wait for this later hold.
+            const later = await locks.lock("later")
+            steps.push("release")
+            await lock.release()
+            await waitFor(() => steps.includes("database")).finally(() => later.release())
+            await closing
+            assert.deepEqual(steps, [ "release", "database" ])
+        })
+
+    it("the application's own shutdown() waits for a hold that the module waits for too", async (t) => {
+        const stopping = deferred(), other = globalModule({ onApplicationShutdown: stopping.resolve })
+        const { app, close } = await start(t, [], ({ url }) => [ LocksModule.forRoot({ url }), other ])
+        const locks = app.get(LockManager), lock = await locks.lock("a"), closing = close()
+        await settle(stopping.promise)
+        const shutdown = locks.shutdown({ timeout: 600_000 })
+        await locks.withLock("b", () => {})
+        await Promise.all([ lock.release(), shutdown, closing ])
+    })
+
     it("a method that only onApplicationShutdown ends does not hang the shutdown, and keeps its global database", async (t) => {
         const steps = [], stopping = deferred(), database = globalModule({ onApplicationShutdown: () => steps.push("database") })
         const Loop = decorate(class Loop {

@@ -83,6 +83,24 @@ class Shutdown {
     }
 
     /**
+     * Waits for the present holds and requests, as `finish()` does, but the manager goes on serving.
+     * @param {Connection | undefined} connection undefined before the manager's first call
+     */
+    async presentHolds (connection) {
+        if (connection === undefined)
+            return
+        const work = new Work(), { sessions } = connection, stopWarning = warnIfSlow(() => sessions.all())
+        // Calls that wait for the opening become requests at its end.
+        await connection.earlyCallsGone()
+        sessions.endShortcut()
+        for (const session of sessions.all())
+            work.addSession(session)
+        if (!work.isIdle)
+            await work.finish()
+        stopWarning()
+    }
+
+    /**
      * @param {Connection | undefined} connection
      * @param {() => Promise<void>} end
      */

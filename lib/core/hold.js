@@ -131,12 +131,12 @@ class Hold extends Member {
 
     /**
      * @param {() => void} listener runs within the transition, so never a user's code
-     * @returns {boolean} false if the hold has ended, or has a listener already
+     * @returns {boolean} false if the hold has ended
      */
     watchEnd (listener) {
-        if (this.#state !== HELD || this.#onEnd !== undefined)
+        if (this.#state !== HELD)
             return false
-        this.#onEnd = listener
+        this.#onEnd = [ ...this.#onEnd ?? [], listener ]
         return true
     }
 
@@ -173,7 +173,7 @@ class Hold extends Member {
                 notify.abort(this.#controller, reason)
         }
         this.session.ended(this, state, reason)
-        this.#onEnd?.()
+        this.#onEnd?.forEach((listener) => listener())
         return true
     }
 }

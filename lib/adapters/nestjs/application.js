@@ -7,7 +7,7 @@ const { ADVICE, requireAgreement } = require("./agreement.js")
 const { isObject, wrongType } = require("./arguments.js")
 const { Binding, MANAGER, campaignsOf } = require("./decorators.js")
 
-/** The token of the provider that shuts down between the other modules and the global ones. */
+/** The token of the provider that shuts down after the modules that are not global: before the global ones, but last of all on NestJS 10. */
 const BARRIER = Symbol("LocksModule: barrier")
 
 /**
@@ -24,10 +24,12 @@ function tokensOf ({ inject, metatype }) {
     return tokens.map((each) => each?.forwardRef?.() ?? each?.token ?? each)
 }
 
-/** What the LocksModules of one application share. Its hooks run before those of all other modules at the start, and after them at the shutdown. */
+/** What the LocksModules of one application share. It starts before all other modules, and shuts the managers down after them. */
 class Application {
     #modules
     #log
+    /** NestJS 10 shuts modules down in the order of their start, and has no place of its own for the global ones. */
+    #isReversed
     /** @type {Array<{ settings: object, locks: LockManager }>} */
     #made = []
 
@@ -38,12 +40,13 @@ class Application {
     constructor (modules, log) {
         this.#modules = modules
         this.#log     = log
-        // NestJS orders hooks by distance. All global modules have Number.MAX_VALUE, so the order of imports would decide among them.
+        // NestJS orders hooks by distance. From version 11 on, all global modules have Number.MAX_VALUE, so the order of imports would decide among them.
+        this.#isReversed = [ ...modules.values() ].some(({ distance }) => distance === Number.MAX_VALUE)
         for (const module of modules.values())
             if (module.providers.has(Application))
                 module.distance = Infinity
             else if (module.providers.has(BARRIER))
-                module.distance = Number.MAX_SAFE_INTEGER
+                module.distance = this.#isReversed ? Number.MAX_SAFE_INTEGER : -Infinity
     }
 
     /**
@@ -109,13 +112,22 @@ class Application {
         await Promise.all(this.#bindings().map(({ calls }) => calls.wait({ givesUp: true })))
     }
 
+    atBarrier () {
+        return this.#isReversed ? this.#beforeGlobalModules() : this.#afterAllModules()
+    }
+
+    async onApplicationShutdown () {
+        if (this.#isReversed)
+            await this.#afterAllModules()
+    }
+
     /** The modules that are not global have shut down, and the global ones, such as TypeORM's, follow. */
-    async beforeGlobalModules () {
+    async #beforeGlobalModules () {
         await Promise.all(this.#bindings().flatMap(({ calls, sections }) => [ calls.wait(), sections.wait() ]))
     }
 
     /** The workers of queues have stopped by now. A test's mock may lack the method. */
-    async onApplicationShutdown () {
+    async #afterAllModules () {
         await Promise.all(this.#bindings().map(({ locks }) => locks.shutdown?.()))
     }
 }

@@ -2,6 +2,7 @@
 "use strict"
 
 const { LockManager } = require("../../../index.js")
+const { presentHolds } = require("../../manager.js")
 const { Application, BARRIER } = require("./application.js")
 const { wrongType } = require("./arguments.js")
 const { Background } = require("./background.js")
@@ -36,6 +37,11 @@ class Lifecycle {
     onModuleDestroy () {
         return this.#background.stop()
     }
+
+    /** The global modules that were imported earlier follow. The later ones have had their turn to release a lock. A test's mock lacks the method. */
+    onApplicationShutdown () {
+        return /** @type {any} */ (this.#binding.locks)[presentHolds]?.()
+    }
 }
 
 /** @param {{ Logger: typeof import("@nestjs/common").Logger, ModulesContainer: typeof import("@nestjs/core").ModulesContainer }} nest */
@@ -65,7 +71,7 @@ function moduleFor ({ Logger, ModulesContainer }) {
     }
 
     /** @param {Application} application */
-    const barrierOf = (application) => ({ onApplicationShutdown: () => application.beforeGlobalModules() })
+    const barrierOf = (application) => ({ onApplicationShutdown: () => application.atBarrier() })
     const barrier = {
         module: class LocksBarrierModule {},
         imports: [ core ],
