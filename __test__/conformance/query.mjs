@@ -2,7 +2,8 @@
 import { test } from "node:test"
 import assert from "node:assert/strict"
 import os from "node:os"
-import { freshId, opened, waiting } from "./world.mjs"
+import { waitFor } from "../support/waiting.mjs"
+import { freshId, managerOf, opened, waiting } from "./world.mjs"
 
 export function query (world) {
     const knows = (name) => !(world.unknown ?? []).includes(name)
@@ -40,6 +41,26 @@ export function query (world) {
         await (await writer).release()
         await (await reader).release()
         assert.deepEqual(await one.query(), { held: [], pending: [] })
+    })
+
+    test("the time of a holder that has waited is that of its grant", async (t) => {
+        const name = freshId(), [ one, other ] = [ managerOf(t, world), managerOf(t, world) ]
+        const mutex = await opened(t, world.url(name)), semaphoreOf = (locks) => locks.semaphore(name, { permits: 1 })
+        const kinds = { exclusive: [ (locks) => locks.lock(name), mutex ], shared: [ (locks) => locks.lock(name, { shared: true }), mutex ] }
+        if (world.semaphores !== false)
+            kinds.permit = [ (locks) => semaphoreOf(locks).lock(), semaphoreOf(one) ]
+        for (const [ kind, [ take, observer ] ] of Object.entries(kinds))
+            for (const next of [ other, one ]) {
+                const first = await (kind === "permit" ? take(one) : one.lock(name)), second = take(next)
+                await waiting(observer, 1)
+                // The shared table has whole seconds for permits, and the local tables read a coarse clock.
+                const slack = kind === "permit" && world.model !== "rpm" ? 1100 : 100, asked = Date.now()
+                await waitFor(() => Date.now() > asked + slack, { timeout: 60_000, what: "the clock to go on" })
+                await first.release()
+                const lock = await second, [ { since } ] = (await observer.query()).held
+                assert.ok(since >= asked && since <= Date.now(), `${kind}: asked before ${asked}, held since ${since?.getTime()}`)
+                await lock.release()
+            }
     })
 
     test("query shows every shared holder", async (t) => {

@@ -60,7 +60,7 @@ test("values of other releases", async (t) => {
         await mutex.lock({ shared: true })
         const [ main, reader ] = await below("own-")
         assert.equal(main.value, SHARED)
-        assert.deepEqual(Object.keys(JSON.parse(reader.value)).sort(), Object.keys(JSON.parse(NOTE)).sort())
+        assert.deepEqual(Object.keys(JSON.parse(reader.value)).sort(), [ ...Object.keys(JSON.parse(NOTE)), "granted" ].sort())
         assert.match(reader.value, /^\{"mode":/)
     })
 

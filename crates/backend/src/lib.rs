@@ -112,7 +112,7 @@ pub struct Info {
     pub pid: Option<u32>,
     pub thread: Option<u32>,
     pub label: Option<String>,
-    /// Milliseconds since 1970.
+    /// When the wait began, or for a holder the time of its grant, in milliseconds since 1970.
     pub since: Option<u64>,
 }
 
@@ -128,6 +128,12 @@ impl Info {
             label: ask.label.as_deref().map(str::to_owned),
             since: Some(ask.since),
         }
+    }
+
+    /// The same request as a holder, whose grant is written now.
+    pub fn granted_now(self) -> Self {
+        let since = Some(ipc_mutex_core::clock::wall_ms());
+        Self { since, ..self }
     }
 }
 

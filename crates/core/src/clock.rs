@@ -85,6 +85,11 @@ pub fn stop_at(now: impl Into<Option<Moment>>) {
 /// Milliseconds since 1970 on the wall clock, which jumps: for people to read and to seed fencing tokens, never for
 /// deadlines.
 pub fn wall_ms() -> u64 {
+    // Stands still, so that a simulation stores the same values each time.
+    #[cfg(feature = "testing")]
+    if let Some(fixed) = simulated(|_| 1_700_000_000_000) {
+        return fixed;
+    }
     SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .map_or(0, |span| u64::try_from(span.as_millis()).unwrap_or(u64::MAX))

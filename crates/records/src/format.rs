@@ -121,6 +121,12 @@ impl Entry {
         }
     }
 
+    /// Makes this the entry of a holder. An entry without a time gets none, so it needs no more room.
+    pub fn grant(&mut self, wall_ms: u64) {
+        self.set_turn(Turn::Given);
+        self.since = self.since.and(Some(wall_ms));
+    }
+
     /// The bytes that a new entry will take at most.
     pub fn size(&self) -> usize {
         json(self).len() + GROWTH

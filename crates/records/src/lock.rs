@@ -122,6 +122,7 @@ impl Lock {
             max_bytes: session.store.terms().max_bytes,
             is_door_open,
             now: view.time.millis,
+            wall_ms: clock::wall_ms(),
         };
         let plan = plan(&view.record, is_gone, arrivals, &limits);
         for claim in claims.iter_mut() {

@@ -23,6 +23,8 @@ pub struct Limits<'a> {
     pub is_door_open: bool,
     /// The server's time.
     pub now: u64,
+    /// This machine's time, which dates the grants. The server's is unknown before the first exchange.
+    pub wall_ms: u64,
 }
 
 pub struct Plan {
@@ -62,6 +64,7 @@ pub fn plan(before: &LockRecord, is_gone: impl Fn(&Entry) -> bool, arrivals: Vec
         refused: Vec::new(),
         deferred: Vec::new(),
         process: limits.process,
+        wall_ms: limits.wall_ms,
         front: Front::default(),
         record,
     };
@@ -146,6 +149,7 @@ impl Storage for Reserved<'_> {
 struct Draft<'a> {
     record: LockRecord,
     process: &'a str,
+    wall_ms: u64,
     front: Front,
     deferred: Vec<u64>,
     /// The bytes that are left for new entries.
@@ -182,7 +186,7 @@ impl Draft<'_> {
     }
 
     fn steal(&mut self, mut thief: Entry) {
-        thief.set_turn(Turn::Given);
+        thief.grant(self.wall_ms);
         let has_room = thief.size() <= self.room;
         let mut victims = std::mem::replace(&mut self.record.held, vec![thief]);
         if has_room {
@@ -199,7 +203,7 @@ impl Draft<'_> {
             if next.turn() == Turn::Claims && next.process != self.process {
                 self.front.reserve(place, next.mode());
             } else {
-                next.set_turn(Turn::Given);
+                next.grant(self.wall_ms);
                 self.record.held.extend(self.record.queue.remove(place));
                 self.grants += 1;
             }

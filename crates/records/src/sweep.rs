@@ -8,6 +8,7 @@ use super::query::scan;
 use super::server_clock::ServerTime;
 use super::session::Session;
 use super::store::{Record, Space};
+use ipc_mutex_core::clock;
 use ipc_mutex_core::error::Result;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,6 +34,7 @@ async fn remove_dead(session: &Session, id: Arc<str>, stored: Record, time: Serv
         max_bytes: 0,
         is_door_open: false,
         now: time.millis,
+        wall_ms: clock::wall_ms(),
     };
     let after = plan(&before, |entry| session.is_dead(entry), Vec::new(), &limits).record;
     if after != before {

@@ -137,6 +137,12 @@ impl Record {
         }
     }
 
+    /// The record of a holder whose grant is written now.
+    pub fn granted_now(self) -> Self {
+        let info = self.info.granted_now();
+        Self { info, ..self }
+    }
+
     pub fn parse(value: &[u8]) -> Option<Self> {
         serde_json::from_slice(value).ok()
     }

@@ -208,7 +208,7 @@ impl Store for Semaphore {
             for (request, token) in with_tokens(requests, tokens) {
                 let record = keys::to_bytes(&Record {
                     token,
-                    ..self.record(request, sessions)
+                    ..self.record(request, sessions).granted_now()
                 });
                 ops.push(Op::Lock(
                     keys::reader(id, &mutexes.slots.take(request)),

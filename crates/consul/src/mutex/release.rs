@@ -335,7 +335,7 @@ async fn pass_on(mutexes: &Mutexes, request: &LockRequest, view: &View, is_outru
     if let (Some((next, session)), Some(_)) = (next, unbroken) {
         let mut ops = view.unlock(&request.id, b"");
         ops.extend(next.delete());
-        let to = (&next.record, &keys::slot_of(&next.key));
+        let to = (&next.record.clone().granted_now(), &keys::slot_of(&next.key));
         ops.extend(view.grant(&request.id, to, session, &next.session, unbroken));
         return ops;
     }

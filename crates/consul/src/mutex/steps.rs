@@ -35,7 +35,7 @@ pub async fn plan_to_enter(
     place: Option<usize>,
     sessions: &Sessions,
 ) -> Result<Vec<Op>, Error> {
-    let record = Record::of(request, sessions, &mutexes.context.identity);
+    let record = Record::of(request, sessions, &mutexes.context.identity).granted_now();
     let (mut ops, session, unbroken) = plan_leader(mutexes, request, view, sessions).await?;
     // A leader key is written in any case, so that whoever thinks the readers are gone finds out that they are not.
     ops.extend(view.grant(&request.id, (&record, slot), session, &sessions.own, unbroken));

@@ -16,7 +16,7 @@
 //! - If many nearby processes take and free a shared lock all the time, a reader with a round trip of 100 ms or more can need seconds to get in.
 //! - Until etcd compacts, each request goes through the deleted keys of its lock. Each new process, reopening, burst and lost answer adds some.
 
-use super::keys::{Keys, Note, SHARED, value_of};
+use super::keys::{Keys, Note, SHARED, dated, value_of};
 use super::state::Mutexes;
 use super::view::{Contender, Next, View};
 use super::{hold, release};
@@ -231,7 +231,7 @@ impl<'a> Acquiring<'a> {
             slot,
             value,
         } = who;
-        let owner = &request.owner;
+        let (owner, value) = (&request.owner, &dated(value));
         let is_shared = match request.mode {
             Mode::Exclusive => false,
             Mode::Shared | Mode::Permits(_) => true,
@@ -308,7 +308,7 @@ impl<'a> Acquiring<'a> {
         let take = Txn::new()
             .when(conditions)
             .and_then([put(place, value, self.session.lease)]);
-        TxnOp::txn(Txn::new().when([keys.main_is(value)]).or_else([TxnOp::txn(take)]))
+        TxnOp::txn(Txn::new().when(keys.main_is_hold_of(value)).or_else([TxnOp::txn(take)]))
     }
 
     /// Puts the main key over whatever it says, and deletes the readers' keys. What others do to the main key is bound to what they read
@@ -322,7 +322,7 @@ impl<'a> Acquiring<'a> {
         } = who;
         let tombstone = keys.tombstone(&request.owner);
         let take = [
-            put(&*keys.main, value, session.lease),
+            put(&*keys.main, &dated(value), session.lease),
             put(&*tombstone, b"", session.lease),
             TxnOp::delete(&*keys.readers, Some(DeleteOptions::new().with_prefix())),
         ];

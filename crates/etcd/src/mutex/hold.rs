@@ -6,7 +6,7 @@
 //! successor at once, any other one after a moment; short uncontended holds cost nothing. A reader does not look: there may be
 //! thousands, of whom only the last needs to know.
 
-use super::keys::{Keys, SHARED, value_of};
+use super::keys::{Keys, SHARED, is_hold_of, value_of};
 use super::state::{Hold, Mutexes};
 use super::view::Contender;
 use crate::client::fault::Fault;
@@ -52,7 +52,7 @@ pub fn granted(mutexes: &Mutexes, who: &Contender<'_>, revision: i64, lease: i64
 /// Whether the lock's main key, and the reader's own, are as `request` needs them for its hold.
 pub fn stands(request: &LockRequest, identity: &Identity, main: Option<&KeyValue>, reader: Option<&KeyValue>) -> bool {
     main.is_some_and(|main| match request.mode {
-        Mode::Exclusive => main.value() == value_of(request, identity),
+        Mode::Exclusive => is_hold_of(main.value(), &value_of(request, identity)),
         Mode::Shared | Mode::Permits(_) => main.value() == SHARED && reader.is_some(),
     })
 }

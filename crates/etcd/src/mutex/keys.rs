@@ -19,6 +19,7 @@ use crate::client::kv::{PROBE, Pair, absent};
 use etcd_client::{Compare, CompareOp, GetOptions, SortOrder, SortTarget, TxnOp};
 use ipc_mutex_admission::slots::Slot;
 use ipc_mutex_backend::{Attempt, Identity, Info, LockRequest, Owner};
+use ipc_mutex_core::clock;
 use ipc_mutex_core::mode::Mode;
 use serde::{Deserialize, Serialize};
 
@@ -71,6 +72,15 @@ impl Keys {
 
     pub fn main_is(&self, value: &[u8]) -> Compare {
         Compare::value(&*self.main, CompareOp::Equal, value)
+    }
+
+    /// [`is_hold_of`] for the main key. Each digit of a date sorts before the colon.
+    pub fn main_is_hold_of(&self, place: &[u8]) -> [Compare; 2] {
+        let start = undated(place).unwrap_or(place);
+        [
+            Compare::value(&*self.main, CompareOp::Greater, start),
+            Compare::value(&*self.main, CompareOp::Less, [start, b":"].concat()),
+        ]
     }
 
     /// Nobody whom a request of this mode would have to wait for.
@@ -215,6 +225,10 @@ pub struct Note {
     /// On a hold of permits: its token, unless that is the key's revision.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<u64>,
+    /// The time of the grant in milliseconds since 1970, or 0 in a place. An earlier release hands the lock over with that 0, and has no such field
+    /// in its own values. This field comes last, see [`dated`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub granted: Option<u64>,
 }
 
 impl Note {
@@ -223,6 +237,7 @@ impl Note {
             owner: request.owner.0.to_string(),
             steals: request.attempt == Attempt::Steal,
             info: Info::of(request, identity),
+            granted: Some(0),
             ..Self::default()
         }
     }
@@ -238,9 +253,29 @@ impl Note {
     }
 }
 
-/// The value of `request`'s keys.
+/// The value of `request`'s place. That of its hold is the same, but [`dated`].
 pub fn value_of(request: &LockRequest, identity: &Identity) -> Vec<u8> {
     Note::of(request, identity).to_bytes()
+}
+
+/// What all values of one request begin with. `None` for the place of an earlier release, which recognizes its hold by the whole value.
+fn undated(place: &[u8]) -> Option<&[u8]> {
+    place
+        .strip_suffix(b"0}")
+        .filter(|start| start.ends_with(b"\"granted\":"))
+}
+
+/// The value of a hold that is granted now, from that of its `place`.
+pub fn dated(place: &[u8]) -> Vec<u8> {
+    match undated(place) {
+        Some(start) => [start, clock::wall_ms().to_string().as_bytes(), b"}"].concat(),
+        None => place.to_vec(),
+    }
+}
+
+/// Whether `value` is that of a hold of the request with this `place`.
+pub fn is_hold_of(value: &[u8], place: &[u8]) -> bool {
+    value.starts_with(undated(place).unwrap_or(place))
 }
 
 /// Whether this is the value of a thief.
@@ -248,11 +283,15 @@ pub fn is_thiefs(value: &[u8]) -> bool {
     serde_json::from_slice(value).is_ok_and(|note: Note| note.steals)
 }
 
-/// What the value tells, with `token` from the key's revision; `None` if it is not ours.
+/// What the value tells, with the `token` of a holder from its key's revision; `None` if it is not ours.
 pub fn info_of(value: &[u8], token: Option<u64>) -> Option<Info> {
     let note: Note = serde_json::from_slice(value).ok()?;
     Some(Info {
         token: note.token.or(token),
+        since: match (token, note.granted) {
+            (Some(_), Some(granted)) => Some(granted).filter(|granted| *granted != 0),
+            _ => note.info.since,
+        },
         ..note.info
     })
 }

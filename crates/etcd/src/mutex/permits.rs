@@ -16,6 +16,7 @@ use crate::session::manager::Session;
 use etcd_client::{Compare, CompareOp, PutOptions, ResponseHeader, Txn, TxnOp};
 use ipc_mutex_admission::{self as admission, Lines, Member, Store, Write, in_slot_order, with_tokens};
 use ipc_mutex_backend::{AcquireError, Grant, LockRequest};
+use ipc_mutex_core::clock;
 use ipc_mutex_core::error::Error;
 use ipc_mutex_core::mode::Mode;
 use std::cell::{Cell, RefCell};
@@ -148,6 +149,7 @@ impl Semaphore {
             let key = keys.reader(&self.mutexes.slots.take(request));
             let value = Note {
                 token,
+                granted: Some(clock::wall_ms()),
                 ..self.note(request)
             }
             .to_bytes();

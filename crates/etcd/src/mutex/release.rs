@@ -328,7 +328,7 @@ impl<'a> Leaving<'a> {
     fn of(request: &'a LockRequest, slot: &'a Slot, value: &[u8], is_crowded: bool) -> Self {
         let keys = Keys::new(&request.id);
         let (held, last_here) = match request.mode {
-            Mode::Exclusive => (vec![keys.main_is(value)], None),
+            Mode::Exclusive => (keys.main_is_hold_of(value).to_vec(), None),
             Mode::Shared | Mode::Permits(_) => {
                 let is_in = vec![keys.main_is(SHARED), present(keys.reader(slot))];
                 let last_here = [is_in.clone(), keys.nobody_else_reads_here(slot, is_crowded)].concat();
@@ -369,7 +369,7 @@ impl<'a> Leaving<'a> {
         let (condition, pass) = match heir {
             Heir::Nobody => (Some(keys.nobody_waits(request.mode)), vec![free]),
             Heir::Waiter(first) if takes_over(first) => {
-                let main = put(&*keys.main, &first.value, first.lease);
+                let main = put(&*keys.main, &keys::dated(&first.value), first.lease);
                 (Some(first.stands()), vec![main, delete(&*first.key)])
             }
             Heir::Waiter(first) => (Some(first.stands()), vec![free]),

@@ -1,6 +1,6 @@
 //! What one read of a lock shows to a request, and what follows from it. Nothing here asks the server.
 
-use super::keys::{Keys, SHARED};
+use super::keys::{Keys, SHARED, is_hold_of};
 use crate::client::bundle::Answer;
 use crate::client::kv::{Pair, pair, pairs};
 use etcd_client::{Compare, GetOptions, ResponseHeader, TxnOp};
@@ -46,7 +46,7 @@ pub enum Next<'a> {
     Busy,
 }
 
-/// A request that wants the lock of these keys; `value` is what stands in those that it puts.
+/// A request that wants the lock of these keys; `value` is that of its place.
 pub struct Contender<'a> {
     pub request: &'a Rc<LockRequest>,
     pub keys: Keys,
@@ -58,7 +58,7 @@ impl Contender<'_> {
     pub fn next<'v>(&self, view: &'v View) -> Next<'v> {
         let main = view.main.as_ref();
         match (self.request.mode, main, &view.reader) {
-            (Mode::Exclusive, Some(main), _) if main.value == self.value => {
+            (Mode::Exclusive, Some(main), _) if is_hold_of(&main.value, &self.value) => {
                 let (since, lease) = (main.changed, main.lease);
                 return Next::Hold { since, lease };
             }

@@ -7,6 +7,7 @@ use super::stamps::{Stamp, Stamps};
 use super::who::{Info, Snapshot, Tag, Who};
 use super::words::{Chunk, Handle, Slot, Word, Words};
 use ipc_mutex_core::attempt::Attempt;
+use ipc_mutex_core::clock;
 use ipc_mutex_core::ids::{LockKey, OwnerId, Ticket, Token};
 use ipc_mutex_core::mode::Mode;
 use ipc_mutex_core::spread::BuildSpread;
@@ -261,9 +262,20 @@ impl State {
 
     pub(super) fn release(&mut self, ticket: Ticket, owner: OwnerId, grants: &mut Vec<Grant>) -> Result<(), NotHeld> {
         let lock = self.table.get(ticket).ok_or(NotHeld)?.lock();
+        let before = grants.len();
         self.table.release(ticket, owner, grants)?;
+        self.date(&grants[before..]);
         self.deflate_if_idle(lock);
         Ok(())
+    }
+
+    /// The holds of these former waiters begin now.
+    fn date(&mut self, grants: &[Grant]) {
+        for grant in grants {
+            if let Some(request) = self.table.get_mut(grant.ticket) {
+                request.tag.since = Some(clock::coarse_wall_ms());
+            }
+        }
     }
 
     pub(super) fn release_fast(&mut self, handle: Handle, grants: &mut Vec<Grant>) -> Result<(), NotHeld> {
@@ -277,7 +289,10 @@ impl State {
     }
 
     pub(super) fn cancel(&mut self, ticket: Ticket, owner: OwnerId, grants: &mut Vec<Grant>) -> Cancelled<()> {
-        match self.table.cancel(ticket, owner, grants) {
+        let before = grants.len();
+        let cancelled = self.table.cancel(ticket, owner, grants);
+        self.date(&grants[before..]);
+        match cancelled {
             // Whoever it waited for is still there, so the table keeps the lock.
             Cancelled::Withdrawn(_) => Cancelled::Withdrawn(()),
             Cancelled::AlreadyGranted => Cancelled::AlreadyGranted,
@@ -298,7 +313,9 @@ impl State {
     pub(super) fn owner_gone(&mut self, owner: OwnerId, grants: &mut Vec<Grant>) {
         self.owners.remove(&owner);
         self.forget_lines_of(owner);
+        let before = grants.len();
         let left = self.table.owner_gone(owner, grants);
+        self.date(&grants[before..]);
         for gone in &left {
             self.deflate_if_idle(gone.lock);
         }

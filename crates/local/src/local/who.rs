@@ -23,7 +23,7 @@ pub struct Tag {
     pub handle: Handle,
     /// By which the owner finds what waits for the grant.
     pub cookie: u32,
-    /// When the user asked, in milliseconds since 1970; `None` if nobody looked at the clock.
+    /// When the user asked, and from the grant on the time of that, in milliseconds since 1970; `None` if nobody looked at the clock.
     pub since: Option<u64>,
     pub who: Who,
 }

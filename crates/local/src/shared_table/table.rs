@@ -225,6 +225,7 @@ impl Table {
             memory.remove(waiters(lock), next)?;
             memory.push_back(holders(lock), next)?;
             self.hold(at, GRANTED)?;
+            memory.store_long(at + REQUEST_SINCE, stamp(clock::coarse_wall_ms(), self.mode(at)?))?;
             let slot = memory.load(at + REQUEST_SLOT)?;
             memory.push_back(news_of(slot_at(slot)?), next)?;
             news.push(slot);

@@ -149,7 +149,7 @@ impl Calls {
 
     /// A call that takes the lock at once.
     fn insist(&self, script: &'static LockScript, ask: &LockRequest) -> Call {
-        let info = self.info.write(ask, &self.identity);
+        let info = self.info.write_granted(ask, &self.identity);
         let span = self.text(ask.limit.grant_span());
         script.call(&ask.id, self.is_cluster, &[&ask.owner.0, fenced(ask), &span, &info])
     }
@@ -174,7 +174,7 @@ impl Calls {
             fenced: fenced(ask),
             span: ask.limit.grant_span(),
             text: match step {
-                Step::Acquire => self.info.write(ask, &self.identity),
+                Step::Acquire => self.info.write_granted(ask, &self.identity),
                 Step::Release => held_by(ask),
             },
         }

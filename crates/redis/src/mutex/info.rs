@@ -3,6 +3,7 @@
 use super::answer::{text, token};
 use super::legacy;
 use ipc_mutex_backend::{Identity, Info, LockRequest, Snapshot};
+use ipc_mutex_core::clock;
 use ipc_mutex_core::mode::Mode;
 use redis::Value;
 use std::cell::RefCell;
@@ -27,7 +28,17 @@ pub(super) struct Writer {
 type Asker = (Mode, u32, Option<Arc<str>>);
 
 impl Writer {
+    /// For a script that may queue the request. It dates a grant itself, see `dated.lua`.
     pub fn write(&self, ask: &LockRequest, identity: &Identity) -> String {
+        self.write_since(ask, identity, ask.since)
+    }
+
+    /// For a script that grants at once or not at all. The request may have waited inside this process.
+    pub fn write_granted(&self, ask: &LockRequest, identity: &Identity) -> String {
+        self.write_since(ask, identity, clock::wall_ms())
+    }
+
+    fn write_since(&self, ask: &LockRequest, identity: &Identity, since: u64) -> String {
         let (asker, mut last) = ((ask.mode, ask.thread, ask.label.clone()), self.last.borrow_mut());
         last.take_if(|(known, _)| *known != asker);
         let (_, start) = last.get_or_insert_with(|| {
@@ -39,7 +50,7 @@ impl Writer {
             let text = serde_json::to_string(&info).unwrap_or_default();
             (asker, text.trim_end_matches("null}").to_owned())
         });
-        [start.as_str(), &ask.since.to_string(), "}"].concat()
+        [start.as_str(), &since.to_string(), "}"].concat()
     }
 }
 

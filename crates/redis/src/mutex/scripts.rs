@@ -15,7 +15,7 @@ pub(super) struct LockScript {
 
 macro_rules! script {
     ($beside:expr => $($step:literal),+ $(; unless $shortcut:literal)?) => {
-        script!($beside, "words.lua", "permissions.lua", $($shortcut,)? "permits.lua", "state.lua", "legacy.lua", "queue.lua", $($step),+)
+        script!($beside, "words.lua", "permissions.lua", "dated.lua", $($shortcut,)? "permits.lua", "state.lua", "legacy.lua", "queue.lua", $($step),+)
     };
     ($beside:expr, $($part:literal),+) => {
         LazyLock::new(|| LockScript::new($beside, concat!($(include_str!(concat!("lua/", $part)), "\n"),+)))
@@ -35,6 +35,7 @@ pub(super) static QUERY: LazyLock<LockScript> = script!(
     &BESIDE,
     "words.lua",
     "permissions.lua",
+    "dated.lua",
     "permits.lua",
     "state.lua",
     "query.lua"

@@ -121,9 +121,15 @@ fn a_script_is_sent_whole_until_the_server_has_it_and_again_when_it_has_forgotte
             "10000"
         ]
     );
+    let (who, since) = known[9].split_once(r#","since":"#).unwrap();
     assert_eq!(
-        known[9],
-        r#"{"mode":"exclusive","host":"here","pid":7,"thread":0,"label":"näme","since":5}"#
+        who,
+        r#"{"mode":"exclusive","host":"here","pid":7,"thread":0,"label":"näme""#
+    );
+    let since: u64 = since.strip_suffix('}').unwrap().parse().unwrap();
+    assert!(
+        since > 5,
+        "the hold is dated when it is sent, not when it was asked for"
     );
     wire.feed(b"-NOSCRIPT no\r\n");
     assert_eq!(answer(&mut *wire, Question::Ask), Ok(Some(Answer::Unclear)));

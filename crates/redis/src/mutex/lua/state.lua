@@ -1,4 +1,4 @@
--- The state of the lock, and its changes. Put behind permissions.lua and permits.lua.
+-- The state of the lock, and its changes. Put behind permissions.lua, dated.lua and permits.lua.
 
 local ENTRY = '^(%a) (%d) (%d+) (%S+) (%S+) (.*)$'
 
@@ -57,6 +57,7 @@ end
 
 -- Gives the lock to `owner`, with a token that was minted for it.
 local function take (owner, minted, mode, fenced, ttl, channel, info)
+    info = dated(info)
     if mode == 'x' then
         hold(owner, minted, ttl, info)
         state, holder, token = 'exclusive', owner, minted

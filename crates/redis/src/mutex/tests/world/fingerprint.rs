@@ -35,6 +35,9 @@ struct Fingerprint {
 impl Hasher for Fingerprint {
     fn write(&mut self, bytes: &[u8]) {
         for word in bytes.split(|byte| *byte == b' ') {
+            // No script acts on the time that a query shows.
+            let since = word.windows(8).position(|field| field == b"\"since\":");
+            let word = &word[..since.unwrap_or(word.len())];
             match std::str::from_utf8(word).map(str::parse) {
                 Ok(Ok(number)) if word.len() >= 13 => self.write_u64(number),
                 _ => self.hasher.write(word),
