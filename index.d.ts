@@ -198,6 +198,11 @@ declare namespace Mutex {
          */
         detectDeadlocks?: boolean
         /**
+         * A hold that lasts longer than so many milliseconds gives the warning `IPC_MUTEX_LONG_HOLD`, with the stack of its call, and goes on.
+         * Terms of `lead()` are exempt. Each call then takes a stack, which costs microseconds. From 1 to 2,147,483,647. Default: `Infinity`.
+         */
+        warnAfter?: number
+        /**
          * Returns user and password (on Consul: the token) for each new connection to the server, in place of those in the URL. Use
          * it for credentials that expire, such as tokens from IAM or Vault. For locks on servers only.
          *
@@ -809,6 +814,8 @@ declare namespace Mutex {
         readonly mode: "exclusive" | "shared"
         /** Milliseconds from the call to its end. Set once the wait is over. */
         readonly waitTime?: number
+        /** Whether the call got the lock. Set once the wait is over. A try that finds the lock taken has `false`, and no `error`. */
+        readonly granted?: boolean
         /** The error or abort reason of the call. Set if the wait failed. */
         readonly error?: unknown
     }
@@ -864,7 +871,7 @@ declare namespace Mutex {
         | "ERR_NOT_OPEN"
         /** `release()` without a hold. */
         | "ERR_NOT_ACQUIRED"
-        /** The lock was not granted within `timeout`. If the server was down, `cause` says so. The message says if this process holds it. */
+        /** The lock was not granted within `timeout`. `cause` names the holder, or says that the server was down. The message says if this process holds it. */
         | "ERR_TIMEOUT"
         /** `close()` ended the call. */
         | "ERR_CLOSED"
@@ -891,6 +898,11 @@ declare namespace Mutex {
         constructor (code: MutexErrorCode, message: string, cause?: unknown)
         readonly name: "MutexError"
         readonly code: MutexErrorCode
+        /**
+         * With `ERR_TIMEOUT`: who held the lock up to 3 s before. Absent if the `timeout` is below 200 ms, or if no answer has shown a
+         * holder in time. A thread looks up at most ten locks a second. Not enumerable.
+         */
+        readonly holders?: LockInfo[]
     }
 }
 

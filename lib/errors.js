@@ -72,8 +72,10 @@ function messageOf (error) {
 
 /**
  * Names a case within an error's code that the package itself acts upon. The field is not public, and so not enumerable.
- * @param {MutexError} error
- * @param {"pool-exhausted" | "table-missing" | undefined} condition see `Condition` in crates/core/src/error.rs
+ * @template {Error} T
+ * @param {T} error
+ * @param {"pool-exhausted" | "table-missing" | "held" | undefined} condition see `Condition` in crates/core/src/error.rs; "held" is that of a timeout's
+ *     cause which only names the holders
  */
 const withCondition = (error, condition) => condition === undefined ? error : Object.defineProperty(error, "condition", { value: condition })
 
@@ -83,5 +85,5 @@ const copy = (error) =>
 
 module.exports = {
     MutexError, codeOf, messageOf, retraced, copy, withCondition, notOpen, alreadyOpen, notAcquired, closed, managerClosed, stolen, queueFull, timedOut,
-    shutDown, released
+    shutDown, released, quoted
 }

@@ -16,7 +16,7 @@ require("./models/cluster/role.js")
 let Place
 
 /* What opens and uses mutexes is loaded with the first one that opens: a program that only loads the package waits less. */
-let drain, notify, request, trace, withLock, Opening, Session
+let drain, notify, request, trace, withLock, withWarning, Opening, Session
 
 function load () {
     drain    = require("./core/drain.js").drain
@@ -24,6 +24,7 @@ function load () {
     request  = require("./core/request.js")
     trace    = require("./core/trace.js")
     withLock = require("./core/with-lock.js").withLock
+    withWarning = require("./core/long-hold.js").withWarning
     Opening  = require("./models/opening.js").Opening
     Session  = require("./core/session.js").Session
 }
@@ -109,7 +110,7 @@ class Mutex extends ObservedEmitter {
         this.#session.model = model
         this.#state = OPEN
         // close() may have been called meanwhile.
-        const isPlain = this.#session.isOpen && !this.#isObserved && this.#detector === undefined
+        const isPlain = this.#session.isOpen && !this.#isObserved && this.#detector === undefined && this.#options.warnAfter === undefined
         this.#fast = isPlain && model.take !== undefined ? model : null
         opening.passOn()
         debug("%s: open", this.id)
@@ -187,7 +188,7 @@ class Mutex extends ObservedEmitter {
             if (this.#state === DRAINING)
                 throw errors.closed(this.id)
             const hold = request[kind].handle ? this.#takeHold(given) : undefined
-            return hold === undefined ? this.#session.createRequest(request[kind], given) : hold.deliver()
+            return hold === undefined ? this.#session.createRequest(request[kind], withWarning(given, this.#options.warnAfter)) : hold.deliver()
         }
         catch (error) {
             return Promise.reject(error)

@@ -111,21 +111,21 @@ function ignoredOption (name, known) {
 }
 
 /* The options that there are. */
-const BOTH = [ "label", "detectDeadlocks", "credentials" ], MUTEX = [ ...BOTH, "name" ]
+const BOTH = [ "label", "detectDeadlocks", "credentials", "warnAfter" ], MUTEX = [ ...BOTH, "name" ]
 const MANAGER = [ ...BOTH, "maxPending", "maxStall", "prefix", "table", "reentrant" ]
 const TRY = [ "shared" ], ACQUIRE = [ ...TRY, "timeout", "signal" ]
 const TRY_LOCK = [ ...TRY, "token", "maxHold" ], LOCK = [ ...ACQUIRE, "steal", "token", "maxHold" ], WITH_LOCK = [ ...LOCK, "rejectOnLoss" ]
 const ONCE = [ "every", "at", "timeZone", "retry", "timeout", "signal", "maxHold", "rejectOnLoss" ]
-const NONE = Object.freeze({ label: undefined, detectDeadlocks: false, credentials: undefined })
+const NONE = Object.freeze({ label: undefined, detectDeadlocks: false, credentials: undefined, warnAfter: undefined })
 
-/** @returns {{ name?: unknown, label?: string, detectDeadlocks: boolean, credentials?: Function }} */
+/** @returns {{ name?: unknown, label?: string, detectDeadlocks: boolean, credentials?: Function, warnAfter?: number }} */
 function mutexOptions (options, known = MUTEX) {
     if (options === undefined)
         return NONE
     if (options === null || typeof options !== "object")
         throw wrongType("options", "an object", options)
     checkNames(options, known)
-    const { name, label, detectDeadlocks = false, credentials } = options
+    const { name, label, detectDeadlocks = false, credentials, warnAfter = Infinity } = options
     if (label !== undefined && typeof label !== "string")
         throw wrongType("options.label", "a string", label)
     checkLabel(label ?? "")
@@ -133,12 +133,12 @@ function mutexOptions (options, known = MUTEX) {
         throw wrongType("options.detectDeadlocks", "a boolean", detectDeadlocks)
     if (credentials !== undefined && typeof credentials !== "function")
         throw wrongType("options.credentials", "a function", credentials)
-    return { name, label, detectDeadlocks, credentials }
+    return { name, label, detectDeadlocks, credentials, warnAfter: holdLength("options.warnAfter", warnAfter) }
 }
 
 /**
  * @returns {{ label?: string, detectDeadlocks: boolean, credentials?: Function, maxPending: number, maxStall?: number, prefix: string, table: boolean,
- *     reentrant: boolean }}
+ *     reentrant: boolean, warnAfter?: number }}
  */
 function managerOptions (options) {
     const given = mutexOptions(options, MANAGER)

@@ -3,6 +3,7 @@ import { describe } from "node:test"
 import { basics } from "./basics.mjs"
 import { webLocks } from "./web-locks.mjs"
 import { draining } from "./draining.mjs"
+import { holders } from "./holders.mjs"
 import { leading } from "./leading.mjs"
 import { listing } from "./listing.mjs"
 import { order } from "./order.mjs"
@@ -12,7 +13,7 @@ import { steal } from "./steal.mjs"
 import { walk } from "./walk.mjs"
 import { workers } from "./workers.mjs"
 
-const SUBJECTS = { basics, webLocks, listing, order, several, steal, walk, workers, draining, leading, reentrancy }
+const SUBJECTS = { basics, webLocks, listing, order, several, steal, walk, workers, draining, leading, holders, reentrancy }
 
 /**
  * Declares the tests of every subject for one model.

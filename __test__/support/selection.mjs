@@ -22,7 +22,7 @@ const STANDARD_FILES = [
 const QUICK_FILES = [
     /^__test__\/(architecture|examples\/api|package\/(protocol|surface)|model\/transitions|leaders\/(calls|local))\./,
     /^__test__\/conformance\/(spm|mpm|lpm)\./,
-    /^__test__\/manager\/(?!(memory|workers|mpm|lpm)\.)/,
+    /^__test__\/manager\/(?!(memory|workers|warnings|mpm|lpm)\.)/,
     /^__test__\/(testing|url)\//
 ]
 

@@ -100,8 +100,8 @@ async function take (mutex, { url, name, permits, shared, nonblock, timeout, ver
         return await signals.whileAwake((signal) => mutex.lock({ shared, timeout: left(), signal }))
     }
     catch (error) {
-        // With a cause, nobody knows whether the lock is taken.
-        if (error.code !== "ERR_TIMEOUT" || error.cause !== undefined)
+        // With any other cause, nobody knows whether the lock is taken.
+        if (error.code !== "ERR_TIMEOUT" || error.cause !== undefined && error.cause.condition !== "held")
             throw error
     }
     finally {

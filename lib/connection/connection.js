@@ -4,6 +4,7 @@
 const { debuglog } = require("node:util")
 const limits = require("../limits.js")
 const notify = require("../core/notify.js")
+const { withWarning } = require("../core/long-hold.js")
 const { Session } = require("../core/session.js")
 const { holdOf } = require("../lock.js")
 const { createModel } = require("../models/index.js")
@@ -126,6 +127,7 @@ class Connection {
      */
     request (name, kind, given) {
         limits.checkName(name)
+        given = withWarning(given, this.#setup.options.warnAfter)
         // While the early calls go on, a tracing subscriber may make another.
         return this.connect() === undefined && !this.#earlyCalls?.hasCalls ? this.sessions.admit(name, kind, given) : this.#queue(name, kind, given)
     }

@@ -17,7 +17,8 @@ const { SessionPool } = require("./session-pool.js")
 /**
  * The checked options of a request. `permits` makes it one for a semaphore, and `part` one for a single key of its name.
  * @typedef {{ shared: boolean, timeout?: number, total?: number, signal?: AbortSignal, steal?: unknown, token?: boolean, maxHold?: number,
- *     permits?: number, part?: Part, inOrder?: boolean, isAnnounced?: boolean }} Given
+ *     permits?: number, part?: Part, inOrder?: boolean, isAnnounced?: boolean, isTerm?: boolean,
+ *     warning?: import("../core/long-hold.js").LongHoldWarning }} Given
  */
 
 /**
@@ -111,7 +112,7 @@ class Sessions {
 
     /** @param {import("../models/process/spm.js").SpmModel} model has just opened */
     startShortcut (model) {
-        if (!this.#audience.isObserved() && this.#setup.detector === undefined)
+        if (!this.#audience.isObserved() && this.#setup.detector === undefined && this.#setup.options.warnAfter === undefined)
             this.#shortcut = model.direct((/** @type {string} */ name) => this.#locks.of(name), this.#setup.place)
     }
 

@@ -45,6 +45,8 @@ class Hold extends Member {
         this.onLoss  = undefined
         /** @type {import("./hold-limit.js").HoldLimit | undefined} */
         this.limit   = undefined
+        /** @type {import("./long-hold.js").LongHoldWarning | undefined} */
+        this.warning = undefined
     }
 
     get id () {

@@ -2,6 +2,8 @@
 
 const aborts = require("./aborts.js")
 const errors = require("../errors.js")
+const holders = require("./holders.js")
+const longWaits = require("./long-waits.js")
 const port = require("../addon/port.js")
 const settings = require("../settings.js")
 const { Hold } = require("./hold.js")
@@ -73,7 +75,7 @@ class Request extends Member {
      * @param {import("./session.js").Session} session
      * @param {{ wait: boolean, handle: boolean }} kind one of the above
      * @param {{ shared: boolean, permits?: number, timeout?: number, total?: number, signal?: AbortSignal, token?: boolean, maxHold?: number,
-     *     isAnnounced?: boolean }} given
+     *     isAnnounced?: boolean, isTerm?: boolean, warning?: import("./long-hold.js").LongHoldWarning }} given
      */
     constructor (session, kind, given) {
         super()
@@ -93,6 +95,15 @@ class Request extends Member {
         this.maxHold  = given.maxHold
         /** Whether the caller starts `maxHold` itself, by `startLimit()`. */
         this.isAnnounced = given.isAnnounced === true
+        /** Whether it is a campaign of `lead()`. */
+        this.isTerm   = given.isTerm === true
+        /** Only with the option `warnAfter`. */
+        this.warning  = given.warning
+        /** Its place in the list of long-waits.js, and what holders.js knows of it. */
+        this.index    = -1
+        this.askedAt  = 0
+        /** @type {import("./holders.js").Look | undefined} */
+        this.look     = undefined
         /** The model's own names for the request. */
         this.key      = 0
         this.ticket   = 0
@@ -123,6 +134,16 @@ class Request extends Member {
     /** Whether only a query can see its token: not the caller's function, nor a listener or tracing subscriber. */
     get defersToken () {
         return this.#isTokenUnread && !this.session.isObserved && this.span === undefined
+    }
+
+    /** Whether it waits for a handle, as those of `lock()` and `withLock()` do. */
+    get isLock () {
+        return this.#kind === LOCK
+    }
+
+    /** @returns {number} for how many milliseconds it may wait; 0 also without a timeout */
+    get timeout () {
+        return this.#timeout ?? 0
     }
 
     /** Whether it is an `acquire()` without options. */
@@ -182,6 +203,7 @@ class Request extends Member {
             this.#isImmediate = true
             return
         }
+        longWaits.add(this)
         // Counting costs a microtask, and only `isReleasable` asks.
         if (!this.#kind.handle)
             this.#step = currentStep()
@@ -246,7 +268,9 @@ class Request extends Member {
     /** The timeout is over. A server's model may later add that another object of this process holds the lock. */
     expire () {
         this.#hasExpired = true
-        this.withdraw(errors.timedOut(this.session.name, this.#total, this.session.isHeldByOwner))
+        const { name, isHeldByOwner } = this.session, error = errors.timedOut(name, this.#total, isHeldByOwner)
+        holders.explain(error, this, isHeldByOwner)
+        this.withdraw(error)
     }
 
     withdraw (error) {
@@ -294,6 +318,8 @@ class Request extends Member {
         if (!this.wait && this.among === this.session.requests)
             this.session.tries--
         this.session.requests.delete(this)
+        if (this.index >= 0)
+            longWaits.remove(this)
         if (this.#timer !== undefined)
             this.session.clock.clearTimeout(this.#timer)
         if (state !== GRANTED)

@@ -69,6 +69,8 @@ class Session extends Member {
         this.requests    = new Members()
         /** How many of them do not wait. */
         this.tries       = 0
+        /** How many of them were granted. */
+        this.grants      = 0
         /** What `release()` will give back, oldest first; also what was lost, until it has said so. */
         this.unreleased  = new Line()
     }
@@ -143,6 +145,9 @@ class Session extends Member {
     /** A request was granted. */
     began (hold, request) {
         this.#holds.add(hold)
+        this.grants++
+        hold.warning = request.warning
+        hold.warning?.began(hold)
         this.detector?.granted(request, hold)
         trace.granted(request, hold)
         this.announce(hold)
@@ -168,6 +173,7 @@ class Session extends Member {
         if (hold === this.#lastReleasing)
             this.#lastReleasing = hold.before
         this.#holds.delete(hold)
+        hold.warning?.ended(hold)
         this.detector?.ended(hold)
         trace.ended(hold, state === CLOSED ? undefined : reason)
         if (this.#isObserved) {

@@ -78,7 +78,7 @@ function asking (request, send) {
 
 /** The request was granted: its span ends, and that of the hold begins. */
 function granted (request, hold) {
-    const waitTime = refused(request)
+    const waitTime = answered(request, true)
     if (waitTime === undefined)
         return
     const { id, model } = request.session.target
@@ -96,10 +96,20 @@ function begin (hold, message) {
     })
 }
 
-/** The request is over without the lock. @returns {number | undefined} how long it took, if somebody listened */
+/** The request is over without the lock. */
 function refused (request, error) {
+    answered(request, false, error)
+}
+
+/** @returns {number | undefined} how long the request took, if somebody listened */
+function answered (request, isGranted, error) {
+    if (request.span !== undefined)
+        notify.later(request, setGranted, request.span.message, isGranted)
     return finish(ACQUIRE, request, "waitTime", error)
 }
+
+/** A subscriber may have frozen the message. */
+const setGranted = (message, isGranted) => Reflect.set(message, "granted", isGranted)
 
 /** The hold is over. */
 function ended (hold, error) {

@@ -1,6 +1,7 @@
 // @ts-check
 "use strict"
 
+const { withWarning } = require("../core/long-hold.js")
 const { Candidate } = require("./candidate.js")
 const { Job, coordinatorOf } = require("./job.js")
 
@@ -34,6 +35,7 @@ class Jobs {
      */
     once (name, options, fn) {
         const { place, shutdown } = this.#setup, connection = this.#connection
+        const ofCall = withWarning({ shared: false }, this.#setup.options.warnAfter)
         const job = new Job({
             name,
             id: place.lockOf(name).id,
@@ -41,7 +43,7 @@ class Jobs {
             isShutDown: () => shutdown.isRequested,
             isLeading: () => [ ...this.#terms ].some((term) => term.name === name),
             open: this.#open,
-            tryLock: (given) => connection.request(name, "TRY_LOCK", { shared: false, ...given }),
+            tryLock: (given) => connection.request(name, "TRY_LOCK", { ...ofCall, ...given }),
             withModel: (use) => connection.withModel(use)
         }, options)
         return shutdown.work.during(() => job.run(fn))
@@ -66,7 +68,7 @@ class Jobs {
             ttl: place.target.ttl,
             isPooled: this.#coordinator.isPooled,
             terms: this.#terms,
-            lock: (signal) => connection.request(name, "LOCK", { shared: false, signal }),
+            lock: (signal) => connection.request(name, "LOCK", { shared: false, signal, isTerm: true }),
             hasConnected: () => connection.isOpen,
             closing: shutdown.leadersSignal
         }, given)

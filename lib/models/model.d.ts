@@ -34,6 +34,8 @@ export interface Model {
     lossEpoch (): number
 
     query (): Promise<object>
+    /** As `query()`, but keeps no process alive, and may never settle after `close()`. For a coordinator whose answer may not come. */
+    queryInBackground? (): Promise<object>
     /** Lists all locks of the coordinator. `ids` are those in use here, for a server that knows locks only by number. */
     queryAll (ids: string[]): Promise<Array<[ id: string, seen: object ]>>
 

@@ -2,6 +2,7 @@
 "use strict"
 
 const limits = require("../limits.js")
+const { withWarning } = require("../core/long-hold.js")
 const { traitsOf } = require("../models/traits.js")
 const { admitted, checkSize } = require("./admission.js")
 const { Collisions } = require("./collisions.js")
@@ -40,6 +41,7 @@ class Sets {
         limits.checkCount(names)
         if (names.length === 0)
             return shutdown.isClosed ? Promise.reject(shutdown.error()) : takeNone(given)
+        given = withWarning(given, this.#setup.options.warnAfter)
         const group = detector?.group(), precedesShutdown = shutdown.isServing
         const requester = (/** @type {Kind} */ itsKind) => (/** @type {Step} */ step, /** @type {any} */ options) => {
             const request = () => this.#requestStep(step, itsKind, options, precedesShutdown)

@@ -160,6 +160,19 @@ class RpmModel {
         return snapshot.parse(await port.call((number) => native.remoteQuery(port.attach(), number, this.mutex, id)))
     }
 
+    async queryInBackground () {
+        let number
+        try {
+            return snapshot.parse(await new Promise((done, failed) => {
+                number = port.listen({ done, failed })
+                native.remoteQuery(port.attach(), number, this.mutex, this.id)
+            }))
+        }
+        finally {
+            port.forget(number)
+        }
+    }
+
     /**
      * Of all locks of the server.
      * @param {string[]} ids of locks that it may not know by their names

@@ -1,0 +1,67 @@
+// What the looks for the holders of a timeout cost, and what happens without an answer.
+// time limit: 600 s
+import assert from "node:assert/strict"
+import { after, test } from "node:test"
+import { RpmModel } from "../../lib/models/server/rpm.js"
+import { PATIENT, main, managerOf } from "../conformance/world.mjs"
+import { startChild } from "../support/children.mjs"
+import { watchLeaks } from "../support/leaks.mjs"
+import { startProxy } from "../support/proxy.mjs"
+import { redis } from "../support/servers.mjs"
+import { fresh, rejection } from "./world.mjs"
+
+watchLeaks({ grace: 120_000 })
+const server = await redis(after)
+
+/** Lets a call time out for each of `names`, which another manager holds. Counts the looks, and the seconds that have begun meanwhile. */
+async function jam (t, names, timeout, answer) {
+    const [ other, locks ] = [ managerOf(t, server, {}, PATIENT), managerOf(t, server, {}, PATIENT) ]
+    await Promise.all([ other.lock([ ...new Set(names) ]), locks.open() ])
+    const { mock } = t.mock.method(RpmModel.prototype, "queryInBackground", answer), begun = performance.now()
+    const errors = await Promise.all(names.map((name) => rejection(locks.lock(name, { timeout }))))
+    return { errors, looks: mock.callCount(), seconds: Math.ceil((performance.now() - begun) / 1000) }
+}
+
+test("the waiters of a name share a look", async (t) => {
+    const { looks, seconds } = await jam(t, Array(200).fill(fresh()), 600)
+    assert.ok(looks <= seconds, `${looks} looks in ${seconds} s`)
+})
+
+test("a jam of many names gets ten looks a second", async (t) => {
+    const { looks, seconds } = await jam(t, Array.from({ length: 200 }, () => fresh()), 600)
+    assert.ok(looks <= 10 * seconds, `${looks} looks in ${seconds} s`)
+})
+
+test("a short timeout gets no look", async (t) => {
+    assert.equal((await jam(t, [ fresh() ], 199)).looks, 0)
+})
+
+for (const [ fate, answer ] of Object.entries({ "never ends": () => new Promise(() => {}), fails: () => Promise.reject(new Error("refused")) }))
+    test(`a look that ${fate} leaves the error as it is`, async (t) => {
+        for (let timeout = 200, looks = 0; looks === 0; timeout *= 2) {
+            const outcome = await jam(t, [ fresh() ], timeout, answer), [ error ] = outcome.errors
+            assert.deepEqual([ error.code, "holders" in error ], [ "ERR_TIMEOUT", false ])
+            assert.doesNotMatch(error.cause?.message ?? "", /refused| held /)
+            looks = outcome.looks
+            t.mock.restoreAll()
+        }
+    })
+
+test("a look that the server does not answer keeps no process alive", async (t) => {
+    const name = fresh(), proxy = await startProxy(server, t)
+    await managerOf(t, server, {}, PATIENT).lock(name)
+    const program = `
+        import { createRequire } from "node:module"
+        const locks = new (createRequire(process.argv[2])(process.argv[2]).LockManager)(process.argv[3])
+        await locks.open()
+        await new Promise((resolve) => process.once("message", resolve).send("open"))
+        await locks.lock(process.argv[4], { timeout: 1000 }).catch((error) => console.log(error.code, error.holders))
+        process.disconnect()`
+    const url = server.url("", { ttl: 600, connect_timeout: 600 }, proxy.port)
+    const child = await startChild(t, `data:text/javascript,${encodeURIComponent(program)}`, [ main, url, name ])
+    await child.message("open", { timeout: 120_000 })
+    proxy.blackhole()
+    child.send("go")
+    await child.success({ timeout: 120_000 })
+    assert.equal(child.stdout, "ERR_TIMEOUT undefined\n")
+})

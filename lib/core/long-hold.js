@@ -1,0 +1,88 @@
+// @ts-check
+"use strict"
+
+const { dirname, sep } = require("node:path")
+const notify = require("./notify.js")
+const { SEMAPHORE, nameOf } = require("../names.js")
+
+/** @typedef {import("./hold.js").Hold} Hold */
+
+/** The frames of this package come first, and must leave room for those of the caller. */
+const FRAMES = 24
+const OWN_FILES = dirname(__dirname) + sep
+
+/** The option `warnAfter` for one call. The call gives at most one warning, however many names it holds. */
+class LongHoldWarning {
+    #limit
+    /** @type {{ stack?: unknown }} V8 formats the stack when it is read */
+    #call = {}
+    /** @type {Map<Hold, { begun: number, timer?: any }>} */
+    #holds = new Map()
+    #hasWarned = false
+
+    /**
+     * Takes the stack, so the caller's own code must be on it.
+     * @param {number} limit in milliseconds
+     */
+    constructor (limit) {
+        const { stackTraceLimit } = Error
+        this.#limit = limit
+        // `Error` may be frozen.
+        Reflect.set(Error, "stackTraceLimit", FRAMES)
+        Error.captureStackTrace(this.#call, LongHoldWarning)
+        Reflect.set(Error, "stackTraceLimit", stackTraceLimit)
+    }
+
+    /** @param {Hold} hold was granted to the call */
+    began (hold) {
+        this.#holds.set(hold, { begun: hold.session.clock.now() })
+        // A new timer runs the program's async hooks, which no transition may.
+        notify.later(hold, () => this.#startTimer(hold), undefined, undefined)
+    }
+
+    /** @param {Hold} hold */
+    #startTimer (hold) {
+        const watched = this.#holds.get(hold), { clock } = hold.session
+        if (watched === undefined)
+            return
+        watched.timer = clock.setTimeout(() => this.#warn(hold, `has been held for over ${this.#limit} ms`), this.#limit)
+        watched.timer.unref?.()
+    }
+
+    /** @param {Hold} hold may have blocked the event loop, and so its timer, until now */
+    ended (hold) {
+        const { begun, timer } = /** @type {{ begun: number, timer?: any }} */ (this.#holds.get(hold)), { clock } = hold.session
+        const length = Math.floor(clock.now() - begun)
+        this.#holds.delete(hold)
+        clock.clearTimeout(timer)
+        if (length > this.#limit)
+            notify.later(hold, () => this.#warn(hold, `was held for ${length} ms`), undefined, undefined)
+    }
+
+    /**
+     * @param {Hold} hold
+     * @param {string} fact
+     */
+    #warn ({ id }, fact) {
+        if (this.#hasWarned)
+            return
+        this.#hasWarned = true
+        const isPermit = id.startsWith(SEMAPHORE), name = JSON.stringify(nameOf(isPermit ? id.slice(SEMAPHORE.length) : id))
+        const frames = String(this.#call.stack).split("\n").slice(1), callers = frames.filter((frame) => !frame.includes(OWN_FILES))
+        const stack = (callers.length > 0 ? callers : frames).join("\n")
+        process.emitWarning(`${isPermit ? "a permit of" : "lock"} ${name} ${fact} (warnAfter); it was taken\n${stack}`,
+            { type: "MutexWarning", code: "IPC_MUTEX_LONG_HOLD" })
+    }
+}
+
+/**
+ * @template {object} T
+ * @param {T & { warning?: LongHoldWarning, isTerm?: boolean }} given the options of a call, or of one of its requests
+ * @param {number | undefined} warnAfter
+ * @returns {T} the same, with the call's `warning`
+ */
+function withWarning (given, warnAfter) {
+    return warnAfter === undefined || given.warning !== undefined || given.isTerm ? given : { ...given, warning: new LongHoldWarning(warnAfter) }
+}
+
+module.exports = { LongHoldWarning, withWarning }

@@ -1,0 +1,39 @@
+// @ts-check
+"use strict"
+
+/* Warns once of a call that waits for long behind a hold of its own manager or mutex. A nested `withLock()` would otherwise hang in silence. */
+
+const { nameOf } = require("../names.js")
+const { warnOnce } = require("../settings.js")
+
+/** @typedef {import("./request.js").Request} Request */
+
+/** In milliseconds. */
+const PATIENCE = 10_000
+
+/** @type {WeakMap<Request, { grants: number, since: number }>} since when the request's session has had no new grant. A backlog that moves is no hang. */
+const standstills = new WeakMap()
+let hasWarned = false
+
+/**
+ * Candidates of `lead()`, and calls for permits or of `acquire()`, wait behind their owner's holds by design.
+ * @param {Request} request
+ */
+const concerns = (request) => !hasWarned && request.isLock && request.permits === 0 && !request.isTerm
+
+/**
+ * @param {Request} request
+ * @param {number} moment
+ */
+function visit (request, moment) {
+    const { session } = request, standstill = standstills.get(request)
+    if (standstill?.grants !== session.grants)
+        standstills.set(request, { grants: session.grants, since: moment })
+    else if (moment - standstill.since >= PATIENCE && session.isHeldByOwner) {
+        hasWarned = true
+        warnOnce(`a call has waited ${PATIENCE / 1000} s for lock ${JSON.stringify(nameOf(session.id))}, which its own manager or mutex holds: ` +
+            "look for a withLock() inside a withLock() of this name, or for a lock that is never released", "IPC_MUTEX_SELF_WAIT")
+    }
+}
+
+module.exports = { concerns, visit }
