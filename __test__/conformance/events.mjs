@@ -65,6 +65,18 @@ export function events (world) {
         assert.ok(holds[3][1].holdTime >= 0)
     })
 
+    test("the trace of a call says whether it got the lock", async (t) => {
+        const [ one, other ] = await two(t, world)
+        const heard = await traced("ipc-mutex:acquire", one.id, async () => {
+            const lock = await one.tryLock()
+            await other.tryLock()
+            await rejection(other.lock({ timeout: 10 }))
+            await lock.release()
+        })
+        const ends = heard.filter(([ part ]) => part === "asyncEnd").map(([ , { granted, error } ]) => [ granted, error?.code ])
+        assert.deepEqual(ends, [ [ true, undefined ], [ false, undefined ], [ false, "ERR_TIMEOUT" ] ])
+    })
+
     test("a wait that fails is traced as an error", async (t) => {
         const [ one, other ] = await two(t, world)
         await one.acquire()

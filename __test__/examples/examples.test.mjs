@@ -1,10 +1,10 @@
 // Each short program of examples/ prints what it says, with each kind of URL that examples/README.md gives for it.
 // cli/examples.test.mjs runs cron.mjs and leader.mjs in several processes, and mysql/examples.test.mjs has MySQL, which `npm test` does not start.
 import assert from "node:assert/strict"
-import { readdirSync } from "node:fs"
+import { readFileSync, readdirSync } from "node:fs"
 import { isBuiltin } from "node:module"
 import { after, test } from "node:test"
-import { startChild } from "../support/children.mjs"
+import { startChild, waitFor } from "../support/children.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { lockFolder } from "../support/lock-folder.mjs"
 import { returnPort, takePort } from "../support/ports.mjs"
@@ -35,6 +35,20 @@ for (const [ file, claim ] of Object.entries(CLAIMS)) {
 test("table.mjs on postgres://, directly and behind a pooler", async (t) => {
     for (const name of [ "pgsql", "pgsql+table" ])
         await runExample(t, "table.mjs", standardUrl(server(name)).replace("+table", ""))
+})
+
+test("prometheus/main.mjs", (t) => runExample(t, "prometheus/main.mjs"))
+
+test("the alerts use the metrics of the recipe, which show the age of a hold that nobody waits for", async (t) => {
+    const { register } = await import("prom-client"), { LockManager } = await import("ipc-mutex")
+    const { measureLocks } = await import("../../examples/prometheus/metrics.mjs")
+    measureLocks()
+    for (const name of readFileSync(new URL("prometheus/alerts.yml", FOLDER), "utf8").match(/ipc_mutex_\w+/g))
+        assert.ok(register.getSingleMetric(name), name)
+    const locks = new LockManager("spm:"), age = async () => (await register.getSingleMetric("ipc_mutex_oldest_hold_seconds").get()).values[0].value
+    t.after(() => locks.close())
+    await locks.withLock("hung", () => waitFor(async () => await age() > 0.01, { what: "the hold to age" }))
+    await waitFor(async () => await age() === 0, { what: "the end of the hold" })
 })
 
 test("executable/main.cjs runs before it is packed", { skip: !isBuiltin("node:sea") }, (t) => runExample(t, "executable/main.cjs"))

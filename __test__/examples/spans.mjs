@@ -18,7 +18,7 @@ const { default: Mutex } = await import("ipc-mutex")
 const mutex = new Mutex("spm:report")
 await mutex.open()
 await trace.getTracer("app").startActiveSpan("send the report", async (span) => {
-    await mutex.withLock(() => undefined)
+    await mutex.withLock(() => mutex.tryLock())
     span.end()
 })
 await mutex.close()
@@ -27,13 +27,14 @@ const spans = exporter.getFinishedSpans()
 const parent = spans.find(({ name }) => name === "send the report")
 for (const { name, attributes, parentSpanContext } of spans)
     if (parentSpanContext?.spanId === parent.spanContext().spanId)
-        console.log(name, attributes["lock.id"])
+        console.log(name, attributes["lock.id"], attributes["lock.granted"] ?? "-")
 await meters.forceFlush()
 for (const { descriptor } of measured.getMetrics().at(-1).scopeMetrics[0].metrics)
     console.log(descriptor.name)
 await meters.shutdown()
 // Prints:
-//   ipc-mutex acquire report
-//   ipc-mutex hold report
+//   ipc-mutex acquire report true
+//   ipc-mutex acquire report false
+//   ipc-mutex hold report -
 //   ipc_mutex.acquire.duration
 //   ipc_mutex.hold.duration

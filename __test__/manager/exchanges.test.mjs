@@ -5,6 +5,8 @@ import { channel } from "node:diagnostics_channel"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { redis, servers } from "../support/servers.mjs"
+import { waitFor } from "../support/waiting.mjs"
+import { managerOf } from "../conformance/world.mjs"
 import { fewest } from "../servers/fewest.mjs"
 import { LockManager } from "./world.mjs"
 import { Tries } from "../../lib/sets/several.js"
@@ -35,6 +37,24 @@ for (const [ name, start ] of Object.entries(servers))
             assert.ok(count < names.length, `${call}() of ${names.length} names took ${count} round trips`)
         }
     })
+
+test("redis: a hand-over dates the new hold within its two round trips", async (t) => {
+    const server = await redis(t), proxy = await startProxy(server, t)
+    const [ one, other, observer ] = [ [ 30, proxy.port ], [ 31, proxy.port ], [ 32 ] ]
+        .map(([ seconds, port ]) => managerOf(t, { url: (id) => server.url(id, { connect_timeout: seconds, ttl: 600 }, port) }))
+    const count = await fewest(3, async () => {
+        const first = await one.lock("order"), second = other.lock("order")
+        const waiter = await waitFor(async () => (await observer.query()).pending[0], { what: "the waiter" })
+        await waitFor(() => Date.now() > waiter.since, { what: "the next millisecond" })
+        proxy.delay(DELAY)
+        const trips = await proxy.roundTrips(() => Promise.all([ first.release(), second ]))
+        proxy.delay(0)
+        assert.ok((await observer.leader("order")).since > waiter.since)
+        await (await second).release()
+        return trips
+    })
+    assert.ok(count < 3, `${count} round trips`)
+})
 
 test("tryLock() asks for all names before the first answer", async (t) => {
     const locks = new LockManager((await redis(t)).url("", { connect_timeout: 30 }))

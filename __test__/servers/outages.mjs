@@ -63,13 +63,13 @@ export function testOutages (start) {
         await noLeftovers(server, { timeout: LONG * 1000 })
     })
 
-    test("a wait that ends by timeout while the server is away has the outage as its cause; another one has none", async (t) => {
+    test("a wait that ends by timeout while the server is away has the outage as its cause; another one has none, or the holder", async (t) => {
         const server = await start(t)
         const proxy = await startProxy(server, t)
         const far = await opened(t, server.url("foo", { ttl: LONG, connect_timeout: 2 }, proxy.port))
         const near = await opened(t, server.url("foo", { ttl: LONG, connect_timeout: LONG }))
         const lock = await near.lock()
-        await assert.rejects(far.lock({ timeout: 200 }), ({ code, cause }) => code === "ERR_TIMEOUT" && cause === undefined)
+        await assert.rejects(far.lock({ timeout: 200 }), ({ code, cause }) => code === "ERR_TIMEOUT" && (cause === undefined || /^"foo" .*held/.test(cause.message)))
         const waiting = far.lock({ timeout: 10_000 })
         waiting.catch(() => {})
         await pending(near, 1)

@@ -1,6 +1,6 @@
 // Installs the servers of software.mjs that are missing, and says how to get those that it cannot install.
 //
-//     node __test__/support/install.mjs [redis postgres etcd consul pgbouncer mariadb mysql kubernetes]
+//     node __test__/support/install.mjs [redis postgres etcd consul pgbouncer mariadb mysql kubernetes promtool]
 //
 // IPC_MUTEX_TEST_INSTALL      "never" installs nothing; "always" also allows Homebrew, which changes the system
 // IPC_MUTEX_TEST_REQUIRE      "all" makes the tests of a missing server fail; otherwise they are left out
@@ -106,8 +106,9 @@ function installOne (name) {
             return await promisify(execFile)(inPath("brew"), [ "install", brew ], { maxBuffer: 1 << 26 })
         if (name === "consul")
             return await unpackConsul()
-        // Root needs the account that PostgreSQL's package creates. Installing MariaDB would remove an installed MySQL.
-        return await (process.getuid() === 0 && name !== "mariadb" ? install(apt) : unpack(name, apt))
+        // Root needs the account that PostgreSQL's package creates. Installing MariaDB would remove an installed MySQL,
+        // and promtool comes with a service that nobody needs.
+        return await (process.getuid() === 0 && ![ "mariadb", "promtool" ].includes(name) ? install(apt) : unpack(name, apt))
     })
 }
 

@@ -14,6 +14,7 @@ const STARTS = [
     [ /etcd|kubernetes/i, [ "etcd" ] ],
     [ /consul/i, [ "consul" ] ],
     [ /mysql/i, [ MYSQL ] ],
+    [ /promtool/, [ "promtool" ] ],
     [ /^(servers|serversWith|stores|contractStores|\*)$/, OF_EVERY_STORE ]
 ]
 

@@ -51,7 +51,7 @@ import { startMysql, store as mysqlStore } from "./servers/mysql.mjs"
 import { startKubernetes } from "./servers/kubernetes.mjs"
 import { startPgBouncer } from "./servers/pgbouncer.mjs"
 import { atEnd } from "./ending.mjs"
-import { requiresAll } from "./install.mjs"
+import { ensureServers, requiresAll } from "./install.mjs"
 import { waitFor } from "./waiting.mjs"
 
 export { startRedis, startRedisCluster, startRedisSentinel, startPostgres, startEtcd, startConsul, startMysql, startPgBouncer }
@@ -85,6 +85,9 @@ export const kubernetes = ending(startKubernetes)
 export async function pgbouncer (t, server, options) {
     return await ending((rest) => startPgBouncer(server, rest))(t, options)
 }
+
+/** The path of Prometheus's tool for rules. It is no server, but is installed like one. */
+export const promtool = async () => (await ensureServers([ "promtool" ])).promtool
 
 /** What sets stores apart in the tests that they share. */
 const CAPABILITIES = [

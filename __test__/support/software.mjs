@@ -18,7 +18,8 @@ export const SOFTWARE = {
     kubernetes: fromConda("kubernetes-server=1.34.3", "kube-apiserver"),
     mariadb: { apt: [ "mariadb-server-core" ], dnf: "mariadb-server", brew: "mariadb", find: findMariadb },
     mysql: fromConda("mysql-server=9.6.0", "mysqld"),
-    pgbouncer: { apt: [ "pgbouncer" ], dnf: "pgbouncer", brew: "pgbouncer", find: () => findAll("pgbouncer", [ "pgbouncer" ]) }
+    pgbouncer: { apt: [ "pgbouncer" ], dnf: "pgbouncer", brew: "pgbouncer", find: () => findAll("pgbouncer", [ "pgbouncer" ]) },
+    promtool: { apt: [ "prometheus" ], dnf: "golang-github-prometheus", brew: "prometheus", find: () => findAll("promtool", [ "promtool" ]) }
 }
 
 /** For a server of which some systems have a version that the tests cannot start. `newer` is its package on conda-forge. */

@@ -1,0 +1,102 @@
+# For `promtool test rules`; prometheus.test.mjs runs it.
+rule_files:
+  - ../../examples/prometheus/alerts.yml
+
+tests:
+  # A holder hangs while nobody waits, and is freed after 20 minutes.
+  - interval: 1m
+    input_series:
+      - series: 'ipc_mutex_oldest_hold_seconds{job="shop",instance="a"}'
+        values: 0+60x20 0x10
+      - series: 'ipc_mutex_oldest_hold_seconds{job="shop",instance="b"}'
+        values: 1x30
+    alert_rule_test:
+      - eval_time: 9m
+        alertname: LockHeldTooLong
+        exp_alerts: []
+      - eval_time: 12m
+        alertname: LockHeldTooLong
+        exp_alerts:
+          - exp_labels: { job: shop, instance: a }
+            exp_annotations: { summary: "a has held a lock for over 10 minutes" }
+      - eval_time: 22m
+        alertname: LockHeldTooLong
+        exp_alerts: []
+
+  # The alert of a loss ends by itself.
+  - interval: 1m
+    input_series:
+      - series: 'ipc_mutex_lost_holds_total{job="shop",instance="a"}'
+        values: 0x5 1x30
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: LockLost
+        exp_alerts: []
+      - eval_time: 7m
+        alertname: LockLost
+        exp_alerts:
+          - exp_labels: { job: shop, instance: a }
+            exp_annotations: { summary: "a has lost a lock, so its work may have run unprotected" }
+      - eval_time: 20m
+        alertname: LockLost
+        exp_alerts: []
+
+  # "report" succeeds in a at minute 10, a restarts at 20, and b succeeds at 100. "invoices" never succeeds.
+  - interval: 1m
+    input_series:
+      - series: 'ipc_mutex_job_max_age_seconds{job="shop",instance="b",id="report"}'
+        values: 3600x120
+      - series: 'ipc_mutex_job_expected_since_timestamp_seconds{job="shop",instance="b",id="report"}'
+        values: 0x120
+      - series: 'ipc_mutex_job_last_success_timestamp_seconds{job="shop",instance="a",id="report"}'
+        values: _x10 600x10 stale
+      - series: 'ipc_mutex_job_last_success_timestamp_seconds{job="shop",instance="b",id="report"}'
+        values: _x100 6000x20
+      - series: 'ipc_mutex_job_max_age_seconds{job="shop",instance="a",id="invoices"}'
+        values: 3600x120
+      - series: 'ipc_mutex_job_expected_since_timestamp_seconds{job="shop",instance="a",id="invoices"}'
+        values: 0x20 1200x100
+    alert_rule_test:
+      - eval_time: 55m
+        alertname: JobDidNotSucceed
+        exp_alerts: []
+      - eval_time: 65m
+        alertname: JobDidNotSucceed
+        exp_alerts:
+          - exp_labels: { job: shop, id: invoices }
+            exp_annotations: { summary: "job invoices has not succeeded in time" }
+      - eval_time: 75m
+        alertname: JobDidNotSucceed
+        exp_alerts:
+          - exp_labels: { job: shop, id: invoices }
+            exp_annotations: { summary: "job invoices has not succeeded in time" }
+          - exp_labels: { job: shop, id: report }
+            exp_annotations: { summary: "job report has not succeeded in time" }
+      - eval_time: 105m
+        alertname: JobDidNotSucceed
+        exp_alerts:
+          - exp_labels: { job: shop, id: invoices }
+            exp_annotations: { summary: "job invoices has not succeeded in time" }
+
+  # A short gap between two leaders is no alert, and a long one is.
+  - interval: 1m
+    input_series:
+      - series: 'ipc_mutex_leader{job="shop",instance="a",id="scheduler"}'
+        values: 1x4 0x30
+      - series: 'ipc_mutex_leader{job="shop",instance="b",id="scheduler"}'
+        values: 0x5 1x4 0x9 1x10
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: NoLeader
+        exp_alerts: []
+      - eval_time: 8m
+        alertname: NoLeader
+        exp_alerts: []
+      - eval_time: 15m
+        alertname: NoLeader
+        exp_alerts:
+          - exp_labels: { job: shop, id: scheduler }
+            exp_annotations: { summary: "no process leads scheduler" }
+      - eval_time: 25m
+        alertname: NoLeader
+        exp_alerts: []

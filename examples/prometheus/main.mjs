@@ -1,0 +1,29 @@
+// Takes some locks, and prints a part of their metrics. A service would serve `register.metrics()` at /metrics.
+//
+//     npm install prom-client
+//     node main.mjs
+import { LockManager } from "ipc-mutex"
+import { register } from "prom-client"
+import { measureLocks } from "./metrics.mjs"
+
+measureLocks({ leaders: [ "shop:scheduler" ], jobs: { "shop:report": 25 * 3600, "shop:invoices": 25 * 3600 } })
+const locks = new LockManager("spm:", { prefix: "shop:" })
+const print = async (pattern) => console.log((await register.metrics()).split("\n").filter((line) => /^ipc/.test(line) && pattern.test(line)).join("\n"))
+
+await locks.lead("scheduler", () => print(/leader|oldest/))
+await locks.once("report", { every: 86_400_000 }, () => {})
+await locks.once("invoices", { every: 86_400_000 }, () => Promise.reject(new Error("no database"))).catch(() => {})
+
+await locks.lock("order:7")
+await locks.tryLock("order:7")
+await locks.withLock("order:7", { steal: true }, () => {})
+await print(/leader|wait_seconds_count|lost_holds|last_success/)
+await locks.shutdown()
+// Prints:
+//   ipc_mutex_leader{id="shop:scheduler"} 1
+//   ipc_mutex_oldest_hold_seconds 0
+//   ipc_mutex_wait_seconds_count{model="spm",mode="exclusive",outcome="granted"} 5
+//   ipc_mutex_wait_seconds_count{model="spm",mode="exclusive",outcome="busy"} 1
+//   ipc_mutex_lost_holds_total 1
+//   ipc_mutex_leader{id="shop:scheduler"} 0
+//   ipc_mutex_job_last_success_timestamp_seconds{id="shop:report"} …

@@ -1,0 +1,86 @@
+// Metrics of all locks of a thread, for prom-client. Copy this file, and call `measureLocks()` once, before the program takes locks.
+// alerts.yml has the rules for them. Only leaders and jobs have their id as a label: with one lock per record, that would be one series per record.
+import { subscribe } from "node:diagnostics_channel"
+import { MutexError } from "ipc-mutex"
+import { Counter, Gauge, Histogram } from "prom-client"
+
+/**
+ * An alert can only miss what it knows of, so list the leaders and jobs, by their ids. An id includes the manager's prefix.
+ * @param {{ leaders?: string[], jobs?: Record<string, number> }} expected each job with the seconds that may pass between two successes
+ */
+export function measureLocks ({ leaders = [], jobs = {} } = {}) {
+    measureCalls()
+    measureHolders(leaders)
+    measureJobs(jobs)
+}
+
+const on = (channel, listener) => subscribe(`tracing:ipc-mutex:${channel}`, listener)
+
+/** An aborted call has the signal's reason, which may be anything. */
+const codeOf = (error) => error instanceof MutexError ? error.code : "aborted"
+
+function measureCalls () {
+    const labelNames = [ "model", "mode", "outcome" ], buckets = [ 0.001, 0.01, 0.1, 1, 10, 60 ]
+    const waits = new Histogram({ name: "ipc_mutex_wait_seconds", help: "time from a call to its answer", labelNames, buckets })
+    const holds = new Histogram({ name: "ipc_mutex_hold_seconds", help: "time for which a lock was held", labelNames, buckets })
+    const waiting = new Gauge({ name: "ipc_mutex_waiting", help: "calls that wait for a lock now", labelNames: [ "model", "mode" ] })
+    // Without labels, a counter starts at 0, and so increase() sees the first loss.
+    const losses = new Counter({ name: "ipc_mutex_lost_holds_total", help: "holds that ended before their release" })
+
+    on("acquire:start", ({ model, mode }) => waiting.inc({ model, mode }))
+    on("acquire:asyncEnd", ({ model, mode, waitTime, granted, error }) => {
+        waiting.dec({ model, mode })
+        waits.observe({ model, mode, outcome: granted ? "granted" : error === undefined ? "busy" : codeOf(error) }, waitTime / 1000)
+    })
+    on("hold:asyncEnd", ({ model, mode, holdTime, error }) => {
+        holds.observe({ model, mode, outcome: error === undefined ? "released" : codeOf(error) }, holdTime / 1000)
+        if (error?.code === "ERR_LOCK_LOST")
+            losses.inc()
+    })
+}
+
+function measureHolders (leaders) {
+    /** The start of each hold by its message, oldest first. A term of lead() is meant to last, and moves to `terms`. */
+    const holds = new Map(), terms = new Set()
+    const leader = new Gauge({ name: "ipc_mutex_leader", help: "1 while this process leads", labelNames: [ "id" ] })
+    new Gauge({
+        name: "ipc_mutex_oldest_hold_seconds",
+        help: "age of the oldest hold, without terms of lead()",
+        collect () {
+            const [ begun ] = holds.values()
+            this.set(begun === undefined ? 0 : (performance.now() - begun) / 1000)
+        }
+    })
+    for (const id of leaders)
+        leader.set({ id }, 0)
+
+    on("hold:start", (hold) => holds.set(hold, performance.now()))
+    on("lead:start", ({ id, token }) => {
+        const hold = [ ...holds.keys() ].find((each) => each.id === id && each.token === token)
+        if (holds.delete(hold)) {
+            terms.add(hold)
+            leader.set({ id }, 1)
+        }
+    })
+    on("hold:asyncEnd", (hold) => {
+        holds.delete(hold)
+        if (terms.delete(hold))
+            leader.set({ id: hold.id }, 0)
+    })
+}
+
+function measureJobs (jobs) {
+    const gauge = (name, help) => new Gauge({ name: `ipc_mutex_job_${name}_seconds`, help, labelNames: [ "id" ] })
+    const success = gauge("last_success_timestamp", "when the job last succeeded in this process")
+    const expected = gauge("expected_since_timestamp", "since when this process expects the job")
+    const maxAge = gauge("max_age", "time that may pass between two successes")
+    for (const [ id, seconds ] of Object.entries(jobs)) {
+        expected.setToCurrentTime({ id })
+        maxAge.set({ id }, seconds)
+    }
+
+    on("once:asyncEnd", ({ id, result }) => {
+        if (result?.ran && Object.hasOwn(jobs, id))
+            success.setToCurrentTime({ id })
+    })
+}
