@@ -411,6 +411,26 @@ declare namespace Mutex {
         /** The exclusive holder of the lock with this name, in any process, or `null`. A hint: the leader may change at any time. */
         leader (name: string): Promise<LockInfo | null>
 
+        /**
+         * Reserves a name for `ms` milliseconds, or resolves to `null` if another owner has it. The {@link Reservation} outlives this process.
+         * If the same owner has the name, the reservation keeps its token and ends `ms` from now.
+         * @param ms a positive whole number, or `Infinity`. Nothing renews a reservation
+         * @example
+         * const booked = await locks.tryReserve("export:42", 1_800_000)
+         * if (booked) await queue.add("export", { owner: booked.owner })
+         */
+        tryReserve (name: string, ms: number, options?: ReservationOptions): Promise<Reservation | null>
+
+        /** Like {@link LockManager.tryReserve}, but polls until the name is free. Waiters have no order. Rejects with `ERR_TIMEOUT`, or the signal's reason. */
+        reserve (name: string, ms: number, options?: ReserveOptions): Promise<Reservation>
+
+        /**
+         * The present reservation of a name, made by any process, or `null`. With `owner`, only if it is that owner's.
+         * @example
+         * await (await locks.reservation("export:42", { owner }))?.release()
+         */
+        reservation (name: string, options?: ReservationOptions): Promise<Reservation | null>
+
         /** Whether any process holds the lock with this name, in any mode. Asks the server. A hint: to act on a free lock, use {@link LockManager.tryLock}. */
         isLocked (name: string): Promise<boolean>
 
@@ -523,6 +543,36 @@ declare namespace Mutex {
     export interface PermitOptions extends Omit<LockOptions, "shared" | "steal"> {
         /** How many permits to take, from 1 to `permits`; otherwise the call rejects with `ERR_OUT_OF_RANGE`. Default 1. */
         weight?: number
+    }
+
+    export interface ReservationOptions {
+        /** Any text of 1 to 256 bytes. Calls with the same owner do not exclude each other. A new reservation gets a random one by default. */
+        owner?: string | undefined
+    }
+
+    export interface ReserveOptions extends ReservationOptions {
+        /** The longest wait, in milliseconds. With 0, the call tries once. */
+        timeout?: number | undefined
+        /** Ends the wait. It has no effect on a reservation that was granted. */
+        signal?: AbortSignal | undefined
+    }
+
+    /**
+     * A claim on a name, with an owner and an end. An exit, a crash or `close()` does not end it. It is independent of the lock, the semaphore and
+     * the job of the same name.
+     */
+    export interface Reservation {
+        readonly name: string
+        /** Empty if the stored record cannot be read. Such a reservation has no end. */
+        readonly owner: string
+        /** The fencing token: larger than that of every earlier reservation of the name. */
+        readonly token: bigint
+        /** The end on this machine's clock, as this handle last saw it. It may be early, and is never late. Without an end, the last possible date. */
+        readonly expires: Date
+        /** Moves the end to `ms` milliseconds from now, which may be earlier than before. Rejects with `ERR_LOCK_LOST` after the end. */
+        extend (ms: number): Promise<void>
+        /** Ends the reservation, and never a later one. Resolves to `false` if it had ended. */
+        release (): Promise<boolean>
     }
 
     /**
@@ -853,6 +903,16 @@ declare namespace Mutex {
         /** The start of the period, in milliseconds since 1970. */
         readonly period: number
         readonly result?: OnceResult<unknown>
+        readonly error?: unknown
+    }
+
+    /** A message of the tracing channel `ipc-mutex:reservation`. All messages of one call are the same object. */
+    export interface ReservationMessage {
+        readonly id: string
+        readonly model: "spm" | "mpm" | "lpm" | "rpm"
+        readonly operation: "tryReserve" | "reserve" | "reservation" | "extend" | "release"
+        /** What the method resolves to. */
+        readonly result?: Reservation | boolean | null | undefined
         readonly error?: unknown
     }
 

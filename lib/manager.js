@@ -220,6 +220,33 @@ class LockManager extends ObservedEmitter {
         return (await this.#parts.queries.one(name)).held.find(({ mode }) => mode === "exclusive") ?? null
     }
 
+    /**
+     * @param {string} name
+     * @param {unknown[]} args
+     */
+    async tryReserve (name, ...args) {
+        settings.checkString(name)
+        return await this.#parts.reservations.tryReserve(name, args)
+    }
+
+    /**
+     * @param {string} name
+     * @param {unknown[]} args
+     */
+    async reserve (name, ...args) {
+        settings.checkString(name)
+        return await this.#parts.reservations.reserve(name, args)
+    }
+
+    /**
+     * @param {string} name
+     * @param {import("../index.js").ReservationOptions} [options]
+     */
+    async reservation (name, options) {
+        settings.checkString(name)
+        return await this.#parts.reservations.find(name, options)
+    }
+
     /** @param {string} name */
     async isLocked (name) {
         settings.checkString(name)

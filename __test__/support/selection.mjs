@@ -12,6 +12,7 @@ const STANDARD_FILES = [
     /^__test__\/conformance\/(spm|mpm|mpm-messages|lpm|lpm-calls|redis|pgsql|pgbouncer|pgsql\+table|consul|etcd)\./,
     /^__test__\/manager\/(?!(backlog|consul|etcd|exchanges|kubernetes|memory|mysql|pgsql|redis-cluster|redis-sentinel|workers)\.)/,
     /^__test__\/jobs\/(redis|pgsql\+table)\./,
+    /^__test__\/reservations\/(local|redis|pgsql\+table)\./,
     /^__test__\/leaders\/(calls|local|redis|pgsql\+table)\./,
     /^__test__\/((redis|pgsql|consul|etcd)\/formats|upgrade\/recorded)\./,
     /^__test__\/cli\/(?!operators\.)/,

@@ -192,6 +192,9 @@ export declare function localPlaces(handle: number): Places | undefined
 /** Stores the larger of `period` and the mark. Returns the previous mark, or 0. */
 export declare function localRaiseMark(id: string, period: number): number
 
+/** Performs an operation on the reservations of `spm:`, or on those that a primary keeps for its workers. Returns the answer. */
+export declare function localReservations(operation: string, ofCluster: boolean): string
+
 /** The holders and waiters of a lock, as the text that `lib/addon/snapshot.js` reads. */
 export declare function localSnapshot(id: string): string
 
@@ -236,6 +239,9 @@ export declare function machinePath(session: number): string | undefined
 
 /** The folder of the table that this process shares with those that it tells; undefined if it has none, now and later. */
 export declare function machinePrivate(): string | undefined
+
+/** As `machineChangeMarks`, for operations on reservations, each with a `number` that later receives its answer. */
+export declare function machineReservations(session: number, calls: string): boolean | Failure
 
 /** The holders and waiters of a lock, as the text that `lib/addon/snapshot.js` reads. */
 export declare function machineSnapshot(session: number, handle: number): string | Failure
@@ -299,6 +305,9 @@ export declare function remoteQuery(env: number, call: number, mutex: number, id
 
 /** Stores the larger of `period` and the mark. `call` receives the previous mark, in decimal. */
 export declare function remoteRaiseMark(env: number, call: number, mutex: number, id: string, period: number): void
+
+/** Performs an operation on the reservations of the mutex's server. `call` receives the answer. */
+export declare function remoteReservations(env: number, call: number, mutex: number, operation: string): void
 
 /** Takes the CA certificates of Node.js, if they are given. Returns whether they are still needed, because the system has none. */
 export declare function remoteRoots(pem?: string | undefined | null): boolean

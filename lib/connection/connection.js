@@ -33,6 +33,8 @@ class Connection {
     #opening
     /** @type {Startup | undefined} the calls that wait for the opening */
     #earlyCalls
+    /** @type {(() => Promise<void>) | undefined} */
+    #beforeClose
 
     /**
      * @param {import("../manager/setup.js").Setup} setup
@@ -191,10 +193,16 @@ class Connection {
         notify.flush()
     }
 
+    /** @param {() => Promise<void>} end ends the work of a borrower of the model, which stays open until then */
+    beforeClose (end) {
+        this.#beforeClose = end
+    }
+
     /** Closes all sessions, and then the connection. */
     async close () {
         try {
-            await this.sessions.close()
+            const ended = this.#beforeClose?.()
+            await (ended === undefined ? this.sessions.close() : Promise.all([ ended, this.sessions.close() ]))
         }
         finally {
             if (this.#root !== undefined) {

@@ -18,6 +18,8 @@ const HOLD = named("ipc-mutex:hold")
 const LEAD = named("ipc-mutex:lead")
 /** Spans a call of `once()`. */
 const ONCE = named("ipc-mutex:once")
+/** Spans a call for a reservation. */
+const RESERVATION = named("ipc-mutex:reservation")
 const heard = ({ start, end, asyncStart, asyncEnd, error }) => start.hasSubscribers || end.hasSubscribers ||
     asyncStart.hasSubscribers || asyncEnd.hasSubscribers || error.hasSubscribers
 
@@ -158,4 +160,4 @@ function spanning (channels, message, work) {
     })
 }
 
-module.exports = { LEAD, ONCE, active, asking, ended, granted, refused, spanning }
+module.exports = { LEAD, ONCE, RESERVATION, active, asking, ended, granted, refused, spanning }

@@ -8,6 +8,7 @@ const { Connection } = require("../connection/connection.js")
 const { withLock } = require("../core/with-lock.js")
 const { Jobs } = require("../jobs/jobs.js")
 const { Reentrancy } = require("../reentrancy/reentrancy.js")
+const { Reservations } = require("../reservations/reservations.js")
 const { Sets } = require("../sets/sets.js")
 const { check: checkSet } = require("../sets/several.js")
 const { optionsFor } = require("../unread-token.js")
@@ -37,6 +38,8 @@ class Parts {
     #host
     #setup
     #work
+    /** @type {Reservations | undefined} */
+    #reservations
 
     /**
      * @param {Host} host
@@ -54,6 +57,10 @@ class Parts {
         this.reentrancy = setup.options.reentrant
             ? new Reentrancy(setup.place, ({ name, given, fn, rejectOnLoss }) => this.runLocked(name, given, fn, rejectOnLoss))
             : undefined
+    }
+
+    get reservations () {
+        return this.#reservations ??= new Reservations(this.#setup, this.connection, () => this.#host.manager.open())
     }
 
     /**

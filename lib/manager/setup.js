@@ -11,6 +11,7 @@ const { Place } = require("../place.js")
 /**
  * @typedef {object} Setup
  * @property {ReturnType<typeof settings.managerOptions>} options
+ * @property {string} url as it was given, with its secrets
  * @property {Place} place
  * @property {ReturnType<typeof import("../core/deadlock.js").detector> | undefined} detector only with the option `detectDeadlocks`
  * @property {Shutdown} shutdown
@@ -30,7 +31,7 @@ function readSetup (url, given, errors) {
     settings.checkCredentials({ credentials: options.credentials }, place.model)
     settings.checkMaxStall({ maxStall: options.maxStall }, place.model)
     const detector = options.detectDeadlocks ? require("../core/deadlock.js").detector() : undefined
-    return { options, place, detector, errors, shutdown: new Shutdown(place.clock, errors) }
+    return { url: String(url), options, place, detector, errors, shutdown: new Shutdown(place.clock, errors) }
 }
 
 module.exports = { readSetup }

@@ -2,6 +2,13 @@ import type { FastHold } from "../core/fast-hold.js"
 import type { Hold } from "../core/hold.js"
 import type { Request } from "../core/request.js"
 
+/** Reads the record of a reservation, or swaps it if `expect` or `body` is given. crates/core/src/reservation.rs says what each field promises. */
+export interface RecordSwap { id: string, expect?: StoredRecord["version"], body?: string, life?: number }
+/** With a cursor, lists records. */
+export type RecordOperation = RecordSwap | { cursor: string | null }
+export interface StoredRecord { id: string, version: { number: number, tag: string | null }, writtenAt: number, body: string }
+export interface RecordAnswer { swapped: boolean, records: StoredRecord[], next: string | null, now: number, resolution: number, sweepAfter: number | null }
+
 /** Connects a session with the coordinator of its lock. A model passes calls and answers; requests and holds keep their own states. */
 export interface Model {
     /** May resolve to another model, which is open and replaces this one. */
@@ -47,6 +54,9 @@ export interface Model {
     ownsMark? (id: string, receipts: string[]): Promise<boolean>
     /** Removes the mark of any lock at this coordinator. */
     clearMark (id: string): Promise<void>
+
+    /** Reads, swaps or lists the records of reservations at this coordinator. */
+    reservations (operation: RecordOperation): Promise<RecordAnswer>
 
     readonly fastHold?: FastHold
 }

@@ -10,6 +10,7 @@ const { LockManager } = require("../manager.js")
 const { SEMAPHORE, idOf } = require("../names.js")
 const { countOf } = require("../manager/semaphore.js")
 const { Link } = require("../models/testing/link.js")
+const { Records } = require("../models/testing/records.js")
 const { checkNames, checkString, wrongType } = require("../settings.js")
 const { FakeClock } = require("./fake-clock.js")
 const { publish } = require("./urls.js")
@@ -39,15 +40,18 @@ const matches = (held, { permits, weight = held.weight }) => held.permits === pe
 /** A lock server in memory. See index.d.ts. */
 class TestServer {
     /** @type {import("../models/testing/link.js").Store} */
-    #store = { prefix: `test:${randomUUID()}:`, models: new Set() }
-    #link = new Link(this.#store)
+    #store
+    #link
     #address
     /** Plays the other process. Its link is never cut. */
     #other
 
     /** @param {boolean} fakeTimers */
     constructor (fakeTimers) {
-        this.#address = publish(this.#link, fakeTimers ? new FakeClock() : undefined)
+        const clock = fakeTimers ? new FakeClock() : undefined
+        this.#store = { prefix: `test:${randomUUID()}:`, models: new Set(), records: new Records(clock) }
+        this.#link = new Link(this.#store)
+        this.#address = publish(this.#link, clock)
         const { url, revoke } = publish(new Link(this.#store))
         this.#other = new LockManager(url, { label: "test server" })
         revoke()
@@ -97,6 +101,7 @@ class TestServer {
 
     close () {
         this.#address.revoke()
+        this.#store.records.close()
         return this.#other.close()
     }
 

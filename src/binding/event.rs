@@ -2,7 +2,9 @@
 
 use super::codes::event;
 use super::raw::{Js, Value};
+use super::reservations::answer_json;
 use ipc_mutex_core::error::Error;
+use ipc_mutex_core::reservation::Answer;
 use ipc_mutex_runtime::{Info, Snapshot, Snapshots, Warning};
 use serde_json::json;
 use std::sync::Arc;
@@ -18,6 +20,7 @@ pub enum Event {
     Mark(u32, u64),
     /// Names one write of a mark.
     Receipt(u32, String),
+    Reservations(u32, Box<Answer>),
     Failed(u32, Error),
     Lost(u32, Error),
     Reconnected(u32),
@@ -75,6 +78,7 @@ impl Event {
             Event::Snapshots(number, snapshots) => text(*number, &snapshots_json(snapshots)),
             Event::Mark(number, mark) => text(*number, &mark.to_string()),
             Event::Receipt(number, receipt) => text(*number, receipt),
+            Event::Reservations(number, answer) => text(*number, &answer_json(answer)),
             Event::Failed(number, error) => failure(event::FAILED, *number, error),
             Event::Lost(number, error) => failure(event::LOST, *number, error),
             Event::Reconnected(number) => plain(event::RECONNECTED, *number),

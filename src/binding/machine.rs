@@ -1,9 +1,9 @@
-//! Locks of the machine: the table in a file that unrelated processes share. Every call but those for marks is answered at once.
+//! Locks of the machine: the table in a file that unrelated processes share. Every call but those for marks and reservations is answered at once.
 //! When others grant or steal something, the thread's listener is called, and asks for the news: an array of numbers, in which a ticket says that its
 //! request was granted, and minus a handle that a hold of this mutex was stolen, the one whose ticket follows, or that by the word if 0 follows. Calls
 //! that may bring news give them as well.
 
-mod mark_files;
+mod file_batches;
 
 use super::codes::RequestFlags;
 use super::environment::{self, find};
@@ -312,7 +312,13 @@ pub fn machine_snapshots(session: u32) -> guard::Result<Either<String, Failure>>
 /// in decimal. Returns true if the batch has started.
 #[napi]
 pub fn machine_change_marks(session: u32, calls: String) -> guard::Result<Either<bool, Failure>> {
-    guard::run(|| or_failure(mark_files::start(session, &calls).map(|()| true)))
+    guard::run(|| or_failure(file_batches::start(session, &calls, file_batches::marks).map(|()| true)))
+}
+
+/// As `machineChangeMarks`, for operations on reservations, each with a `number` that later receives its answer.
+#[napi]
+pub fn machine_reservations(session: u32, calls: String) -> guard::Result<Either<bool, Failure>> {
+    guard::run(|| or_failure(file_batches::start(session, &calls, file_batches::reservations).map(|()| true)))
 }
 
 /// Where the session's table is.

@@ -36,6 +36,7 @@ mod parse;
 mod questions;
 mod raw;
 mod remote;
+mod reservations;
 mod table;
 mod thread;
 #[cfg(any(target_os = "linux", target_os = "macos", windows))]

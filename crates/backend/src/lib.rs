@@ -33,6 +33,7 @@ pub use ipc_mutex_core::attempt::Attempt;
 use ipc_mutex_core::error::{Error, Kind, Result};
 use ipc_mutex_core::lease::LeaseConfig;
 use ipc_mutex_core::mode::Mode;
+use ipc_mutex_core::reservation::{Answer, Operation};
 use ipc_mutex_core::time::Moment;
 use serde::{Deserialize, Serialize};
 use std::cell::Cell;
@@ -339,6 +340,12 @@ pub trait Backend {
 
     /// Makes the mark of lock `id` read as 0. Bounded by the caller; must be safe to drop.
     async fn clear_mark(&self, id: Arc<str>) -> Result<()>;
+
+    /// Reads, swaps or lists the records of [reservations](ipc_mutex_core::reservation). Concurrent calls share round trips. Bounded by the caller;
+    /// must be safe to drop. A store that [hashes names](Capabilities::order_key) keeps none: JavaScript turns to the table beside it.
+    async fn reservations(&self, _operation: Operation) -> Result<Answer> {
+        Err(Error::new(Kind::Server, "this kind of URL keeps no reservations"))
+    }
 
     /// Takes over an ask that was granted on the express lane, where the question for it was sent at `sent`: from now on it is
     /// looked after like any hold.

@@ -40,6 +40,7 @@ mod client;
 mod mark;
 mod mutex;
 pub mod options;
+mod reservation;
 mod scheme;
 mod session;
 #[cfg(test)]
@@ -47,6 +48,7 @@ mod tests;
 
 use async_trait::async_trait;
 use client::link::Link;
+use client::plain_keys::PlainKeys;
 use client::route::Priority;
 use ipc_mutex_backend::url::Server;
 use ipc_mutex_backend::{
@@ -55,7 +57,7 @@ use ipc_mutex_backend::{
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::Result;
 use ipc_mutex_core::lease::LeaseConfig;
-use mark::Marks;
+use ipc_mutex_core::reservation::{Answer, Operation};
 use mutex::state::Mutexes;
 use mutex::{acquire, legacy, permits, query, release, renewal, watch};
 use session::api;
@@ -90,7 +92,7 @@ pub struct Consul {
     link: Rc<Link>,
     session: Rc<SessionManager>,
     mutexes: Rc<Mutexes>,
-    marks: Marks,
+    plain_keys: PlainKeys,
 }
 
 impl Consul {
@@ -99,7 +101,7 @@ impl Consul {
         let session = SessionManager::new(link.clone(), context.identity.clone(), server.options.clone());
         let mutexes = Mutexes::new(&session, Suspects::new(session.clone()), context);
         Ok(Rc::new(Self {
-            marks: Marks::new(link.clone()),
+            plain_keys: PlainKeys::new(link.clone()),
             link,
             session,
             mutexes,
@@ -158,11 +160,15 @@ impl Backend for Consul {
     }
 
     async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64> {
-        self.marks.raise(&id, period).await
+        mark::raise(&self.plain_keys, &id, period).await
     }
 
     async fn clear_mark(&self, id: Arc<str>) -> Result<()> {
-        self.marks.clear(&id).await
+        mark::clear(&self.plain_keys, &id).await
+    }
+
+    async fn reservations(&self, operation: Operation) -> Result<Answer> {
+        reservation::perform(&self.plain_keys, operation).await
     }
 
     async fn list(&self, _known: BTreeSet<Arc<str>>) -> Result<Snapshots> {

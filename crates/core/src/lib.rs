@@ -17,6 +17,7 @@ pub mod mode;
 mod owners;
 mod queue;
 mod request;
+pub mod reservation;
 pub mod rules;
 mod slab;
 pub mod spread;

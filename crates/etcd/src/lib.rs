@@ -29,6 +29,7 @@
 mod client;
 mod mark;
 mod mutex;
+mod reservation;
 mod scheme;
 mod session;
 #[cfg(test)]
@@ -45,9 +46,11 @@ use ipc_mutex_backend::{
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind, Result};
 use ipc_mutex_core::lease::LeaseConfig;
+use ipc_mutex_core::reservation::{Answer, Operation};
 use mark::Marks;
 use mutex::state::Mutexes;
 use mutex::{acquire, permits, query, release, renewal};
+use reservation::Reservations;
 use session::manager::SessionManager;
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -73,6 +76,7 @@ pub struct Etcd {
     session: Rc<SessionManager>,
     mutexes: Rc<Mutexes>,
     marks: Marks,
+    reservations: Reservations,
 }
 
 impl Etcd {
@@ -82,6 +86,7 @@ impl Etcd {
         let mutexes = Mutexes::new(&session, context);
         Rc::new(Self {
             marks: Marks::new(cluster.clone()),
+            reservations: Reservations::new(cluster.clone()),
             cluster,
             session,
             mutexes,
@@ -163,6 +168,10 @@ impl Backend for Etcd {
 
     async fn clear_mark(&self, id: Arc<str>) -> Result<()> {
         self.marks.clear(&id).await
+    }
+
+    async fn reservations(&self, operation: Operation) -> Result<Answer> {
+        self.reservations.perform(operation).await
     }
 
     async fn list(&self, _known: BTreeSet<Arc<str>>) -> Result<Snapshots> {

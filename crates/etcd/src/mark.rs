@@ -5,6 +5,7 @@
 
 use super::client::cluster::Cluster;
 use super::client::fault::Fault;
+use super::client::flat::until_answered;
 use super::client::kv::{PROBE, delete, pair};
 use etcd_client::{Compare, CompareOp, KeyValue, Txn, TxnOp};
 use ipc_mutex_backend::{Batcher, Exchange, Part};
@@ -114,19 +115,6 @@ impl Exchange for Updates {
     }
 
     async fn send(&self, parts: Vec<Part<Self>>) {
-        let mut batches = vec![parts];
-        while let Some(mut parts) = batches.pop() {
-            match self.attempt(&mut parts).await {
-                Ok(()) if parts.is_empty() => {}
-                Ok(()) => batches.push(parts),
-                // Rights on one key say nothing about those on another.
-                Err(Fault::Forbidden(_) | Fault::TooMuch(_)) if parts.len() > 1 => {
-                    batches.extend([parts.split_off(parts.len() / 2), parts]);
-                }
-                Err(fault) => parts
-                    .into_iter()
-                    .for_each(|part| part.answer(Err(fault.clone().into()))),
-            }
-        }
+        until_answered(parts, async |parts| self.attempt(parts).await).await;
     }
 }

@@ -15,6 +15,7 @@ use std::time::Duration;
 const TERMS: Terms = Terms {
     // Times have whole seconds, and come from any node of the control plane.
     slack: Duration::from_secs(30),
+    resolution: Duration::from_secs(1),
     // All annotations together may have 256 KiB.
     max_bytes: 240 << 10,
     max_operations: 64,

@@ -4,5 +4,6 @@ pub mod addon_file;
 pub mod local;
 #[cfg(unix)]
 pub mod lock_file;
+pub mod reservations;
 #[cfg(any(target_os = "linux", target_os = "macos", windows))]
 pub mod shared_table;

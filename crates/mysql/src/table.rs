@@ -207,6 +207,7 @@ impl Store for Table {
     fn terms(&self) -> Terms {
         Terms {
             slack: Duration::from_secs(2),
+            resolution: Duration::from_millis(1),
             max_bytes: 1 << 20,
             max_operations: 1024,
             max_exchanges: 1,

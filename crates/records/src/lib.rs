@@ -18,6 +18,7 @@ mod pace;
 mod peer;
 mod plan;
 mod query;
+mod reservation;
 mod server_clock;
 mod session;
 pub mod splice;
@@ -45,6 +46,7 @@ use ipc_mutex_backend::{
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind, Result};
 use ipc_mutex_core::lease::LeaseConfig;
+use ipc_mutex_core::reservation::{Answer, Operation};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -226,6 +228,11 @@ impl Backend for Engine {
     async fn clear_mark(&self, id: Arc<str>) -> Result<()> {
         let _use = self.session.activity.begin();
         mark::clear(&self.session.work, id).await
+    }
+
+    async fn reservations(&self, operation: Operation) -> Result<Answer> {
+        let _use = self.session.activity.begin();
+        reservation::perform(&self.session, operation).await
     }
 
     async fn close(&self) {

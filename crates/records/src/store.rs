@@ -2,16 +2,18 @@
 
 use async_trait::async_trait;
 use ipc_mutex_core::error::Result;
+pub use ipc_mutex_core::reservation::{Record, Version};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The four key spaces.
+/// The key spaces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Space {
     Beat,
     Door,
     Lock,
     Mark,
+    Reservation,
 }
 
 impl Space {
@@ -22,6 +24,7 @@ impl Space {
             Space::Door => "door",
             Space::Lock => "lock",
             Space::Mark => "mark",
+            Space::Reservation => "reservation",
         }
     }
 
@@ -38,23 +41,6 @@ pub struct Key {
     pub space: Space,
     /// A user's text, as long as the longest lock id. Ids are compared byte by byte.
     pub id: Arc<str>,
-}
-
-/// One state of a record.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Version {
-    /// Grows with every write of a key, also across deletion and if the body stays the same. Below 2^53.
-    pub number: u64,
-    /// Whatever else the driver needs to swap this state.
-    pub tag: Option<Arc<str>>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Record {
-    pub version: Version,
-    /// The server's time at some moment of the exchange that wrote the record, in milliseconds since 1970.
-    pub written_at: u64,
-    pub body: Arc<str>,
 }
 
 /// A compare-and-swap. At least one of `expect` and `body` is given.
@@ -146,6 +132,8 @@ impl Channel {
 pub struct Terms {
     /// How far any two readings of the server's time may disagree. A larger error breaks exclusion.
     pub slack: Duration,
+    /// The unit in which the server tells its time.
+    pub resolution: Duration,
     /// The longest body. The bodies of one exchange are together no longer either.
     pub max_bytes: usize,
     /// The most operations in one exchange.
@@ -195,7 +183,7 @@ pub trait Store {
         Ok(false)
     }
 
-    /// Whether the driver has found a *leftover* while it connected: the oldest record apart from marks is older than `ttl` and the slack, and
+    /// Whether the driver has found a *leftover* while it connected: the oldest record apart from marks and reservations is older than `ttl` and the slack, and
     /// its body has the id of no younger heartbeat. This is only a hint that a sweep is worth its round trips.
     fn has_leftover(&self) -> bool {
         false

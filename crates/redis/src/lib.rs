@@ -19,6 +19,7 @@ use ipc_mutex_backend::{
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Kind, Result};
 use ipc_mutex_core::lease::LeaseConfig;
+use ipc_mutex_core::reservation::{Answer, Operation};
 use ipc_mutex_core::time::Moment;
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -136,6 +137,10 @@ impl Backend for Locks {
 
     async fn clear_mark(&self, id: Arc<str>) -> Result<()> {
         again_if_cut(self, async || mark::clear(&self.client, &id).await).await
+    }
+
+    async fn reservations(&self, operation: Operation) -> Result<Answer> {
+        mutex::reservation::perform(self, operation).await
     }
 
     async fn list(&self, _known: BTreeSet<Arc<str>>) -> Result<Snapshots> {

@@ -7,6 +7,7 @@ use ipc_mutex_backend::{Attempt, MaxHold, Owner, Snapshot, Snapshots, Warning};
 use ipc_mutex_core::error::Error;
 use ipc_mutex_core::lease::Lease;
 use ipc_mutex_core::mode::Mode;
+use ipc_mutex_core::reservation::{Answer, Operation};
 use ipc_mutex_core::time::Moment;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
@@ -115,6 +116,12 @@ pub enum Command {
     },
     /// See [`ipc_mutex_backend::Backend::clear_mark`]: `Done` or `Failed`.
     ClearMark { lock: Wanted, call: Call },
+    /// See [`ipc_mutex_backend::Backend::reservations`]: `Reservations` or `Failed`.
+    Reservations {
+        mutex: MutexId,
+        call: Call,
+        operation: Box<Operation>,
+    },
     /// The mutex's event loop has turned. Its holds are lost unless the next heartbeat comes within `limit`. No answer.
     Heartbeat { mutex: MutexId, limit: Duration },
     /// Withdraws and frees everything of the mutex; its requests hear no more. `Done` comes within `connect_timeout` and a
@@ -149,6 +156,7 @@ pub enum Notice {
     /// The previous mark.
     Mark(u64),
     Receipt(String),
+    Reservations(Box<Answer>),
     Failed(Error),
     Lost(Error),
     /// The connection to the server is gone; `call.cookie` is the mutex.

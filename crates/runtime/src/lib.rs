@@ -10,7 +10,7 @@
 //! Imports go down this list:
 //!
 //! - `registry` receives the commands; `connect` opens and closes servers.
-//! - `renew` keeps holds alive; `limits` moves their ends; `stall` ends those of a blocked thread; `query` shows them; `marks` serves `once()`.
+//! - `renew` keeps holds alive; `limits` moves their ends; `stall` ends those of a blocked thread; `query` shows them; `marks` serves `once()` and reservations.
 //! - `lifecycle` moves requests from state to state, on the answers that `acquire` and `release` get.
 //! - `server` has the state of one server: its `health`, a `lock_queue` for each lock, and each `request`.
 //! - `express` sends `commands`, of which one carries an `adoption`.

@@ -1,10 +1,11 @@
-//! Reads and writes the marks of `once()`.
+//! Reads and writes what outlives a process: the marks of `once()`, and the records of reservations.
 
 use super::commands::{Call, Notice};
 use super::query::still_open;
 use super::server::{RemoteServer, no_answer};
 use ipc_mutex_backend::{Receipt, catch_panic};
 use ipc_mutex_core::error::Result;
+use ipc_mutex_core::reservation::Operation;
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -33,6 +34,11 @@ pub async fn clear(server: &RemoteServer, id: Arc<str>) -> Result<Notice> {
     bounded(server, server.backend.clear_mark(id))
         .await
         .map(|()| Notice::Done)
+}
+
+pub async fn reservations(server: &RemoteServer, operation: Operation) -> Result<Notice> {
+    let answer = bounded(server, server.backend.reservations(operation)).await?;
+    Ok(Notice::Reservations(Box::new(answer)))
 }
 
 /// Fails after `connect_timeout` of silence. In a burst, a call waits longer than that behind others that the server does answer.

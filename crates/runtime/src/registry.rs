@@ -131,6 +131,9 @@ impl Registry {
             Command::ClearMark { lock, call } => {
                 self.answer(lock, call, async |server, id| marks::clear(server, id).await)
             }
+            Command::Reservations { mutex, call, operation } => self.answer(mutex.into(), call, async |server, _| {
+                marks::reservations(server, *operation).await
+            }),
             Command::Heartbeat { mutex, limit } => {
                 if let Some(open) = self.mutexes.borrow().get(&mutex) {
                     open.watchdog

@@ -96,6 +96,14 @@ class MpmModel {
         await this.#changeMark(`${id} clear`, "that cannot clear marks")
     }
 
+    async reservations (operation) {
+        const answer = await this.#look(JSON.stringify(operation), JSON.parse)
+        // An earlier primary takes the question for an id.
+        if (answer.records === undefined)
+            throw new errors.MutexError("ERR_PRIMARY", "the cluster primary runs a version of ipc-mutex without reservations: upgrade and restart it")
+        return answer
+    }
+
     /** An earlier primary takes the question for an id, and answers with a snapshot. */
     async #changeMark (question, lack) {
         const previous = Number(await this.client.query(question) ?? NaN)

@@ -142,6 +142,8 @@ class Peer {
     }
 
     #query (call, id) {
+        if (typeof id === "string" && id.startsWith("{\""))
+            return this.#answer([ ANSWER.SNAPSHOT, call, native.localReservations(id, true) ])
         const [ , marked, period ] = /^(\S+) (\d+|clear)$/.exec(id) ?? []
         if (period === "clear")
             return this.#answer([ ANSWER.SNAPSHOT, call, String(native.clusterClearMark(marked)) ])

@@ -8,6 +8,7 @@ const { MachineLock } = require("./machine.js")
 /** A lock of all processes of the machine that use the same folder, or of a cluster. */
 class LpmModel extends MachineLock {
     #marks
+    #reservations
 
     /**
      * @param {import("../../core/session.js").Session} session
@@ -117,12 +118,16 @@ class LpmModel extends MachineLock {
         return super.queryAll()
     }
 
-    raiseMark (id, period) {
-        return (this.#marks ??= this.createMarkQueue()).change(id, period)
+    async raiseMark (id, period) {
+        return Number(await (this.#marks ??= this.createFileQueue("machineChangeMarks")).submit({ id, period }))
     }
 
     async clearMark (id) {
-        await (this.#marks ??= this.createMarkQueue()).change(id, null)
+        await this.raiseMark(id, null)
+    }
+
+    async reservations (operation) {
+        return JSON.parse(await (this.#reservations ??= this.createFileQueue("machineReservations")).submit(operation))
     }
 
     async close (holds) {

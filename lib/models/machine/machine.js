@@ -5,7 +5,7 @@ const { encodeRequest } = require("../../addon/codes.js")
 const port = require("../../addon/port.js")
 const snapshot = require("../../addon/snapshot.js")
 const errors = require("../../errors.js")
-const { MarkQueue } = require("./marks.js")
+const { FileQueue } = require("./file-queue.js")
 const { NONE, Word } = require("./word.js")
 
 /** Why a worker of a cluster has nothing any more. */
@@ -304,9 +304,12 @@ class MachineLock {
         return snapshot.parseAll(this.#call(native.machineSnapshots))
     }
 
-    /** A queue for the marks of all locks of the folder. Close it before this lock. */
-    createMarkQueue () {
-        return new MarkQueue((calls) => this.#call((table) => native.machineChangeMarks(table, calls)), (error) => failure(this.#place, error))
+    /**
+     * A queue for the marks or the reservations of the folder. Close it before this lock.
+     * @param {"machineChangeMarks" | "machineReservations"} start the addon's function for a batch
+     */
+    createFileQueue (start) {
+        return new FileQueue((calls) => this.#call((table) => native[start](table, calls)), (error) => failure(this.#place, error))
     }
 
     /** All that it has has ended, but for what it took by the word. */

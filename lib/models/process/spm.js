@@ -346,6 +346,10 @@ class SpmModel {
         native.localClearMark(id)
     }
 
+    async reservations (operation) {
+        return JSON.parse(native.localReservations(JSON.stringify(operation), false))
+    }
+
     withdrawBare () {
         while (this.line.length > 0) {
             this.line.shift().close?.()

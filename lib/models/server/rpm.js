@@ -203,6 +203,10 @@ class RpmModel {
         await port.call((number) => native.remoteClearMark(port.attach(), number, this.mutex, id))
     }
 
+    async reservations (operation) {
+        return JSON.parse(await port.call((number) => native.remoteReservations(port.attach(), number, this.mutex, JSON.stringify(operation))))
+    }
+
     close (holds) {
         for (const hold of holds)
             port.forget(hold.key)

@@ -8,6 +8,7 @@ const { MutexError } = require("../../errors.js")
  * @typedef {object} Store
  * @property {string} prefix sets its ids apart in the lock table of the process
  * @property {Set<import("./model.js").TestModel>} models the open ones
+ * @property {import("./records.js").Records} records of its reservations
  */
 
 /** The connection between a test server and all mutexes and managers that use one URL. */

@@ -120,6 +120,12 @@ class TestModel extends SpmModel {
         return super.clearMark(this.#link.store.prefix + id)
     }
 
+    /** @param {import("../model.js").RecordOperation} operation */
+    async reservations (operation) {
+        this.#link.check()
+        return this.#link.store.records.perform(operation)
+    }
+
     /** @param {Hold[]} holds */
     close (holds) {
         this.#link.clients.delete(this.session)

@@ -11,7 +11,7 @@ use super::batch::{Merged, Transaction};
 use super::fault::{self, Fault, Peer};
 use super::limiter::AdaptiveLimiter;
 use super::queries::Queries;
-use super::reply::Reply;
+use super::reply::{Dated, Reply};
 use super::route::{Priority, Route, Trouble, Way, outcome};
 use super::token::{self, Token};
 use super::txn::{self, Op, Outcome, Pair};
@@ -89,6 +89,8 @@ pub struct Link {
     replaced_at: Cell<Option<Instant>>,
     /// When the server last answered anything, unless that was that it has no leader.
     pub answered: Cell<Option<Moment>>,
+    /// The agent's time in the answer to the latest request, apart from blocking queries.
+    pub date: Cell<Option<Dated>>,
     #[cfg(test)]
     simulated: std::cell::OnceCell<ipc_mutex_testing::interleavings::Calls<Reply>>,
 }
@@ -159,6 +161,7 @@ impl Link {
             endpoints,
             replaced_at: Cell::new(None),
             answered: Cell::new(None),
+            date: Cell::new(None),
             #[cfg(test)]
             simulated: std::cell::OnceCell::new(),
         })
@@ -346,6 +349,12 @@ impl Link {
         outcome(spawn_local(call.inspect(|_| drop(turn)))).await
     }
 
+    fn note_date(&self, reply: &Reply, sent: Moment) {
+        if self.date.get().is_none_or(|known| known.sent <= sent) {
+            self.date.set(reply.date.map(|millis| Dated { millis, sent }));
+        }
+    }
+
     async fn by_any_route(
         &self,
         priority: Priority,
@@ -354,6 +363,7 @@ impl Link {
         body: Vec<u8>,
     ) -> Result<Reply, Fault> {
         let first = self.first_route(priority).await;
+        let begun = clock::now();
         let (mut has_tried_lasting, mut sent) = (matches!(first, Route::Lasting(_)), Instant::now());
         let send = |route| self.send_by((priority, route), method.clone(), path, body.clone());
         let mut under_way = FuturesUnordered::from_iter([send(first)]);
@@ -370,7 +380,7 @@ impl Link {
                         if answer.is_ok() && by_lasting && !under_way.is_empty() {
                             self.trouble.set(Some(Trouble::New));
                         }
-                        return answer;
+                        return answer.inspect(|reply| self.note_date(reply, begun));
                     }
                 },
                 () = sleep(self.soon.get()), if priority == Priority::Renewal && count < SENDINGS => None,

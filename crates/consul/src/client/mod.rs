@@ -5,6 +5,7 @@ pub mod fault;
 pub mod kv;
 mod limiter;
 pub mod link;
+pub mod plain_keys;
 mod queries;
 pub mod reply;
 pub mod route;

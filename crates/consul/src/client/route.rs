@@ -5,8 +5,10 @@ use futures_util::FutureExt;
 use ipc_mutex_backend::net::bounded::LONGEST;
 use ipc_mutex_backend::net::http::Connections;
 use reqwest::RequestBuilder;
+use reqwest::header::DATE;
 use std::net::SocketAddr;
 use std::rc::Rc;
+use std::time::UNIX_EPOCH;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::Instant;
@@ -67,11 +69,22 @@ async fn fetch(request: RequestBuilder) -> reqwest::Result<(Reply, Option<Socket
     let (status, from) = (response.status(), response.remote_addr());
     let index = response.headers().get("X-Consul-Index");
     let index = index.and_then(|value| value.to_str().ok()?.parse().ok()).unwrap_or(0);
+    let date = response.headers().get(DATE);
+    let date = date.and_then(|date| httpdate::parse_http_date(date.to_str().ok()?).ok());
+    let date = date.and_then(|date| Some(date.duration_since(UNIX_EPOCH).ok()?.as_secs() * 1000));
     let mut body = Vec::new();
     while body.len() <= LONGEST
         && let Some(part) = response.chunk().await?
     {
         body.extend_from_slice(&part);
     }
-    Ok((Reply { status, index, body }, from))
+    Ok((
+        Reply {
+            status,
+            index,
+            date,
+            body,
+        },
+        from,
+    ))
 }

@@ -4,6 +4,7 @@ pub mod bundle;
 pub mod channel;
 pub mod cluster;
 pub mod fault;
+pub mod flat;
 pub mod kv;
 pub mod limiter;
 pub mod link;

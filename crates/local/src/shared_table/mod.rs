@@ -27,6 +27,7 @@ mod news;
 mod places;
 #[cfg(target_os = "linux")]
 mod private;
+mod reservation;
 mod session;
 mod slots;
 #[allow(unsafe_code, reason = "maps memory and calls the system")]
@@ -39,6 +40,7 @@ pub use mark::{MarkChange, change_marks};
 pub use member::Member;
 pub use news::News;
 pub use places::Opened;
+pub use reservation::perform_on_reservations;
 pub use session::{Listener, Session};
 pub use system::effective_user;
 pub use words::Handle;

@@ -161,6 +161,7 @@ impl Store for Driver {
     fn terms(&self) -> Terms {
         Terms {
             slack: Duration::from_secs(2),
+            resolution: Duration::from_millis(1),
             max_bytes: 1 << 20,
             max_operations: 1000,
             // A pooler may take a session back after the first of two pipelined messages.

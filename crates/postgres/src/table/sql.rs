@@ -163,7 +163,7 @@ impl Statements {
         )
     }
 
-    /// Answers 1 if the oldest record of a sample is a [leftover](ipc_mutex_records::store::Store::has_leftover), and else 0. Marks sort behind all others.
+    /// Answers 1 if the oldest record of a sample is a [leftover](ipc_mutex_records::store::Store::has_leftover), and else 0. Marks and reservations sort behind all others.
     pub fn leftover(&self, age: Duration) -> String {
         let Self { begin, table, .. } = self;
         let (records, age) = (

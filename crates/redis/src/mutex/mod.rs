@@ -37,6 +37,7 @@ mod locks;
 mod query;
 mod release;
 mod renew;
+pub mod reservation;
 mod router;
 mod scripts;
 mod sharing;

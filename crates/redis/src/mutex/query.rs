@@ -6,6 +6,7 @@
 use super::answer::text;
 use super::locks::Locks;
 use super::{info, scripts};
+use crate::client::link::Live;
 use crate::client::node::Node;
 use futures_util::future::try_join_all;
 use ipc_mutex_backend::{Snapshot, Snapshots};
@@ -40,14 +41,11 @@ async fn scan(locks: &Locks, node: &Node) -> Result<BTreeMap<Arc<str>, Snapshot>
     let (link, peer) = (&node.foreground, &node.peer);
     let live = link.live().await?;
     let mut found = BTreeMap::new();
-    let mut cursor = "0".to_owned();
+    let mut cursor = None;
     loop {
-        let mut page = redis::cmd("SCAN");
-        page.arg((&cursor, "MATCH", scripts::EVERY_LOCK, "COUNT", PAGE));
-        let answer = link.ask(&live, &page).await?;
-        let (next, keys): (String, Vec<Value>) = redis::from_redis_value(answer).map_err(|_| peer.unexpected())?;
+        let (keys, next) = scan_page(node, &live, scripts::EVERY_LOCK, cursor).await?;
         // A lock has several keys, and a page may name a key again.
-        let ids = keys.iter().filter_map(|key| scripts::lock_of(text(key)?));
+        let ids = keys.iter().filter_map(|key| scripts::lock_of(key));
         let mut fresh: Vec<&str> = ids.filter(|id| !found.contains_key(*id)).collect();
         fresh.sort_unstable();
         fresh.dedup();
@@ -65,9 +63,24 @@ async fn scan(locks: &Locks, node: &Node) -> Result<BTreeMap<Arc<str>, Snapshot>
                 found.insert(Arc::from(id), snapshot);
             }
         }
-        if next == "0" {
+        if next.is_none() {
             return Ok(found);
         }
         cursor = next;
     }
+}
+
+/// The keys of one page that match `pattern`, and the cursor of the next page.
+pub(super) async fn scan_page(
+    node: &Node,
+    live: &Live,
+    pattern: &str,
+    cursor: Option<String>,
+) -> Result<(Vec<String>, Option<String>)> {
+    let mut page = redis::cmd("SCAN");
+    page.arg((cursor.as_deref().unwrap_or("0"), "MATCH", pattern, "COUNT", PAGE));
+    let answer = node.foreground.ask(live, &page).await?;
+    let (next, keys): (String, Vec<Value>) = redis::from_redis_value(answer).map_err(|_| node.peer.unexpected())?;
+    let keys = keys.iter().filter_map(text).map(str::to_owned).collect();
+    Ok((keys, Some(next).filter(|next| next != "0")))
 }

@@ -40,6 +40,8 @@ pub(super) static QUERY: LazyLock<LockScript> = script!(
     "state.lua",
     "query.lua"
 );
+pub(super) static RESERVATION: LazyLock<LockScript> =
+    script!(&["reservation", "token"], "words.lua", "reservation.lua");
 pub(super) static EXPRESS_TAKE_PERMITS: LazyLock<LockScript> =
     script!(&BESIDE, "words.lua", "express_take_permits.lua");
 pub(super) static EXPRESS_FREE_PERMITS: LazyLock<LockScript> =
@@ -122,6 +124,7 @@ const WITH_THEFTS: [&str; 7] = ["queue", "token", "turns", "beats", "readers", "
 const MAIN: &str = "/lock.IPC-Mutex-rpm";
 /// What every key of a lock matches, as a pattern of SCAN.
 pub(super) const EVERY_LOCK: &str = "*/lock.IPC-Mutex-rpm*";
+pub(super) const EVERY_RESERVATION: &str = "*/lock.IPC-Mutex-rpm*:reservation";
 
 /// The key that decides on which node a lock lives.
 pub fn main_key(id: &str) -> String {
@@ -130,11 +133,19 @@ pub fn main_key(id: &str) -> String {
 
 /// The lock of which this is the main key or the queue: while anybody holds it or waits for it, one of them is there.
 pub(super) fn lock_of(key: &str) -> Option<&str> {
-    let main = match key.strip_suffix(":queue") {
-        // Braces are ours, or the main key's own.
-        Some(tag) if tag.ends_with('}') => tag.strip_prefix('{')?.strip_suffix('}')?,
-        Some(tag) => tag,
-        None => key,
+    id_in(key.strip_suffix(":queue").unwrap_or(key), key.ends_with("}:queue"))
+}
+
+/// The id of which this key is the reservation.
+pub(super) fn reservation_of(key: &str) -> Option<&str> {
+    id_in(key.strip_suffix(":reservation")?, key.ends_with("}:reservation"))
+}
+
+/// Braces are ours, or the main key's own.
+fn id_in(tag: &str, has_our_braces: bool) -> Option<&str> {
+    let main = match has_our_braces {
+        true => tag.strip_prefix('{')?.strip_suffix('}')?,
+        false => tag,
     };
     main.strip_suffix(MAIN).filter(|id| !id.is_empty() && !id.contains('/'))
 }

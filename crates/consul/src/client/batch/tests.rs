@@ -41,6 +41,7 @@ fn answers(count: usize, refused: &str) -> (Vec<bool>, usize) {
                 let _ = call.answer.send(Some(Reply {
                     status: StatusCode::OK,
                     index: 0,
+                    date: None,
                     body: json!({ "Results": null, "Errors": errors }).to_string().into_bytes(),
                 }));
             }

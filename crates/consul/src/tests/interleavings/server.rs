@@ -284,6 +284,7 @@ fn reply(status: u16, index: u64, body: Value) -> Reply {
     Reply {
         status: StatusCode::from_u16(status).unwrap(),
         index,
+        date: None,
         body: body.to_string().into_bytes(),
     }
 }

@@ -107,6 +107,7 @@ impl Server {
         };
         Terms {
             slack,
+            resolution: Duration::from_millis(1),
             max_bytes: self.setup.max_bytes,
             max_operations,
             max_exchanges,

@@ -12,14 +12,13 @@ const BATCH_SIZE = 128
 
 /**
  * @typedef {object} Call
- * @property {string} id
- * @property {number | null} period null clears the mark
- * @property {(previous: number) => void} resolve
+ * @property {object} fields as the addon reads them
+ * @property {(answer: string) => void} resolve
  * @property {(error: unknown) => void} reject
  */
 
-/** Passes changes of mark files to a thread of the addon: in call order, one batch at a time, with a turn of the event loop before each. */
-class MarkQueue {
+/** Passes calls on marks or reservations to a thread of the addon: in call order, one batch at a time, with a turn of the event loop before each. */
+class FileQueue {
     #send
     #convert
     #waiting = new Line()
@@ -37,13 +36,12 @@ class MarkQueue {
     }
 
     /**
-     * @param {Call["id"]} id
-     * @param {Call["period"]} period
-     * @returns {Promise<number>} the previous mark, once the disk has the change
+     * @param {object} fields
+     * @returns {Promise<string>} the addon's answer, once the disk has the change
      */
-    change (id, period) {
+    submit (fields) {
         return new Promise((resolve, reject) => {
-            this.#waiting.push({ id, period, resolve, reject })
+            this.#waiting.push({ fields, resolve, reject })
             if (!this.#isActive)
                 this.#run()
         })
@@ -79,10 +77,10 @@ class MarkQueue {
 
     /** @param {Call[]} calls */
     #start (calls) {
-        /** @type {Array<Pick<Call, "id" | "period"> & { number: number }>} */
+        /** @type {Array<{ number: number }>} */
         const numbered = []
-        const answers = calls.map(({ id, period, resolve, reject }) => port.call((number) => { numbered.push({ number, id, period }) })
-            .then((previous) => resolve(Number(previous)), (error) => reject(this.#convert(error))))
+        const answers = calls.map(({ fields, resolve, reject }) => port.call((number) => { numbered.push({ ...fields, number }) })
+            .then((answer) => resolve(String(answer)), (error) => reject(this.#convert(error))))
         try {
             this.#send(JSON.stringify(numbered))
         }
@@ -95,4 +93,4 @@ class MarkQueue {
     }
 }
 
-module.exports = { MarkQueue }
+module.exports = { FileQueue }

@@ -1,0 +1,100 @@
+// time limit: 600 s
+import { after, test } from "node:test"
+import assert from "node:assert/strict"
+import { once } from "node:events"
+import { readFileSync, readdirSync, writeFileSync } from "node:fs"
+import { join } from "node:path"
+import { Worker } from "node:worker_threads"
+import { createServer } from "../../lib/testing/index.mjs"
+import { fresh, manager } from "../manager/world.mjs"
+import { watchLeaks } from "../support/leaks.mjs"
+import { lockFolder } from "../support/lock-folder.mjs"
+import { warningsOf } from "../support/warnings.mjs"
+import { inCluster } from "./cluster.mjs"
+import { HOUR, suite } from "./suite.mjs"
+import { sweeping } from "./sweeping.mjs"
+
+watchLeaks()
+const inFolder = (folder) => ({ url: (id) => `lpm:${id}?dir=${encodeURIComponent(folder)}`, reachesProcesses: true, abandoned: 200 })
+const spm = { url: (id) => `spm:${id}` }, server = createServer()
+after(() => server.close())
+suite("spm", spm, [ sweeping ])
+suite("mpm", { url: (id) => `mpm:${id}` }, [ sweeping, inCluster ])
+suite("lpm", inFolder(lockFolder()), [ sweeping ])
+suite("a test server", { url: () => server.url }, [ sweeping ])
+
+test("spm: a reservation outlives the thread that made it", async (t) => {
+    const name = fresh(), index = JSON.stringify(new URL("../../index.mjs", import.meta.url))
+    const program = `import(${index}).then(({ LockManager }) => new LockManager("spm:").tryReserve("${name}", ${HOUR}, { owner: "thread" }))`
+    await once(new Worker(program, { eval: true }), "exit")
+    assert.equal((await manager(t, spm).reservation(name)).owner, "thread")
+})
+
+test("lpm: the record is a file of one line, which a release deletes", async (t) => {
+    const folder = lockFolder(t), locks = manager(t, inFolder(folder)), file = "reservation-7da78284-2f14-5e7f-95e1-baaa9027c26f"
+    const files = () => readdirSync(folder).filter((name) => name.startsWith("reservation")).sort()
+    const { token } = await locks.tryReserve("foo", HOUR, { owner: "a" })
+    assert.deepEqual(files(), [ file, "reservations" ])
+    assert.match(readFileSync(join(folder, file), "utf8"), new RegExp(`^foo ${token} \\d{13} \\{"owner":"a","ms":3600000\\}\n$`))
+    writeFileSync(join(folder, file), "other")
+    assert.equal(await locks.tryReserve("foo", HOUR), null)
+    assert.equal(await (await locks.reservation("foo")).release(), true)
+    assert.deepEqual(files(), [ "reservations" ])
+})
+
+test("on a disconnected test server, a try rejects and reserve() waits", async (t) => {
+    const own = createServer(), locks = manager(t, { url: () => own.url })
+    t.after(() => own.close())
+    await locks.open()
+    own.disconnect()
+    const waiting = locks.reserve("foo", HOUR)
+    await assert.rejects(locks.tryReserve("foo", HOUR), { code: "ERR_CONNECT" })
+    const error = await locks.reserve("bar", HOUR, { timeout: 0 }).then(assert.fail, (thrown) => thrown)
+    assert.deepEqual([ error.code, error.cause.code ], [ "ERR_TIMEOUT", "ERR_CONNECT" ])
+    own.reconnect()
+    assert.equal((await waiting).name, "foo")
+})
+
+for (const apis of [ [ "setTimeout", "Date" ], [ "setTimeout" ] ])
+    test(`a test server ends a reservation by a fake ${apis.join(" and ")}`, { skip: Number.parseInt(process.versions.node) < 20 }, async (t) => {
+        t.mock.timers.enable({ apis })
+        const own = createServer({ fakeTimers: true }), locks = manager(t, { url: () => own.url })
+        t.after(() => own.close())
+        await locks.tryReserve("foo", HOUR)
+        t.mock.timers.tick(HOUR / 2)
+        assert.equal(await locks.tryReserve("foo", HOUR), null)
+        t.mock.timers.tick(HOUR / 2)
+        assert.equal((await locks.tryReserve("foo", HOUR)).name, "foo")
+    })
+
+test("a wrong name, length, owner or option is an error that names it, and reserves nothing", async (t) => {
+    const locks = manager(t, spm), name = fresh(), [ TYPE, VALUE, RANGE ] = [ "ERR_INVALID_ARG_TYPE", "ERR_INVALID_ARG_VALUE", "ERR_OUT_OF_RANGE" ]
+    const wrong = [
+        [ [ 7, HOUR ], TYPE, /"name"/ ], [ [ [ name ], HOUR ], TYPE, /"name"/ ], [ [ "x".repeat(5000), HOUR ], "ERR_INVALID_URL", /too long/ ],
+        ...[ undefined, "10s", { ttl: 5 }, 5n ].map((ms) => [ [ name, ms ], TYPE, /"ms"/ ]),
+        ...[ 0, -1, 1.5, NaN, -Infinity, 2 ** 53 ].map((ms) => [ [ name, ms ], RANGE, /"ms"/ ]),
+        ...[ 7, null ].map((owner) => [ [ name, HOUR, { owner } ], TYPE, /"options.owner"/ ]),
+        ...[ "", "é".repeat(129) ].map((owner) => [ [ name, HOUR, { owner } ], RANGE, /256 bytes/ ]),
+        [ [ name, HOUR, "owner" ], TYPE, /\{ owner \}/ ], [ [ name, HOUR, { ownerId: "a" } ], VALUE, /"ownerId", expected owner/ ],
+        [ [ name, HOUR, () => {} ], TYPE, /withLock/ ], [ [ name, HOUR, {}, () => {} ], TYPE, /withLock/ ]
+    ]
+    for (const [ args, code, message ] of wrong) {
+        await assert.rejects(locks.tryReserve(...args), { code, message })
+        await assert.rejects(locks.reserve(...args), { code, message })
+    }
+    await assert.rejects(locks.tryReserve(name, HOUR, { timeout: 5 }), { code: VALUE, message: /only reserve\(\) waits/ })
+    await assert.rejects(locks.reserve(name, HOUR, { timeout: -1 }), { code: RANGE })
+    await assert.rejects(locks.reservation(name, { ownerId: "a" }), { code: VALUE })
+    await assert.rejects(locks.reservation(name, "a"), { code: TYPE })
+    const booked = await locks.tryReserve(name, HOUR)
+    await assert.rejects(booked.extend(), { code: TYPE })
+    assert.ok(booked.expires > Date.now())
+})
+
+test("a date in place of a length, and an owner that is undefined, cause warnings", async (t) => {
+    const locks = manager(t, spm), name = fresh(), warnings = warningsOf(t, "IPC_MUTEX_RESERVATION")
+    await locks.tryReserve(name, Date.now() + HOUR)
+    await locks.reservation(name, { owner: undefined })
+    await new Promise(setImmediate)
+    assert.deepEqual(warnings.map((text) => /not a date|any owner/.exec(text)?.[0]), [ "not a date", "any owner" ])
+})

@@ -1,0 +1,53 @@
+// What becomes of reservations that nobody releases.
+import { test } from "node:test"
+import assert from "node:assert/strict"
+import { Session } from "../../lib/core/session.js"
+import { createModel } from "../../lib/models/index.js"
+import { Place } from "../../lib/place.js"
+import { fresh, manager } from "../manager/world.mjs"
+import { waitFor } from "../support/waiting.mjs"
+import { HOUR } from "./suite.mjs"
+
+/** Reads, swaps and lists the records of a store, as another process might. */
+export async function records (t, url) {
+    const { anchor } = new Place(url), session = new Session(new EventTarget(), anchor.url, anchor.target, undefined, false)
+    session.model = createModel(session, {})
+    session.model = await session.model.open() ?? session.model
+    t.after(() => session.close())
+    const perform = (operation) => session.model.reservations(operation)
+    const ids = async (cursor = null) => {
+        const { records: page, next } = await perform({ cursor })
+        return [ ...page.map(({ id }) => id), ...next === null ? [] : await ids(next) ]
+    }
+    return { perform, ids }
+}
+
+export function sweeping (world) {
+    test("a record that cannot be read is a reservation without an end, which can be released", async (t) => {
+        const locks = manager(t, world), { perform } = await records(t, world.recordsUrl ?? world.url(""))
+        for (const body of [ "text", "null", "{\"owner\":7,\"ms\":1}", "{\"owner\":\"a\",\"ms\":-1}", "{\"owner\":\"a\",\"ms\":1,\"token\":\"x\"}" ]) {
+            const name = fresh()
+            await perform({ id: name, body })
+            assert.equal(await locks.tryReserve(name, HOUR, { owner: "a" }), null)
+            const found = await locks.reservation(name)
+            assert.deepEqual([ found.owner, found.expires, await found.release() ], [ "", new Date(8.64e15), true ])
+        }
+    })
+
+    test("ended reservations are removed, live ones stay, and tokens grow across that", async (t) => {
+        const locks = manager(t, world), { ids } = await records(t, world.recordsUrl ?? world.url("")), [ live, base ] = [ fresh(), fresh() ]
+        await locks.tryReserve(live, HOUR)
+        const abandoned = await Promise.all(Array.from({ length: world.abandoned ?? 1200 }, (_, n) => locks.tryReserve(`${base}-${n}`, 1)))
+        const left = async () => (await ids()).filter((id) => id.startsWith(base)).length
+        if (world.keepsEnded)
+            assert.equal(await left(), abandoned.length)
+        else
+            await waitFor(async () => {
+                // Only writes cause a sweep.
+                await Promise.all(Array.from({ length: 50 }, async () => (await locks.tryReserve(fresh(), HOUR)).release()))
+                return await left() === 0
+            }, { timeout: 240_000, what: "a sweep" })
+        assert.ok((await ids()).includes(live))
+        assert.ok((await locks.reserve(abandoned[0].name, HOUR)).token > abandoned[0].token)
+    })
+}

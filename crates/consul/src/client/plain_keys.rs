@@ -1,0 +1,59 @@
+//! Reads and swaps keys that have no session. Concurrent calls share transactions.
+
+use super::batch::Merged;
+use super::link::Link;
+use super::route::Priority;
+use super::txn::{self, Op, Outcome, Pair};
+use ipc_mutex_backend::Batcher;
+use ipc_mutex_core::error::Result;
+use std::rc::Rc;
+
+/// Messages of each kind that are under way at a time.
+const AT_ONCE: usize = 2;
+
+pub struct PlainKeys {
+    pub link: Rc<Link>,
+    /// Apart from the writes, because a transaction that only reads stays out of Consul's log.
+    reads: Rc<Batcher<Merged<false>>>,
+    writes: Rc<Batcher<Merged<false>>>,
+}
+
+impl PlainKeys {
+    pub fn new(link: Rc<Link>) -> Self {
+        let [reads, writes] = [Merged, Merged].map(|kind| Batcher::new(kind, AT_ONCE));
+        Self { link, reads, writes }
+    }
+
+    pub async fn read(&self, key: &str) -> Result<Option<Pair>> {
+        let send = |op| self.link.txn_in(&self.reads, Priority::Call, vec![op]);
+        loop {
+            // A `Get` of an absent key would fail the whole message.
+            let Outcome::Done(pairs) = send(Op::Tree(key.to_owned())).await? else {
+                return Err(self.link.peer.nonsense("a read was refused").into());
+            };
+            if let Some(pair) = txn::find(&pairs, key) {
+                return Ok(Some(pair.clone()));
+            }
+            // A token without the right to read the key is shown none. This check is denied then.
+            if let Outcome::Done(_) = send(Op::CheckAbsent(key.to_owned())).await? {
+                return Ok(None);
+            }
+        }
+    }
+
+    /// Sets or deletes the key if it was last written at the index `expect`, or is absent without one.
+    /// Returns the key's latest index that the answer shows, or `None` if nothing has changed.
+    pub async fn swap(&self, key: &str, expect: Option<u64>, value: Option<Vec<u8>>) -> Result<Option<u64>> {
+        let unchanged = match expect {
+            Some(index) => Op::CheckIndex(key.to_owned(), index),
+            None => Op::CheckAbsent(key.to_owned()),
+        };
+        let change = value.map_or_else(|| Op::Delete(key.to_owned()), |value| Op::Set(key.to_owned(), value));
+        let outcome = self.link.txn_in(&self.writes, Priority::Call, vec![unchanged, change]);
+        let Outcome::Done(pairs) = outcome.await? else {
+            return Ok(None);
+        };
+        let own = pairs.iter().filter(|pair| pair.key == key);
+        Ok(Some(own.map(|pair| pair.modify_index).max().unwrap_or_default()))
+    }
+}

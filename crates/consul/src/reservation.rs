@@ -1,0 +1,75 @@
+//! The record of a reservation: a key without a session. Consul dates no key, so the writer does, by the `Date` header of the agent.
+
+use super::client::kv;
+use super::client::link::Link;
+use super::client::plain_keys::PlainKeys;
+use super::client::reply::Dated;
+use super::client::route::Priority;
+use super::client::txn::Pair;
+use ipc_mutex_core::clock;
+use ipc_mutex_core::error::Result;
+use ipc_mutex_core::reservation::{Answer, Operation, Record, Swap, Terms};
+use std::sync::Arc;
+use std::time::Duration;
+
+const TERMS: Terms = Terms {
+    resolution: 1000,
+    ..Terms::PLAIN
+};
+/// Within this time, the clocks of process and agent drift apart by less than an exchange takes.
+const FRESH: Duration = Duration::from_secs(30);
+/// No lock has this id. The folder is inside the documented prefix.
+const FOLDER: &str = "IPC-Mutex-RPM/%reserved/";
+/// Ends a key. A read fetches all keys that begin like its own, and no id has this character.
+const END: char = '#';
+
+pub async fn perform(keys: &PlainKeys, operation: Operation) -> Result<Answer> {
+    match operation {
+        Operation::Read(id) => read(keys, id).await,
+        Operation::Swap(id, change) => swap(keys, id, change).await,
+        Operation::List(_) => {
+            let pairs = keys.link.read(Priority::Call, &kv::path(FOLDER)).await?;
+            let entry = |pair: &Pair| Some((pair.key.strip_prefix(FOLDER)?.strip_suffix(END)?.into(), record(pair)));
+            let records = pairs.iter().filter_map(entry).collect();
+            Ok(Answer::page(records, None, date(&keys.link)?.millis, TERMS))
+        }
+    }
+}
+
+async fn read(keys: &PlainKeys, id: Arc<str>) -> Result<Answer> {
+    let record = keys.read(&key(&id)).await?.as_ref().map(record);
+    Ok(Answer::one(id, false, record, date(&keys.link)?.millis, TERMS))
+}
+
+async fn swap(keys: &PlainKeys, id: Arc<str>, swap: Swap) -> Result<Answer> {
+    let (link, key) = (&keys.link, key(&id));
+    if link.date.get().is_none_or(|date| clock::now().since(date.sent) > FRESH) {
+        keys.read(&key).await?;
+    }
+    // Counted from when the request left, so this lags by no more than the header did.
+    let Dated { millis, sent } = date(link)?;
+    let written_at = millis + clock::now().since(sent).as_millis() as u64 + 1;
+    let value = (swap.body.as_deref()).map(|body| Record::encode(written_at, body).into_bytes());
+    let Some(index) = keys.swap(&key, swap.expected_number(), value).await? else {
+        return read(keys, id).await;
+    };
+    let record = swap.body.map(|body| Record {
+        version: index.into(),
+        written_at,
+        body,
+    });
+    Ok(Answer::one(id, true, record, date(link)?.millis, TERMS))
+}
+
+fn date(link: &Link) -> Result<Dated> {
+    let missing = || link.peer.nonsense("no Date header, which reservations need").into();
+    link.date.get().ok_or_else(missing)
+}
+
+fn key(id: &str) -> String {
+    format!("{FOLDER}{id}{END}")
+}
+
+fn record(pair: &Pair) -> Record {
+    Record::decode(pair.modify_index, &pair.value())
+}

@@ -1,0 +1,151 @@
+//! The record of a reservation: a file per name beside the table. Its first line is `<id> <version> <time of writing> <body>`, and an empty file is no record.
+//!
+//! Each read and swap holds the lock of one further file, the *counter*, which has the last version. So a file can be deleted without a race.
+
+use super::member::Member;
+use super::system::{self, Folder};
+use ipc_mutex_core::clock;
+use ipc_mutex_core::error::{Error, Kind, Result};
+use ipc_mutex_core::reservation::{Answer, Operation, Record, Swap, Terms, split_number};
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Read, Seek, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use uuid::Uuid;
+
+const COUNTER: &str = "reservations";
+const PREFIX: &str = "reservation-";
+/// Of the counter. Its lock lies on the next byte, since a lock on Windows also blocks reading.
+const DIGITS: usize = 16;
+/// How many bytes of a record's file are read.
+const LONGEST: u64 = 16 << 10;
+
+/// Performs the operations in order, and blocks until the disk has all records that they wrote. A file that cannot be used gives a `Server` error.
+pub fn perform_on_reservations(member: &Member, operations: Vec<Operation>) -> Vec<Result<Answer>> {
+    let folder = &member.files.folder;
+    let failed = |error: &io::Error| {
+        let message = format!("reservations cannot use their files in {}", folder.path.display());
+        Error::new(Kind::Server, message).because(error)
+    };
+    let files = match folder.file(&folder.path.join(COUNTER)) {
+        Ok(counter) => Files { folder, counter },
+        Err(error) => return vec![Err(failed(&error)); operations.len()],
+    };
+    let answers = Vec::from_iter(operations.into_iter().map(|operation| files.perform(operation)));
+    // After all writes, so that the flushes share a commit of the file system's journal.
+    let flushed = |answer: io::Result<Answer>| files.flush(answer?);
+    let results = answers.into_iter().map(flushed);
+    results.map(|result| result.map_err(|error| failed(&error))).collect()
+}
+
+struct Files<'a> {
+    folder: &'a Folder,
+    counter: File,
+}
+
+impl Files<'_> {
+    fn perform(&self, operation: Operation) -> io::Result<Answer> {
+        let (id, swap) = match operation {
+            Operation::Read(id) => (id, None),
+            Operation::Swap(id, swap) => (id, Some(swap)),
+            Operation::List(_) => return self.list(),
+        };
+        let path = self.path_of(&id);
+        self.locked(|| {
+            let (now, stored) = (clock::wall_ms(), self.read(&path)?.map(|(_, record)| record));
+            let version = stored.as_ref().map(|record| record.version.number);
+            let (swapped, record) = match swap.filter(|swap| swap.expected_number() == version) {
+                Some(swap) => (true, self.write(&path, &id, swap, now)?),
+                None => (false, stored),
+            };
+            Ok(Answer::one(id, swapped, record, now, Terms::PLAIN))
+        })
+    }
+
+    fn list(&self) -> io::Result<Answer> {
+        let (now, mut records) = (clock::wall_ms(), Vec::new());
+        for entry in fs::read_dir(&self.folder.path)? {
+            let path = entry?.path();
+            let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+            // A file with an extension is still being made.
+            if name.starts_with(PREFIX) && path.extension().is_none() {
+                let found = self.locked(|| self.read(&path))?;
+                records.extend(found.filter(|(id, _)| self.path_of(id) == path));
+            }
+        }
+        Ok(Answer::page(records, None, now, Terms::PLAIN))
+    }
+
+    /// An id may be longer than a file name, and some file systems ignore case.
+    fn path_of(&self, id: &str) -> PathBuf {
+        let name = Uuid::new_v5(&Uuid::NAMESPACE_URL, id.as_bytes());
+        self.folder.path.join(format!("{PREFIX}{name}"))
+    }
+
+    fn locked<T>(&self, work: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+        system::lock(&self.counter, system::WRITE, DIGITS as u64)?;
+        let outcome = work();
+        system::lock(&self.counter, system::NONE, DIGITS as u64)?;
+        outcome
+    }
+
+    /// The id and the record. A foreign text gives the version 0 and no body.
+    fn read(&self, path: &Path) -> io::Result<Option<(Arc<str>, Record)>> {
+        let mut bytes = Vec::new();
+        match path.symlink_metadata() {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            _ => self.folder.file(path)?.take(LONGEST).read_to_end(&mut bytes)?,
+        };
+        let text = String::from_utf8_lossy(&bytes);
+        Ok(text.lines().next().map(|line| {
+            let (id, rest) = line.split_once(' ').unwrap_or_default();
+            let (version, value) = split_number(rest).unwrap_or_default();
+            (id.into(), Record::decode(version, value.as_bytes()))
+        }))
+    }
+
+    /// Writes in place: a folder with the sticky bit forbids to replace or delete another user's file.
+    fn write(&self, path: &Path, id: &str, swap: Swap, now: u64) -> io::Result<Option<Record>> {
+        let version = self.next_version(swap.expected_number().unwrap_or_default().max(now * 1000))?;
+        let Some(body) = swap.body else {
+            return fs::remove_file(path)
+                .or_else(|_| self.folder.file(path)?.set_len(0))
+                .map(|()| None);
+        };
+        let line = format!("{id} {version} {}\n", Record::encode(now, &body));
+        let mut file = self.folder.file(path)?;
+        file.write_all(line.as_bytes())?;
+        file.set_len(line.len() as u64)?;
+        Ok(Some(Record {
+            version: version.into(),
+            written_at: now,
+            body,
+        }))
+    }
+
+    /// A number above `least` and above all earlier ones.
+    fn next_version(&self, least: u64) -> io::Result<u64> {
+        let (mut counter, mut digits) = (&self.counter, Vec::new());
+        counter.rewind()?;
+        counter.take(DIGITS as u64).read_to_end(&mut digits)?;
+        let last = String::from_utf8_lossy(&digits)
+            .parse()
+            .ok()
+            .filter(|last| *last < 1 << 52);
+        let version = least.max(last.unwrap_or_default()) + 1;
+        counter.rewind()?;
+        counter.write_all(format!("{version:0DIGITS$}").as_bytes())?;
+        Ok(version)
+    }
+
+    /// A deletion needs no flush: if a power cut undoes it, the reservation lasts until its end.
+    fn flush(&self, answer: Answer) -> io::Result<Answer> {
+        if let (true, [(id, _)]) = (answer.swapped, &*answer.records) {
+            match OpenOptions::new().write(true).open(self.path_of(id)) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                file => file?.sync_data()?,
+            }
+        }
+        Ok(answer)
+    }
+}

@@ -1,0 +1,79 @@
+//! The record of a reservation: a key in the slot of the lock with the same name, whose token counter it shares.
+
+use super::locks::Locks;
+use super::query::scan_page;
+use super::scripts::{self, RESERVATION};
+use futures_util::future::try_join_all;
+use ipc_mutex_core::error::Result;
+use ipc_mutex_core::reservation::{Answer, Operation, Record, Swap, Terms, split_number};
+use std::sync::Arc;
+
+const TERMS: Terms = Terms {
+    sweep_after: None,
+    ..Terms::PLAIN
+};
+/// Milliseconds. Redis counts a key's life from a moment before the one that dates the record.
+const AFTERLIFE: u64 = 1000;
+
+pub async fn perform(locks: &Locks, operation: Operation) -> Result<Answer> {
+    match operation {
+        Operation::Read(id) => call(locks, id, &[]).await,
+        Operation::Swap(id, swap) => call(locks, id, &arguments(&swap).each_ref().map(String::as_str)).await,
+        Operation::List(_) => list(locks).await,
+    }
+}
+
+fn arguments(swap: &Swap) -> [String; 3] {
+    let digits = |number: Option<u64>| number.map(|number| number.to_string()).unwrap_or_default();
+    let body = swap.body.as_deref().unwrap_or_default().to_owned();
+    [
+        digits(swap.expected_number()),
+        body,
+        digits(swap.life.map(|life| life + AFTERLIFE)),
+    ]
+}
+
+async fn call(locks: &Locks, id: Arc<str>, arguments: &[&str]) -> Result<Answer> {
+    let (client, key) = (&locks.client, scripts::main_key(&id));
+    let is_cluster = client.cluster().is_some();
+    let reply = client
+        .call(&key, |_| RESERVATION.call(&id, is_cluster, arguments))
+        .await?;
+    let (micros, swapped, value): (u64, bool, Option<Vec<u8>>) =
+        redis::from_redis_value(reply.value).map_err(|_| reply.node.peer.unexpected())?;
+    let record = value.map(|value| {
+        let text = String::from_utf8_lossy(&value);
+        let (version, rest) = split_number(&text).unwrap_or_default();
+        Record::decode(version, rest.as_bytes())
+    });
+    Ok(Answer::one(id, swapped, record, micros / 1000, TERMS))
+}
+
+/// Everything in one page. The nodes have clocks of their own, so each record's time is given as of one of them.
+async fn list(locks: &Locks) -> Result<Answer> {
+    if let Some(cluster) = locks.client.cluster() {
+        cluster.refresh(None).await?;
+    }
+    let mut answers = Vec::new();
+    for node in locks.client.nodes().iter() {
+        let (live, mut cursor) = (node.foreground.live().await?, None);
+        loop {
+            let (keys, next) = scan_page(node, &live, scripts::EVERY_RESERVATION, cursor).await?;
+            let ids = keys.iter().filter_map(|key| scripts::reservation_of(key));
+            answers.extend(try_join_all(ids.map(|id| call(locks, id.into(), &[]))).await?);
+            cursor = next;
+            if cursor.is_none() {
+                break;
+            }
+        }
+    }
+    let now = answers.iter().map(|answer| answer.now).max().unwrap_or_default();
+    let mut records = Vec::new();
+    for answer in answers {
+        for (id, mut record) in answer.records {
+            record.written_at += now - answer.now;
+            records.push((id, record));
+        }
+    }
+    Ok(Answer::page(records, None, now, TERMS))
+}

@@ -1,0 +1,57 @@
+// @ts-check
+"use strict"
+
+/* The body of a reservation's record, and what a store's answer says about a name. docs/internals/formats.md has the format. */
+
+/** @typedef {import("../models/model.js").RecordAnswer} Answer */
+/** @typedef {import("../models/model.js").StoredRecord} StoredRecord */
+
+/**
+ * One state of a reservation. All times are in milliseconds, and may be `Infinity`.
+ * @typedef {object} State
+ * @property {string} owner empty if the record cannot be read
+ * @property {bigint} token
+ * @property {StoredRecord["version"]} version
+ * @property {number} end on the store's clock: from then on, another owner may take the name
+ * @property {number} expires on the caller's clock: until then, no other owner can
+ * @property {boolean} isLive whether it had not ended when the store answered
+ */
+
+/** @typedef {{ owner: string, ms: number, token?: bigint }} Terms without a token, the record's version is the token */
+
+/** @type {Terms} */
+const UNREADABLE = { owner: "", ms: Infinity }
+
+/** @param {Terms} terms */
+const encode = ({ owner, ms, token }) => JSON.stringify({ owner, ms: ms === Infinity ? null : ms, token: token?.toString() })
+
+/**
+ * @param {string} body
+ * @returns {Terms}
+ */
+function decode (body) {
+    try {
+        const { owner, ms, token } = JSON.parse(body)
+        if (typeof owner !== "string" || ms !== null && !(Number.isInteger(ms) && ms > 0))
+            return UNREADABLE
+        return { owner, ms: ms ?? Infinity, token: token === undefined ? undefined : BigInt(token) }
+    }
+    catch {
+        return UNREADABLE
+    }
+}
+
+/**
+ * @param {StoredRecord} record
+ * @param {Answer} answer in which the record came
+ * @param {number} sent when that answer was asked for, on the caller's clock
+ * @returns {State}
+ */
+function stateOf ({ version, writtenAt, body }, { swapped, now, resolution }, sent) {
+    const { owner, ms, token = BigInt(version.number) } = decode(body), end = writtenAt + ms + resolution
+    // The store dates a write no earlier than its request. Likewise, `now` was read after the request.
+    const expires = sent + (swapped ? ms : writtenAt + ms - now)
+    return { owner, token, version, end, expires, isLive: now < end }
+}
+
+module.exports = { encode, stateOf }

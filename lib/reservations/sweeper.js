@@ -1,0 +1,89 @@
+// @ts-check
+"use strict"
+
+const { debuglog } = require("node:util")
+const { codeOf, messageOf } = require("../errors.js")
+const { warnOnce } = require("../settings.js")
+const { stateOf } = require("./record.js")
+
+/** @typedef {import("../models/model.js").RecordOperation} Operation */
+/** @typedef {import("../models/model.js").RecordAnswer} Answer */
+
+const debug = debuglog("ipc-mutex")
+
+/** The fewest writes between two sweeps. */
+const LEAST_WRITES = 100
+/** How many deletions are under way at a time. The application's calls may have to wait for them. */
+const TOGETHER = 500
+
+/**
+ * Removes the records of reservations that have ended without a release. A sweep follows as many writes as the last one left records, so
+ * its cost per write is constant, and an idle process sends nothing.
+ */
+class Sweeper {
+    #perform
+    #closing
+    /** Random at first, so that processes with a short life sweep too, and not all of them. */
+    #writes = Math.floor(Math.random() * LEAST_WRITES)
+    #due = LEAST_WRITES
+    /** @type {Promise<void> | undefined} */
+    #running
+
+    /**
+     * @param {(operation: Operation) => Promise<Answer>} perform
+     * @param {AbortSignal} closing ends a sweep after its present deletions
+     */
+    constructor (perform, closing) {
+        this.#perform = perform
+        this.#closing = closing
+    }
+
+    /** @param {Answer} answer to any operation of a call */
+    count ({ swapped, records, sweepAfter }) {
+        if (swapped && records.length > 0 && sweepAfter !== null && ++this.#writes >= this.#due && !this.#closing.aborted)
+            this.#running ??= this.#run(sweepAfter)
+    }
+
+    /** @returns {Promise<void> | undefined} the end of the sweep under way */
+    finished () {
+        return this.#running
+    }
+
+    /** @param {number} sweepAfter */
+    async #run (sweepAfter) {
+        try {
+            do {
+                this.#writes = 0
+                this.#due = Math.max(LEAST_WRITES, await this.#sweep(sweepAfter))
+            } while (this.#writes >= this.#due && !this.#closing.aborted)
+        }
+        catch (error) {
+            debug("sweep of reservations failed: %s", messageOf(error))
+            if (codeOf(error) === "ERR_AUTH")
+                warnOnce(`reservations that end without a release stay on the server: ${messageOf(error)}`, "IPC_MUTEX_SWEEP")
+        }
+        finally {
+            this.#running = undefined
+        }
+    }
+
+    /**
+     * @param {number} sweepAfter
+     * @returns {Promise<number>} how many records are left
+     */
+    async #sweep (sweepAfter) {
+        let left = 0, cursor = /** @type {string | null} */ (null)
+        do {
+            const page = await this.#perform({ cursor })
+            const ended = page.records.filter((record) => page.now >= stateOf(record, page, 0).end + sweepAfter)
+            left += page.records.length - ended.length
+            do
+                await Promise.all(ended.splice(-TOGETHER).map(({ id, version }) => this.#perform({ id, expect: version })))
+            while (ended.length > 0 && !this.#closing.aborted)
+            cursor = page.next
+        } while (cursor !== null && !this.#closing.aborted)
+        return left
+    }
+}
+
+module.exports = { Sweeper }

@@ -1,0 +1,122 @@
+// @ts-check
+"use strict"
+
+const aborts = require("../core/aborts.js")
+const { MutexError, codeOf, copy } = require("../errors.js")
+
+/** @typedef {import("./reservation.js").Reservation} Reservation */
+
+/** The pause between two tries, in milliseconds. It doubles from the first to the longest. */
+const FIRST_PAUSE = 10, LONGEST_PAUSE = 250
+
+/**
+ * @typedef {object} Host
+ * @property {import("../host/clock.js").Clock} clock
+ * @property {AbortSignal} closing
+ * @property {() => boolean} hasConnected
+ */
+
+/** One call of `reserve()`, which tries until it is granted, or gives up. It ends once. */
+class Wait {
+    isOver = false
+    /** @type {unknown} why the last try got nothing: an error, or a text. Undefined until the first try has ended */
+    obstacle
+    #host
+    #name
+    #timeout
+    /** @type {(reservation: Reservation) => void} */
+    #resolve = () => {}
+    /** @type {(error: unknown) => void} */
+    #reject = () => {}
+    /** @type {Array<() => void>} */
+    #cleanups = []
+    /** @type {unknown} */
+    #pauseTimer
+
+    /**
+     * @param {Host} host
+     * @param {string} name
+     * @param {number | undefined} timeout with 0, there is one try
+     */
+    constructor (host, name, timeout) {
+        this.#host    = host
+        this.#name    = name
+        this.#timeout = timeout
+    }
+
+    /**
+     * @param {() => Promise<void>} attempt calls `grant()`, or sets `obstacle`
+     * @param {AbortSignal | undefined} signal
+     * @returns {Promise<Reservation>}
+     */
+    run (attempt, signal) {
+        const { clock, closing } = this.#host
+        return new Promise((resolve, reject) => {
+            if (signal?.aborted)
+                throw aborts.reasonOf(signal)
+            this.#resolve = resolve
+            this.#reject  = reject
+            if (signal !== undefined)
+                this.#cleanups.push(aborts.listen(signal, (reason) => this.#fail(reason)))
+            this.#cleanups.push(aborts.listen(closing, (reason) => this.#fail(copy(reason))))
+            if (this.#timeout) {
+                const timer = clock.setTimeout(() => this.#expire(), this.#timeout)
+                this.#cleanups.push(() => clock.clearTimeout(timer))
+            }
+            this.#try(attempt, FIRST_PAUSE)
+        })
+    }
+
+    /** @param {Reservation} reservation */
+    grant (reservation) {
+        this.#end()
+        this.#resolve(reservation)
+    }
+
+    /**
+     * @param {() => Promise<void>} attempt
+     * @param {number} pause
+     */
+    async #try (attempt, pause) {
+        const { clock, hasConnected } = this.#host
+        try {
+            await attempt()
+        }
+        catch (error) {
+            // As lock() does: a wrong address must not make a call wait for ever.
+            if (codeOf(error) !== "ERR_CONNECT" || !hasConnected() && this.#timeout === undefined)
+                return this.#fail(error)
+            this.obstacle = error
+        }
+        if (this.#timeout === 0)
+            this.#expire()
+        // At random, so that processes that began together do not poll together.
+        const delay = Math.max(FIRST_PAUSE, pause * (1 - Math.random() / 2))
+        if (!this.isOver)
+            this.#pauseTimer = clock.setTimeout(() => this.#try(attempt, Math.min(2 * pause, LONGEST_PAUSE)), delay)
+    }
+
+    #expire () {
+        const { obstacle } = this
+        if (obstacle !== undefined && !this.#host.hasConnected())
+            this.#fail(copy(obstacle))
+        else {
+            const cause = obstacle ?? "the store had not answered yet"
+            this.#fail(new MutexError("ERR_TIMEOUT", `reservation "${this.#name}" was not granted within ${this.#timeout} ms`, cause))
+        }
+    }
+
+    /** @param {unknown} error */
+    #fail (error) {
+        this.#end()
+        this.#reject(error)
+    }
+
+    #end () {
+        this.isOver = true
+        this.#host.clock.clearTimeout(this.#pauseTimer)
+        this.#cleanups.splice(0).forEach((cleanup) => cleanup())
+    }
+}
+
+module.exports = { Wait }
