@@ -4,6 +4,8 @@
 const { EventEmitter } = require("node:events")
 const native = require("./addon/native.js")
 const { Session } = require("./core/session.js")
+const overview = require("./reservations/overview.js")
+const { tableUrl } = require("./clients/table.js")
 const { MAX_URL } = require("./limits.js")
 const { SEMAPHORE, nameOf } = require("./names.js")
 const { Place } = require("./place.js")
@@ -23,9 +25,13 @@ const { inspectUrl, readUrl, variables } = require("./url.js")
  */
 const withoutTable = (nothing) => (error) => error.code === "ERR_SERVER" && error.condition === "table-missing" ? nothing : Promise.reject(error)
 
-/** Gives the commands what is stored under one name: lock, semaphore and mark. The public classes show neither marks nor the ids of a listing. */
+/** Gives the commands what is stored under one name: lock, semaphore, reservation and mark. The public classes show neither marks nor the ids of a listing. */
 class Inspector {
     #session
+    /** @type {(() => Inspector) | undefined} for advisory locks, whose reservations are in the table */
+    #createTable
+    /** @type {Inspector | undefined} */
+    #table
 
     /**
      * @param {{ url: string, name?: string }} subject the URL of a lock, or that of a manager with a name
@@ -36,6 +42,8 @@ class Inspector {
         const lock = name === undefined ? readUrl(url, "lock") : new Place(url).mutexOf(name)
         this.#session = createSession(lock.url, { ...lock.target, ...options })
         this.name = name ?? lock.target.id
+        if (lock.target.hashesNames)
+            this.#createTable = () => new Inspector({ url: tableUrl(url), name }, options)
     }
 
     get #model () {
@@ -47,7 +55,7 @@ class Inspector {
     }
 
     async close () {
-        await this.#session.close()
+        await Promise.all([ this.#session.close(), this.#table?.close() ])
     }
 
     /** @returns {Promise<Entry>} */
@@ -80,6 +88,31 @@ class Inspector {
             const named = storedId.startsWith(SEMAPHORE) ? { name: nameOf(storedId.slice(SEMAPHORE.length)), semaphore: true } : { name: nameOf(storedId) }
             return /** @type {Entry} */ ({ ...named, storedId, ...seen })
         })
+    }
+
+    /** @returns {Promise<import("./reservations/overview.js").Found | undefined>} */
+    async reservation () {
+        const [ found ] = await this.#reservationStore().then((store) => overview.find(store, this.#session.id)).catch(withoutTable([]))
+        return found
+    }
+
+    /** @returns {Promise<import("./reservations/overview.js").Found[]>} those of all names */
+    reservations () {
+        return this.#reservationStore().then((store) => overview.find(store)).catch(withoutTable([]))
+    }
+
+    /** @param {import("./reservations/overview.js").Found} found */
+    async endReservation (found) {
+        return await overview.end(await this.#reservationStore(), found)
+    }
+
+    async #reservationStore () {
+        if (this.#table === undefined && this.#createTable !== undefined) {
+            const table = this.#createTable()
+            await table.open()
+            this.#table = table
+        }
+        return (this.#table ?? this).#model
     }
 
     /** @returns {Promise<number>} the start of the last period of `once()`, or 0 */

@@ -74,18 +74,19 @@ Examples:
   ipc-mutex exec -s -w 60 --name config postgres://db.example/app -- make check
 `
 
-const STATUS = `Shows who holds a lock and who waits for it, the semaphore with the same name,
-and the last period in which the job was started. With a URL that names no lock,
-such as lpm: or redis://db.example, shows all locks and semaphores. postgres://
-needs --name. A name begins with the prefix of its manager, if that has one.
+const STATUS = `Shows who holds a lock and who waits for it, the semaphore and the reservation
+with the same name, and the last period in which the job was started. With a URL
+that names no lock, such as lpm: or redis://db.example, shows all locks,
+semaphores and reservations. postgres:// needs --name. A name begins with the
+prefix of its manager, if that has one.
 
 Usage: ipc-mutex status [options] <url>
 
       --name <n>  the name of the lock, as for exec
       --semaphore show only the semaphore with that name, see exec --permits
       --json      one line of JSON: { "id", "storedId", "held", "pending" }, and
-                  if they exist, "permits" (the semaphore) and "lastPeriod".
-                  "elsewhere" has uses of the name that need another URL
+                  if they exist, "permits" (the semaphore), "reservation" and
+                  "lastPeriod". "elsewhere" has uses that need another URL
       --watch     keep running. On a terminal, update every second; otherwise,
                   print again whenever something changes
   -h, --help      this text
@@ -107,6 +108,9 @@ Usage: ipc-mutex release [options] <url>
       --name <n>  the name of the lock, as for exec
       --pid <n>   act only if this process is the only holder, as status shows
       --host <h>  with --pid: and only if it runs on this host
+      --reservation
+                  end the reservation with this name, and not the lock
+      --owner <o> with --reservation: only if it is this owner's
   -h, --help      this text
   -V, --version   the version
 
@@ -115,8 +119,8 @@ when the next one begins. If you can, end the holder's process instead.
 You can set the URL as the environment variable IPC_MUTEX_URL.
 
 Exit code: 0, whether the lock was held or free, or
-    1  another process than --pid holds the lock, or only a semaphore has
-       holders: permits cannot be taken away
+    1  another process than --pid or another --owner has the name, or only a
+       semaphore or a reservation has it. Permits cannot be taken away
    64  wrong arguments                    69  the server cannot be used
 `
 
@@ -140,7 +144,8 @@ const SCHEMA = `Prints the SQL for the table that a URL needs, with the grants f
 Usage: ipc-mutex schema <url>
 
   postgres+table://, mysql://   the table of locks
-  postgres://                   the table of marks, which only once() needs
+  postgres://                   the table of marks, which only once() needs.
+                                Reservations need that of postgres+table://
 
   -h, --help      this text
   -V, --version   the version

@@ -7,19 +7,23 @@ const { inspect, operatorCommand } = require("./operator.js")
 const { prefixed } = require("./prefixed.js")
 const { directions } = require("./report.js")
 const { oneLine } = require("./say.js")
-const { inTheWay } = require("./words.js")
+const { inTheWay, reserved } = require("./words.js")
 
 /** How long a steal may take beyond two leases, in milliseconds. Without a limit, it would wait for a server that is gone. */
 const STEAL_MARGIN = 60_000
 
-const OPTIONS = { pid: { type: "string" }, host: { type: "string" } }
+const OPTIONS = { pid: { type: "string" }, host: { type: "string" }, reservation: { type: "boolean" }, owner: { type: "string" } }
 
 /** @typedef {{ pid: number, host?: string }} Suspect the process that is to lose the lock */
 
-/** `ipc-mutex release <url> [--name <name>] [--pid <n> [--host <name>]]` */
+/** `ipc-mutex release <url> [--name <name>] [--pid <n> [--host <name>] | --reservation [--owner <text>]]` */
 const release = operatorCommand({ word: "release", help: help.RELEASE, options: OPTIONS }, ({ subject, target, values, signals, speaker, write }) => {
     const suspect = suspectOf(values)
+    if (values.reservation ? suspect !== undefined : values.owner !== undefined)
+        throw usage(values.reservation ? "a reservation has no process: give --owner instead of --pid" : "--owner needs --reservation")
     return inspect({ subject, signals, speaker }, async (inspector, elsewhere) => {
+        if (values.reservation)
+            return await endReservation(inspector, values.owner, { target, write })
         const lock = await inspector.lock(), name = oneLine(lock.name)
         const ended = lock.held.length === 0 ? undefined : await endHolds(subject, name, suspect, 2 * (target.ttl ?? 0) + STEAL_MARGIN)
         if (ended !== undefined) {
@@ -30,6 +34,9 @@ const release = operatorCommand({ word: "release", help: help.RELEASE, options: 
         const semaphore = await inspector.semaphore().catch(() => ({ held: [] }))
         if (semaphore.held.length > 0)
             return new Exit(EXIT.CONFLICT, `semaphore "${name}" is ${inTheWay(semaphore)}; permits cannot be taken away: end the holder's process`)
+        const reservation = await inspector.reservation().catch(() => undefined)
+        if (reservation !== undefined)
+            return new Exit(EXIT.CONFLICT, `lock "${name}" is free, but the name is ${reserved(reservation.state)}; to end that, add --reservation`)
         const found = directions(await elsewhere.users())
         await write(found === "" ? `lock "${name}" is free: nothing to release\n` : `nothing to release with this URL\n${found}`)
         if (found === "")
@@ -37,6 +44,22 @@ const release = operatorCommand({ word: "release", help: help.RELEASE, options: 
         return new Exit(EXIT.OK)
     })
 })
+
+/**
+ * @param {import("../inspector.js").Inspector} inspector
+ * @param {unknown} owner the only one whose reservation may end, if given
+ * @param {Pick<import("./operator.js").Call, "target" | "write">} call
+ */
+async function endReservation (inspector, owner, { target, write }) {
+    const found = await inspector.reservation(), name = oneLine(inspector.name)
+    if (found !== undefined && owner !== undefined && owner !== found.state.owner)
+        return new Exit(EXIT.CONFLICT, `"${name}" was not released: it is ${reserved(found.state)}`)
+    const hasEnded = found !== undefined && await inspector.endReservation(found)
+    await write(hasEnded ? `released "${name}", which was ${oneLine(reserved(found.state))}\n` : `"${name}" is not reserved: nothing to release\n`)
+    if (found === undefined)
+        await write(await prefixed(inspector, target))
+    return new Exit(EXIT.OK)
+}
 
 /**
  * @param {import("./operator.js").Call["values"]} values

@@ -1,12 +1,13 @@
 "use strict"
 
-const { ago, dateOf, inTheWay } = require("./words.js")
+const { ago, dateOf, inTheWay, reserved } = require("./words.js")
 const { escaped, oneLine } = require("./say.js")
 
 /** @typedef {import("../inspector.js").Entry} Entry */
+/** @typedef {import("../reservations/record.js").State} State */
 /**
  * `permits` is the semaphore with the name of a lock. `elsewhere` has the uses of the name that the URL does not reach.
- * @typedef {Entry & { permits?: Entry, mark?: number, elsewhere?: import("./elsewhere.js").Finding[] }} Report
+ * @typedef {Entry & { permits?: Entry, reservation?: State, mark?: number, elsewhere?: import("./elsewhere.js").Finding[] }} Report
  */
 
 /** @param {Entry} entry */
@@ -19,19 +20,21 @@ const isInUse = ({ held, pending }) => held.length + pending.length > 0
 function json (report) {
     const fields = ({ name, storedId, semaphore, held, pending }) => ({ id: name, storedId, semaphore, held, pending })
     const plain = (key, value) => typeof value === "bigint" ? String(value) : value
-    const { permits, mark, elsewhere = [] } = report
+    const { permits, reservation: state, mark, elsewhere = [] } = report
+    const reservation = state && { owner: state.owner, token: state.token, end: state.end === Infinity ? undefined : dateOf(state.end) }
     const others = elsewhere.length === 0 ? undefined : elsewhere.map((finding) => ({ url: finding.url, ...fields(finding) }))
-    const all = { ...fields(report), permits: permits && fields(permits), lastPeriod: mark ? dateOf(mark) : undefined, elsewhere: others }
+    const all = { ...fields(report), permits: permits && fields(permits), reservation, lastPeriod: mark ? dateOf(mark) : undefined, elsewhere: others }
     return `${escaped(JSON.stringify(all, plain))}\n`
 }
 
 /**
- * The same for people. An unused lock is left out beside a semaphore or a use elsewhere, because "free" would mislead.
+ * The same for people. An unused lock is left out beside a semaphore, a reservation or a use elsewhere, because "free" would mislead.
  * @param {Report} report
  */
 function text (report) {
-    const { name, permits, mark, elsewhere = [] } = report
-    const tables = directions(elsewhere) || (permits === undefined ? [ report ] : [ report, permits ].filter(isInUse)).map(table).join("")
+    const { name, permits, reservation, mark, elsewhere = [] } = report
+    const shown = permits === undefined && reservation === undefined ? [ report ] : [ report, permits ].filter((each) => each && isInUse(each))
+    const tables = (directions(elsewhere) || shown.map(table).join("")) + (reservation ? `${oneLine(`"${name}" is ${reserved(reservation)}`)}\n` : "")
     if (!mark)
         return tables
     const period = `${dateOf(mark)}${mark > new Date().getTime() ? ", which lies in the future" : ""}`

@@ -27,7 +27,7 @@ function show ({ subject, isOne, target, values: { json: asJson = false, watch =
     const render = (reports, as = asJson ? json : text) => reports.map(as).join("") || (asJson ? "" : "no lock is held\n")
     // Any name leads to the listing.
     return inspect({ subject: isOne ? subject : { ...subject, name: "anchor" }, signals, speaker }, async (inspector, elsewhere) => {
-        const look = semaphore ? () => lookAtSemaphore(inspector, elsewhere) : isOne ? lookAtName(inspector, elsewhere, speaker) : () => list(inspector)
+        const look = semaphore ? () => lookAtSemaphore(inspector, elsewhere) : isOne ? lookAtName(inspector, elsewhere, speaker) : list(inspector, speaker)
         if (watch)
             return await follow(look, render, { asJson, signals, speaker, write })
         const reports = await look()
@@ -39,9 +39,17 @@ function show ({ subject, isOne, target, values: { json: asJson = false, watch =
 }
 
 /** @param {import("./report.js").Report} report */
-const isUnused = (report) => !isInUse(report) && !report.permits && !report.mark && report.elsewhere.length === 0
+const isUnused = (report) => !isInUse(report) && !report.permits && !report.reservation && !report.mark && report.elsewhere.length === 0
 
-const list = async (inspector) => (await inspector.list()).filter(isInUse).sort((a, b) => a.name < b.name || a.name === b.name && b.semaphore ? -1 : 1)
+/** @returns {() => Promise<import("./report.js").Report[]>} reads the locks and semaphores that are in use, and then the reservations */
+function list (inspector, speaker) {
+    const readReservations = optional("the reservations", () => inspector.reservations(), speaker)
+    const sorted = (entries) => entries.sort((a, b) => a.name < b.name || a.name === b.name && b.semaphore ? -1 : 1)
+    return async () => [
+        ...sorted((await inspector.list()).filter(isInUse)),
+        ...sorted(await readReservations() ?? []).map(({ name, storedId, state }) => ({ name, storedId, held: [], pending: [], reservation: state }))
+    ]
+}
 
 async function lookAtSemaphore (inspector, elsewhere) {
     const semaphore = await inspector.semaphore()
@@ -52,10 +60,11 @@ async function lookAtSemaphore (inspector, elsewhere) {
 function lookAtName (inspector, elsewhere, speaker) {
     const readSemaphore = optional("the semaphore", () => inspector.semaphore(), speaker)
     const readMark = optional("the last period", () => inspector.mark(), speaker)
+    const readReservation = optional("the reservation", () => inspector.reservation(), speaker)
     return async () => {
-        const lock = await inspector.lock(), semaphore = await readSemaphore()
+        const lock = await inspector.lock(), semaphore = await readSemaphore(), reservation = (await readReservation())?.state
         const permits = semaphore && isInUse(semaphore) ? semaphore : undefined
-        return [ { ...lock, permits, mark: await readMark(), elsewhere: isInUse(lock) || permits ? [] : await elsewhere.users() } ]
+        return [ { ...lock, permits, reservation, mark: await readMark(), elsewhere: isInUse(lock) || permits ? [] : await elsewhere.users() } ]
     }
 }
 

@@ -33,7 +33,16 @@ function inTheWay ({ held }) {
     return `held${mode === "shared" ? " shared" : ""}${since === undefined ? "" : ` for ${ago(since)}`} by ${whoIs(held[0])}${more}`
 }
 
+/**
+ * `reserved by "job-7" until 2026-03-01T00:00:00.000Z (in 3 min 20 s)`. The date is the store's.
+ * @param {import("../reservations/record.js").State} state
+ */
+function reserved ({ owner, end, expires }) {
+    const until = end === Infinity ? "without an end" : `until ${dateOf(end)} (in ${span(expires)})`
+    return `reserved by ${owner === "" ? "a record that cannot be read," : `"${owner}"`} ${until}`
+}
+
 /** A command in messages and labels: in the place of its path may stand a URL, a variable or a whole command line, with a password. */
 const nameOf = (file) => file.replace(/(:\/\/|=|\s(?=-)|:(?=[^/\\]*@))[^]*/, "$1***")
 
-module.exports = { nameOf, span, ago, dateOf, whoIs, inTheWay }
+module.exports = { nameOf, span, ago, dateOf, whoIs, inTheWay, reserved }
