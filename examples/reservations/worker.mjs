@@ -1,0 +1,31 @@
+// Runs the exports that main.mjs has booked, and ends their reservations.
+import { Worker } from "bullmq"
+import { onShutdown } from "../shutdown/shutdown.mjs"
+import { LONGEST, connection, locks, nameOf, runExport } from "./exports.mjs"
+
+const worker = new Worker("exports", async ({ data: { account, owner } }) => {
+    const reservation = await locks.reservation(nameOf(account), { owner })
+    // The job has waited too long, or is a repetition. A later request may have the name by now.
+    if (reservation === null)
+        return console.log(`skipped ${account}`)
+    try {
+        await reservation.extend(LONGEST)
+        await runExport(account, reservation.token)
+    }
+    finally {
+        // If your jobs have several attempts, release only after a success or the last attempt.
+        await reservation.release()
+    }
+    console.log(`exported ${account}`)
+}, { connection, concurrency: 4 })
+worker.on("failed", (job, error) => console.log(`failed ${job?.data.account}: ${error.message}`))
+worker.on("error", (error) => console.error(error))
+
+onShutdown(async () => {
+    console.log("stopping")
+    await worker.close()
+    await locks.shutdown()
+    await connection.quit()
+})
+
+console.log("working")
