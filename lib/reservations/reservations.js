@@ -1,7 +1,6 @@
 // @ts-check
 "use strict"
 
-const { randomUUID } = require("node:crypto")
 const { EventEmitter } = require("node:events")
 const realm = require("../host/realm.js")
 const trace = require("../core/trace.js")
@@ -19,6 +18,9 @@ const { Wait } = require("./wait.js")
 /** @typedef {import("./record.js").State} State */
 /** @typedef {import("./turn.js").Turn} Turn */
 /** @typedef {import("../manager/setup.js").Setup} Setup */
+
+/** Loads `node:crypto` only now, because that takes milliseconds which a program with locks alone need not spend. */
+const randomOwner = () => require("node:crypto").randomUUID()
 
 /**
  * Advisory locks store nothing, so their reservations live in the table of the same database.
@@ -71,7 +73,7 @@ class Reservations {
      * @param {unknown[]} args behind the name
      */
     tryReserve (name, args) {
-        const { ms, owner = randomUUID() } = reserveArguments(args, false), { id } = this.#setup.place.lockOf(name)
+        const { ms, owner = randomOwner() } = reserveArguments(args, false), { id } = this.#setup.place.lockOf(name)
         return this.#run("tryReserve", id, async (turn) => {
             const { state, isGranted } = await rules.take(turn, { owner, ms })
             return isGranted ? this.#handle(name, id, state) : null
@@ -83,7 +85,7 @@ class Reservations {
      * @param {unknown[]} args behind the name
      */
     reserve (name, args) {
-        const { ms, owner: given, timeout, signal } = reserveArguments(args, true), owner = given ?? randomUUID()
+        const { ms, owner: given, timeout, signal } = reserveArguments(args, true), owner = given ?? randomOwner()
         const { place } = this.#setup, { id } = place.lockOf(name)
         const wait = new Wait({ clock: place.clock, closing: this.#closing.signal, hasConnected: () => this.#connection.isOpen }, name, timeout)
         /** @param {Turn} turn */
