@@ -85,10 +85,10 @@ pub fn stop_at(now: impl Into<Option<Moment>>) {
 /// Milliseconds since 1970 on the wall clock, which jumps: for people to read and to seed fencing tokens, never for
 /// deadlines.
 pub fn wall_ms() -> u64 {
-    // Stands still, so that a simulation stores the same values each time.
+    // Stands still while a test controls the time, so that each run stores the same values.
     #[cfg(feature = "testing")]
-    if let Some(fixed) = simulated(|_| 1_700_000_000_000) {
-        return fixed;
+    if STOPPED.get().is_some() || simulated(|_| ()).is_some() {
+        return 1_700_000_000_000;
     }
     SystemTime::now()
         .duration_since(UNIX_EPOCH)

@@ -307,6 +307,21 @@ mod tests {
     use ipc_mutex_core::fuzz::fuzz;
 
     #[test]
+    fn a_hand_over_dates_only_a_place_whose_owner_expects_that() {
+        let request = ipc_mutex_testing::ask_for("a", "p-1", Mode::Exclusive, Attempt::Wait, true);
+        let place = value_of(&request, &Identity::of_this_process("host".into()));
+        let since = |value: &[u8], token| info_of(value, token).unwrap().since;
+        assert!(is_hold_of(&dated(&place), &place) && is_hold_of(&place, &place));
+        assert!(since(&dated(&place), Some(1)) > Some(request.since));
+        assert_eq!(since(&place, None), Some(request.since));
+        assert_eq!(since(&place, Some(1)), None, "an earlier release has handed it over");
+
+        let earlier = br#"{"mode":"exclusive","owner":"q-1","since":10}"#;
+        assert_eq!(dated(earlier), earlier);
+        assert!(!is_hold_of(earlier, &place));
+    }
+
+    #[test]
     fn whatever_stands_in_a_key_or_value_it_is_understood_or_belongs_to_a_stranger() {
         fuzz(include_str!("../../../testing/corpus/notes.txt"), 1000, |text| {
             let info = info_of(text, Some(1));

@@ -43,7 +43,10 @@ fn stored(world: &World, space: Space, id: &str) -> String {
 
 #[test]
 fn format_1_is_written_as_recorded() {
-    let lock = &LOCK.replace(r#""Wait","since":9"#, r#""Wait","since":9,"turn":"claims""#);
+    // A grant has the time of the simulated wall clock.
+    let lock = &LOCK
+        .replace(r#""Wait","since":9"#, r#""Wait","since":9,"turn":"claims""#)
+        .replace(r#""since":9}"#, r#""since":1700000000000}"#);
     let world = World::new(Model::Revisions);
     world.run(&world.start(NEAR), async |process| {
         for (mode, attempt) in [
