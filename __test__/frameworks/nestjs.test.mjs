@@ -55,6 +55,19 @@ describe("ipc-mutex/nestjs", { skip }, async () => {
         assert.deepEqual([ before.name, inner.tokens.get("order:7"), after, currentLock() ], [ "order:7", before.token, before, undefined ])
     })
 
+    it("warnAfter shows the caller of a decorated method", async (t) => {
+        const { mock } = t.mock.method(process, "emitWarning", () => {})
+        const warning = () => mock.calls.find((call) => call.arguments[1]?.code === "IPC_MUTEX_LONG_HOLD")?.arguments[0]
+        const Slow = decorate(class Slow {
+            async run () {
+                return await waitFor(warning, { timeout: 120_000, what: "the warning" })
+            }
+        }, { run: [ Locked("slow") ] })
+        const { app } = await start(t, [ Slow ], (server) => [ LocksModule.forRoot({ url: server.url, warnAfter: 10 }) ])
+        const checkOut = async () => await app.get(Slow).run()
+        assert.match(await checkOut(), /^lock "slow" has been held for over 10 ms [^]*\bcheckOut\b/)
+    })
+
     it("two applications keep their own managers", async (t) => {
         const one = await start(t, [ Orders ]), other = await start(t, [ Orders ])
         const held = await one.server.hold("order:1")
