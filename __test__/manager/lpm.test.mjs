@@ -1,12 +1,13 @@
 import { test } from "node:test"
 import assert from "node:assert/strict"
-import { rmSync } from "node:fs"
+import { readdirSync, rmSync } from "node:fs"
 import { createRequire } from "node:module"
 import { join } from "node:path"
 import { watchLeaks } from "../support/leaks.mjs"
 import { lockFolder } from "../support/lock-folder.mjs"
 import { startChild } from "../support/children.mjs"
 import { onUnix } from "../support/systems.mjs"
+import { standStill } from "../support/waiting.mjs"
 import { suite } from "./suite.mjs"
 import { ids } from "./special.mjs"
 import { LockManager, manager } from "./world.mjs"
@@ -68,4 +69,28 @@ test("names that nobody uses any more leave the table to others, however many th
         await locks.withLock(`once:${number}`, () => {})
     const threads = 1024, ids = 65_536
     assert.ok(threads * (opened.callCount() - closed.callCount()) <= ids / 2)
+})
+
+test("a new name joins the next table if the thread has not heard yet that its own was deleted", onUnix, async (t) => {
+    const own = lockFolder(t), url = `lpm:?dir=${encodeURIComponent(own)}`
+    const [ locks, other ] = [ new LockManager(url), new LockManager(url) ]
+    t.after(() => Promise.all([ locks.close(), other.close() ]))
+    await locks.withLock("first", () => {})
+    for (const file of readdirSync(own))
+        rmSync(join(own, file))
+    // Outlasts the manager's last look at the folder, without a turn of the event loop.
+    standStill(1)
+    const lock = await locks.lock("second")
+    assert.equal(await other.tryLock("second"), null)
+    assert.equal(lock.aborted, false)
+})
+
+test("a name that finds its table ended goes on with the next one", async (t) => {
+    const locks = new LockManager(`lpm:?dir=${encodeURIComponent(lockFolder(t))}`)
+    t.after(() => locks.close())
+    const earlier = await locks.lock("first")
+    const native = createRequire(import.meta.url)("../../lib/addon/native.js")
+    t.mock.method(native, "machineOpen", () => ({ code: "ERR_LOCK_LOST", message: "deleted" }), { times: 1 })
+    assert.equal(await locks.withLock("second", () => locks.isLocked("second")), true)
+    assert.equal(earlier.aborted, true)
 })

@@ -243,6 +243,9 @@ export declare function machinePrivate(): string | undefined
 /** As `machineChangeMarks`, for operations on reservations, each with a `number` that later receives its answer. */
 export declare function machineReservations(session: number, calls: string): boolean | Failure
 
+/** Where the words say whose requests are served, and what they say there as long as this thread's are. See `lib/models/machine/word.js`. */
+export declare function machineSign(session: number): Array<number> | undefined
+
 /** The holders and waiters of a lock, as the text that `lib/addon/snapshot.js` reads. */
 export declare function machineSnapshot(session: number, handle: number): string | Failure
 

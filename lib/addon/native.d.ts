@@ -69,7 +69,7 @@ declare namespace native {
         relaySend (from: number, to: number, text: string): boolean
 
         machineJoin (env: number, place: string, listener: () => void, isNode: boolean): number | Failure
-        machineOpen (session: number, id: string, label?: string): { handle: number, word: number, sign: number, owner: number } | Failure
+        machineOpen (session: number, id: string, label?: string): number | Failure
         machineClose (session: number, handle: number): MachineEvents
         machineRequest (session: number, handle: number, flags: RequestFlags): Outcome | Failure
         machineFinish (session: number, ticket: number): MachineEvents | false | Failure

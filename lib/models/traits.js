@@ -11,7 +11,7 @@
  */
 
 /** A table that processes share has room for 64 ids for each of its threads, and for as many texts, of which a name may need two. */
-const SHARED_TABLE = { opensAtOnce: false, isRemote: false, spareSessions: 16, slack: 0 }
+const SHARED_TABLE = { opensAtOnce: false, isRemote: false, spareSessions: 8, slack: 8 }
 
 /** @type {Record<string, Traits>} */
 const TRAITS = {

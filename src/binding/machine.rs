@@ -183,20 +183,26 @@ pub fn machine_words(js: Env, session: u32) -> guard::Result<Value> {
     })
 }
 
+/// Where the words say whose requests are served, and what they say there as long as this thread's are. See `lib/models/machine/word.js`.
+#[napi]
+pub fn machine_sign(session: u32) -> guard::Result<Either<Vec<u32>, Undefined>> {
+    guard::run(|| {
+        let joined = find_session(session).ok();
+        let sign = joined.and_then(|joined| Some(vec![joined.session.sign()?, joined.session.owner()]));
+        sign.into()
+    })
+}
+
 entry! {
-    /// `machineOpen(session, id, label)`: `{ handle, word, sign, owner }`, as `lib/models/machine/word.js` takes them, or an error as an object.
+    /// `machineOpen(session, id, label)`: where the lock's word is, times 2^32, plus the mutex's handle; or an error as an object.
+    /// An object with the two would cost more than the opening.
     open(3) |js, args| {
         let opened = find_session(js.u32(args[0])).and_then(|joined| {
             let id = js.string(args[1]).unwrap_or_default();
-            Ok((joined.session.open(&id, js.string(args[2]).as_deref())?, joined.session.owner()))
+            joined.session.open(&id, js.string(args[2]).as_deref())
         });
         match opened {
-            Ok((opened, owner)) => js.object(&[
-                ("handle", js.number(f64::from(opened.handle.0))),
-                ("word", js.number(opened.word as f64)),
-                ("sign", js.number(opened.sign as f64)),
-                ("owner", js.number(f64::from(owner))),
-            ]),
+            Ok(opened) => js.number(((opened.word as u64) << 32 | u64::from(opened.handle.0)) as f64),
             Err(error) => js.error(&error),
         }
     }

@@ -12,13 +12,16 @@ const { PRIMARY, role } = require("./role.js")
 /* As in lib/models/index.js. */
 let connector, MpmModel
 
+/** The folder of the table, once this process has turned out to be a primary that has one. */
+let ownPlace
+
 function model (session, label) {
     const shared = (place) => new LpmModel(session, label, place)
-    let place = native.conflict === undefined && role() === PRIMARY ? native.machinePrivate() : undefined
-    if (place !== undefined)
-        return shared(place)
+    ownPlace ??= native.conflict === undefined && role() === PRIMARY ? native.machinePrivate() : undefined
+    if (ownPlace !== undefined)
+        return shared(ownPlace)
     connector ??= require("./connect.js")
-    place = connector.place()
+    const place = connector.place()
     return place === undefined ? new (MpmModel ??= require("./model.js").MpmModel)(connector.connect, session, label, shared) : shared(place)
 }
 

@@ -130,7 +130,7 @@ class LpmModel extends MachineLock {
         return JSON.parse(await (this.#reservations ??= this.createFileQueue("machineReservations")).submit(operation))
     }
 
-    async close (holds) {
+    close (holds) {
         for (const hold of holds)
             this.release(hold).catch(() => {})
         const written = this.#marks?.close()

@@ -5,11 +5,19 @@ const { encodeRequest } = require("../../addon/codes.js")
 const port = require("../../addon/port.js")
 const snapshot = require("../../addon/snapshot.js")
 const errors = require("../../errors.js")
+const { ChurnMap } = require("../../host/churn-map.js")
+const { now } = require("../../host/timing.js")
 const { FileQueue } = require("./file-queue.js")
 const { NONE, Word } = require("./word.js")
 
 /** Why a worker of a cluster has nothing any more. */
 const CUT = "the connection to the cluster primary was closed, which ends all its locks"
+
+/**
+ * For so many milliseconds, one look at the folder serves all names that are opened. Its system calls cost more than three calls of `withLock()`.
+ * Any look can be that stale, because the system may interrupt the thread behind it.
+ */
+const LOOK_LASTS = 0.1
 
 const isNode = process.versions.bun === undefined && process.versions.deno === undefined
 
@@ -21,6 +29,8 @@ const refused = new Map()
 /** The table of one folder, until it is deleted. */
 class Table {
     #words = null
+    /** Where the words say whose requests are served, and what they say as long as ours are. */
+    #sign
 
     constructor (number, place) {
         this.place   = place
@@ -28,14 +38,21 @@ class Table {
         /** Who waits, by ticket. */
         this.waiters = new Map()
         /** The open locks, by handle. */
-        this.locks   = new Map()
+        this.locks   = new ChurnMap()
+    }
+
+    /** @returns {Word} of the mutex with this handle, whose lock has its word `at` */
+    wordOf (at, handle) {
+        const memory = this.#memory
+        return memory === undefined ? NONE : new Word(memory, at, handle, this.#sign[0], this.#sign[1])
     }
 
     /** Made when first needed: V8 counts their megabytes, and collects all garbage after every few of them. */
-    get words () {
+    get #memory () {
         if (this.#words === null) {
             const memory = native.machineWords(this.number)
             this.#words = memory === undefined ? undefined : new Int32Array(memory)
+            this.#sign  = native.machineSign(this.number)
         }
         return this.#words
     }
@@ -142,10 +159,12 @@ class MachineLock {
     #table
     /** The newest table that this lock, or one opened from it, uses. */
     #latest
+    /** When a lock that was opened from this one last looked for that table. */
+    #lookedAt = -Infinity
     #handle
     #word = NONE
-    /** What the word is made with. */
-    #spot
+    /** Where the word is. */
+    #at
     /** The effective user at `openNow()`. */
     #user
 
@@ -158,7 +177,7 @@ class MachineLock {
 
     /** The lock's word. Only `acquire()` needs it, and with it the table's memory. */
     get word () {
-        return this.#word ??= this.#table.words === undefined ? NONE : new Word(this.#table.words, ...this.#spot)
+        return this.#word ??= this.#table.wordOf(this.#at, this.#handle)
     }
 
     /** @throws {MutexError} */
@@ -181,11 +200,20 @@ class MachineLock {
     /** The same for another lock of the folder. @param {MachineLock} other is open */
     openWith (other) {
         this.#place = other.#place
-        // Another user has another table.
-        this.#user = other.#user
-        const isBound = this.#user !== process.geteuid?.() && tables.has(other.#latest.number)
-        this.#open(() => isBound ? other.#latest : this.#rejoin())
+        this.#user  = other.#user
+        this.#open(() => other.#presentTable())
         other.#latest = this.#table
+    }
+
+    /** The table for a lock that is opened from this one. */
+    #presentTable () {
+        const isOpen = tables.has(this.#latest.number), time = now()
+        if (isOpen && time - this.#lookedAt < LOOK_LASTS)
+            return this.#latest
+        // Another user has another table.
+        const table = isOpen && this.#user !== process.geteuid?.() ? this.#latest : this.#rejoin()
+        this.#lookedAt = time
+        return table
     }
 
     /** The present table of the folder in which this lock was opened. */
@@ -196,10 +224,16 @@ class MachineLock {
     }
 
     #enter (table) {
-        const { handle, word, sign, owner } = table.checked(native.machineOpen(table.number, this.#id, this.#label))
+        let opened = native.machineOpen(table.number, this.#id, this.#label)
+        if (opened.code === "ERR_LOCK_LOST") {
+            table.end()
+            table = this.#rejoin()
+            opened = native.machineOpen(table.number, this.#id, this.#label)
+        }
+        const handle = table.checked(opened) >>> 0
         this.#table  = this.#latest = table
         this.#handle = handle
-        this.#spot   = [ word, handle, sign, owner ]
+        this.#at     = Math.floor(opened / 2 ** 32)
         this.#word   = undefined
         table.locks.set(handle, this)
     }

@@ -1,13 +1,13 @@
 //! What a JavaScript thread has with one table: its slot, and the event that wakes it.
 
-use super::layout::REQUESTS;
+use super::layout::{REQUESTS, SLOT_SIGN};
 use super::looks::Crowd;
 use super::member::Member;
 use super::memory::{self, Fault};
 use super::news::News;
 use super::places::Opened;
 use super::system::Event;
-use super::table::{Ask, Table};
+use super::table::{Ask, Table, slot_at};
 use super::words::Handle;
 use ipc_mutex_core::attempt::Attempt;
 use ipc_mutex_core::error::{Error, Kind, Result};
@@ -16,6 +16,9 @@ use ipc_mutex_core::mode::Mode;
 use ipc_mutex_core::table::Outcome;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
+
+/// JavaScript gets the place of a word and a handle in one number, which has 53 bits.
+const _: () = assert!(REQUESTS <= 1 << 21);
 
 /// See [`Session::listener`].
 pub struct Listener {
@@ -78,6 +81,11 @@ impl Session {
     /// The words that JavaScript changes and reads itself, and what is between them.
     pub fn words(&self) -> &'static [AtomicU32] {
         &self.member.files.table.memory.all()[..REQUESTS]
+    }
+
+    /// Where the memory says whose requests are served: the [`Opened::sign`] of all its mutexes.
+    pub fn sign(&self) -> Option<u32> {
+        u32::try_from(slot_at(self.slot).ok()? + SLOT_SIGN).ok()
     }
 
     /// What the memory says where a sign is, as long as the table serves this process.
