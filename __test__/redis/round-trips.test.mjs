@@ -62,6 +62,19 @@ test("the requests of a burst share the commands of a script", async (t) => {
     })
 })
 
+test("a reader beside other readers takes the short way through both scripts", async (t) => {
+    const server = await redis(t)
+    const mutex = await opened(t, server.url("catalog", PATIENT)), read = () => mutex.lock({ shared: true })
+    const readers = await times(5, read)
+    // Each round releases the oldest reader, because the main key expires with the newest one.
+    await atMost(23, () => commands(server, async () => {
+        readers.push(await read())
+        await readers.shift().release()
+    }))
+    await releaseAll(readers)
+    await (await mutex.tryLock()).release()
+})
+
 test("a call costs no more commands beside 500 holders than beside 5", async (t) => {
     const server = await redis(t)
     const semaphore = semaphoreAt(t, server.url("", NO_LANE), 1000)

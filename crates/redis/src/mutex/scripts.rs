@@ -14,8 +14,8 @@ pub(super) struct LockScript {
 }
 
 macro_rules! script {
-    ($beside:expr => $($step:literal),+ $(; unless $shortcut:literal)?) => {
-        script!($beside, "words.lua", "permissions.lua", "dated.lua", $($shortcut,)? "permits.lua", "state.lua", "legacy.lua", "queue.lua", $($step),+)
+    ($beside:expr => $($step:literal),+ $(; unless $($shortcut:literal),+)?) => {
+        script!($beside, "words.lua", "permissions.lua", "dated.lua", $($($shortcut,)+)? "permits.lua", "state.lua", "legacy.lua", "queue.lua", $($step),+)
     };
     ($beside:expr, $($part:literal),+) => {
         LazyLock::new(|| LockScript::new($beside, concat!($(include_str!(concat!("lua/", $part)), "\n"),+)))
@@ -24,7 +24,7 @@ macro_rules! script {
 
 // All that is ever run on the server. Once for all connections: a digest each is work.
 pub(super) static ACQUIRE: LazyLock<LockScript> =
-    script!(&BESIDE => "enter.lua", "acquire.lua"; unless "acquire_free.lua");
+    script!(&BESIDE => "enter.lua", "acquire.lua"; unless "acquire_free.lua", "acquire_beside.lua");
 pub(super) static RELEASE: LazyLock<LockScript> =
     script!(&WITH_THEFTS => "thefts.lua", "leave.lua", "release.lua"; unless "release_alone.lua");
 pub(super) static SEMAPHORE: LazyLock<LockScript> = script!(&BESIDE => "enter.lua", "leave.lua", "semaphore.lua");

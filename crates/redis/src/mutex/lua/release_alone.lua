@@ -1,6 +1,19 @@
--- Ends release.lua early for an exclusive holder that nobody waits behind. Put before state.lua, like acquire_free.lua.
+-- Ends release.lua early for a holder that nobody waits behind. Put before state.lua, like acquire_free.lua.
 
-if call('EXISTS', QUEUE) == 0 and string.match(call('GET', MAIN) or '', '^ipc%-mutex:x (%S+) ') == ARGV[1] then
-    call('DEL', MAIN, TURNS)
-    return 1
+if call('EXISTS', QUEUE) == 0 then
+    local owner, value = ARGV[1], call('GET', MAIN) or ''
+    if string.match(value, '^ipc%-mutex:x (%S+) ') == owner then
+        call('DEL', MAIN, TURNS)
+        return 1
+    end
+    -- The main key expires with the reader that lasts longest, so any other reader leaves it as it is.
+    if value == 'ipc-mutex:s' and call('ZREVRANGE', READERS, 0, 0)[1] ~= owner then
+        read_clock()
+        if tonumber(call('ZSCORE', READERS, owner) or '0') > math.floor(micros / 1000) then
+            call('ZREM', READERS, owner)
+            call('HDEL', INFO, owner)
+            call('DEL', TURNS)
+            return 1
+        end
+    end
 end

@@ -1,0 +1,18 @@
+-- Ends acquire.lua early for a new reader that finds only readers. Put before state.lua, like acquire_free.lua.
+--
+-- The whole script takes over if a reader has expired, or if the readers' keys need more time: see keep() in state.lua.
+
+if ARGV[2] == 's' and call('GET', MAIN) == 'ipc-mutex:s' and call('EXISTS', QUEUE) == 0 and not call('ZSCORE', READERS, ARGV[1]) then
+    read_clock()
+    local owner, _, _, fenced, span, channel, info = unpack(ARGV)
+    local now = math.floor(micros / 1000)
+    if tonumber(call('ZRANGE', READERS, 0, 0, 'WITHSCORES')[2] or '0') > now and call('PTTL', READERS) >= span + 1000 then
+        local token = mint(fenced)
+        call('HSET', INFO, owner, table.concat({ 's', fenced, span, channel, token, dated(info) }, ' '))
+        call('ZADD', READERS, text(now + span), owner)
+        if call('PTTL', MAIN) < tonumber(span) then
+            call('PEXPIRE', MAIN, span)
+        end
+        return { micros, { 'held', token } }
+    end
+end
