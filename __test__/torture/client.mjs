@@ -12,6 +12,7 @@ import { randomness } from "../model/reference.mjs"
 import { Register, Use } from "./guarded.mjs"
 import { Named } from "./named.mjs"
 import { PERMITS, PERMIT_FLOWS, Permits } from "./permits.mjs"
+import { Scoped } from "./scoped.mjs"
 import { standStill } from "../support/waiting.mjs"
 
 const settings = isMainThread ? JSON.parse(process.argv[2]) : workerData
@@ -49,6 +50,9 @@ const BURST = 16
 const LIMITED = 0.3, EXTENDED = 0.2, OVERSTAYING = 0.1
 /** How much sooner than its limit a hold may end because of it (milliseconds): the lease rule's margin, and a grant's way to its caller. */
 const EARLY = 250
+
+/** How the flows know their locks, in turn. `Scoped` is for the models on which the function, or a name's first use, changes the way of a call. */
+const CLIENTS = [ Mutex, Named, [ "pgsql", "lpm" ].includes(settings.target) ? Scoped : Mutex, Named ]
 
 let stopping = false
 let tick = now()
@@ -149,8 +153,7 @@ class Flow {
     async opened (url) {
         let mutex = this.mutexes.get(url)
         if (mutex === undefined) {
-            // Every other flow knows its locks by name.
-            mutex = new (this.takesPermits ? Permits : this.number % 2 === 1 ? Named : Mutex)(url, { label: this.owner })
+            mutex = new (this.takesPermits ? Permits : CLIENTS[this.number % CLIENTS.length])(url, { label: this.owner })
             mutex.on("error", () => {})
             await this.timed("open", 30_000, mutex.open())
             this.mutexes.set(url, mutex)
@@ -217,6 +220,8 @@ class Flow {
         this.grants++
         if (lock.isTerm)
             say("term")
+        if (lock.isBlind)
+            say(lock.token === undefined ? "unfenced" : "queried")
         await this.hold(mutex, lock, shared, maxHold)
     }
 
@@ -271,29 +276,30 @@ class Flow {
             looked = at
             return true
         }
-        const use = new Use(register, { id: mutex.id, owner: this.owner, token: lock.token, shared, held })
-        await use.begin()
+        const hasNoToken = lock.isBlind && lock.token === undefined
+        const use = hasNoToken ? undefined : new Use(register, { id: mutex.id, owner: this.owner, token: lock.token, shared, held })
+        await use?.begin()
         while (performance.now() < end && held()) {
             if (isExtended && (extensions === 0 || this.random() < 0.1))
                 extend()
             await sleep(Math.min(LOOK, length))
         }
         if (held())
-            await use.end()
+            await use?.end()
         const closing = this.random() < 0.05
         if (!told && held())
             history.release(mutex.id, this.owner, { at: looked })
         else
             lost()
         // A hold that the server ended of itself is not excluded, but fenced.
-        for (const message of use.faults)
+        for (const message of use?.faults ?? [])
             say(REVOKED.test(lock.signal.reason?.message) ? "fenced" : "unexpected", { message, id: mutex.id, owner: this.owner, token: String(lock.token) })
         told = true
         await this.leave(mutex, lock, closing)
         // The release brought the news.
         if (REVOKED.test(lock.signal.reason?.message))
             ended(looked - NEWS)
-        if (!shared && this.random() < 0.1)
+        if (!shared && this.random() < 0.1 && use !== undefined)
             say(await use.late() ? "late" : "refused", { id: mutex.id, owner: this.owner })
     }
 

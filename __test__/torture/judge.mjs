@@ -54,7 +54,7 @@ export function judge ({ histories, lines, accesses, calls, schedule, ttl, targe
     const fencing = !schedule.some(({ name }) => endsFencing(target, name))
     const events = merged(histories)
     for (const fault of schedule.filter(({ endsHolds }) => endsHolds))
-        fault.revoked = tokensHeldDuring(events, fault)
+        fault.revoked = heldDuring(events, fault)
     let counts = {}
     try {
         counts = check([ ...histories, revoked(events, schedule) ], { order: "none", tokens: fencing, pending: true, exclusion, permits: PERMITS })
@@ -84,6 +84,7 @@ export function judge ({ histories, lines, accesses, calls, schedule, ttl, targe
     if (!schedule.some(({ name }) => LOSES_MARKS.test(name)))
         violations.push(...repeated.map((period) => `once() ran the period ${period} twice`))
     Object.assign(counts, { terms: count("term"), runs: periods.length, repeatedRuns: repeated.length, expired: count("expired"), extended: count("extended") })
+    Object.assign(counts, { unfenced: count("unfenced"), queried: count("queried") })
     if (timed) {
         const order = overtaken(events, schedule, ttl)
         // Behind a transaction pooler, waiters poll and have no order.
@@ -94,27 +95,33 @@ export function judge ({ histories, lines, accesses, calls, schedule, ttl, targe
     return { violations, counts, recovery: recoveries(events, schedule) }
 }
 
-/** The tokens of the holds that the clients of a fault had at any time while it lasted. */
-function tokensHeldDuring (events, fault) {
+/** A fault names a hold by its token, or by its grant if it has none. */
+const identityOf = (grant) => grant.token ?? grant
+
+/** The identities of the holds that the clients of a fault had at any time while it lasted. */
+function heldDuring (events, fault) {
     const holds = new Map()
-    for (const { id, owner, kind, token, at } of events.filter((event) => concerns(fault, event.owner) && event.at <= fault.to))
+    for (const event of events.filter(({ owner, at }) => concerns(fault, owner) && at <= fault.to)) {
+        const { id, owner, kind, at } = event
         if (kind === "grant")
-            holds.set(at < fault.from ? `${owner} ${id}` : `${owner} ${id} ${at}`, token)
+            holds.set(at < fault.from ? `${owner} ${id}` : `${owner} ${id} ${at}`, identityOf(event))
         else if (at < fault.from)
             holds.delete(`${owner} ${id}`)
+    }
     return [ ...holds.values() ]
 }
 
 /** The holds that the server has ended unseen, as by a revocation by hand. They are over from its beginning, or right after their grant. */
 function revoked (events, schedule) {
     const history = new History()
-    const faults = new Map(schedule.flatMap(({ from, revoked: tokens = [] }) => tokens.map((token) => [ token, from ])))
+    const faults = new Map(schedule.flatMap(({ from, revoked: holds = [] }) => holds.map((identity) => [ identity, from ])))
     const holds = new Map()
-    for (const { id, owner, kind, token, at } of events) {
+    for (const event of events) {
+        const { id, owner, kind, at } = event, from = faults.get(identityOf(event))
         const key = `${owner} ${id}`, hold = holds.get(key)
         holds.delete(key)
-        if (kind === "grant" && faults.has(token))
-            holds.set(key, { id, owner, at: faults.get(token) > at ? faults.get(token) : at + 1n })
+        if (kind === "grant" && from !== undefined)
+            holds.set(key, { id, owner, at: from > at ? from : at + 1n })
         if (hold !== undefined && hold.at < at)
             history.lost(id, owner, hold)
     }
