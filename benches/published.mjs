@@ -26,16 +26,18 @@ export const SECTIONS = [
         { id: "calls/plain64", title: "Redis, 64 at once", peer: "pipelined redis-semaphore", headline: "Redis, 64 calls at once" },
         { id: "calls/tls64", title: "Redis with TLS, 64 at once", peer: "pipelined redis-semaphore" },
         { id: "calls/cluster", title: "Redis Cluster, one at a time", peer: "redis-semaphore" },
-        { id: "calls/pg", title: "PostgreSQL, one at a time", peer: "pg_advisory_lock", headline: "PostgreSQL, one call at a time" },
-        { id: "calls/pgnotoken", title: "PostgreSQL, one at a time, `token: false`", peer: "pg_advisory_lock", token: false,
-            headline: "PostgreSQL, one call at a time, `token: false`" },
-        { id: "calls/pg64", title: "PostgreSQL, 64 at once", peer: "pg_advisory_lock", headline: "PostgreSQL, 64 calls at once" }
+        { id: "calls/pg", title: "PostgreSQL, one at a time, `async () => {}`", peer: "pg_advisory_lock", token: false,
+            headline: "PostgreSQL, one call at a time, `async () => {}`" },
+        { id: "calls/pgtoken", title: "PostgreSQL, one at a time, `(lock) => lock.token`", peer: "pg_advisory_lock",
+            headline: "PostgreSQL, one call at a time, `(lock) => lock.token`" },
+        { id: "calls/pg64", title: "PostgreSQL, 64 at once, `async () => {}`", peer: "pg_advisory_lock", token: false,
+            headline: "PostgreSQL, 64 calls at once, `async () => {}`" }
     ] },
     { title: "A server 2 ms away", rows: [
         { id: "network/redisfree", title: "Redis, one call at a time", peer: "redis-semaphore" },
         { id: "network/redisbusy", title: "Redis, 20 callers on one name", peer: "redis-semaphore" },
         { id: "network/redispermits100", title: "Redis, 100 callers on 100 permits", peer: "redis-semaphore" },
-        { id: "network/pgsqlbusy", title: "PostgreSQL, 20 callers on one name", peer: "pg_advisory_lock" },
+        { id: "network/pgsqlbusy", title: "PostgreSQL, 20 callers on one name, `async () => {}`", peer: "pg_advisory_lock", token: false },
         { id: "records/tablefree", title: "PostgreSQL table, one at a time", peer: "@verrou/core" },
         { id: "records/mysqlfree", title: "MariaDB, one at a time", peer: "@verrou/core" }
     ] }

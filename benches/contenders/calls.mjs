@@ -6,12 +6,11 @@ import { join } from "node:path"
 
 const require = createRequire(import.meta.url)
 
-export function manager ({ url, options }) {
+/** The workloads' functions have no parameters. With `readsToken`, each is called by one that reads its lock's token. */
+export function manager ({ url, options, readsToken }) {
     const locks = new (require("../../index.js").LockManager)(url)
-    return {
-        under: options === undefined ? (name, fn) => locks.withLock(name, fn) : (name, fn) => locks.withLock(name, options, fn),
-        close: () => locks.close()
-    }
+    const under = options === undefined ? (name, fn) => locks.withLock(name, fn) : (name, fn) => locks.withLock(name, options, fn)
+    return { under: readsToken ? (name, fn) => under(name, (lock) => fn(lock.token)) : under, close: () => locks.close() }
 }
 
 /** One lock for all names. */

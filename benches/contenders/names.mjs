@@ -16,6 +16,13 @@ export function ours ({ url }) {
     return { under: (name, fn) => locks.withLock(name, fn), close: () => locks.close() }
 }
 
+/** The same with 8 names in turn, which a manager keeps open. */
+export function fewNames (target) {
+    const { under, close } = ours(target), names = Array.from({ length: 8 }, (_, at) => `few:${at}`)
+    let last = 0
+    return { under: (name, fn) => under(name === "proof" ? name : names[++last % names.length], fn), close }
+}
+
 /** It forgets a key by itself. */
 export function asyncLock () {
     const AsyncLock = require("async-lock")

@@ -38,7 +38,9 @@ export const group = {
         scenario("cluster", "Redis Cluster, one at a time", 1, { ...redis, where: "redisCluster", isCluster: true }),
         scenario("pg", "PostgreSQL, one at a time", 1, postgres),
         scenario("pgnotoken", "PostgreSQL, one at a time, `token: false`", 1, { ...postgres, options }),
+        scenario("pgtoken", "PostgreSQL, one at a time, reading the token", 1, { ...postgres, readsToken: true }),
         scenario("pg64", "PostgreSQL, 64 at once", 64, postgres),
+        scenario("pgtoken64", "PostgreSQL, 64 at once, reading the token", 64, { ...postgres, readsToken: true }),
         inProcess("alone", "One process, one caller", 1),
         inProcess("hundred", "One process, 100 callers on one lock", 100)
     ]

@@ -1,4 +1,7 @@
-// One lock per record, within one process and on the servers.
+// One lock per record: within one process, on one machine and on the servers.
+import { mkdtempSync, rmSync } from "node:fs"
+import { tmpdir } from "node:os"
+import { join } from "node:path"
 import threads from "node:worker_threads"
 import { calls, inThread } from "../harness/alone.mjs"
 import { RATE } from "../harness/metrics.mjs"
@@ -21,6 +24,17 @@ const metrics = [ RATE ]
 const inProcess = (name, title, names) =>
     ({ name, title, contenders: local, metrics, load: inThread({ kind: "calls", names }), reach: () => ({ url: "spm:" }) })
 
+const onMachine = (model, reach) => ({
+    name: `many${model}`, title: `5,000 names in turn, on ${model}:`, contenders: [ local[0], contender("floor", "8 names", "fewNames") ], metrics,
+    load: inThread({ kind: "calls", names: 5000 }), reach
+})
+
+function inNewFolder (_, opened) {
+    const folder = mkdtempSync(join(tmpdir(), "ipc-mutex-bench-"))
+    opened.push({ close: () => rmSync(folder, { recursive: true }) })
+    return { url: `lpm:?dir=${encodeURIComponent(folder)}` }
+}
+
 const onServer = (where, contenders, warmUp) => ({
     name: `fresh${where}`, title: `A new name each time, on ${TITLES[where]}`, contenders, metrics,
     load: calls({ names: Infinity, warmUp }), reach: async (serverOf) => targetOf(await serverOf(where))
@@ -28,11 +42,13 @@ const onServer = (where, contenders, warmUp) => ({
 
 export const group = {
     name: "names",
-    title: "One lock per record (spm, servers)",
+    title: "One lock per record (spm, lpm, mpm, servers)",
     start: onDemand,
     scenarios: [
         inProcess("hot", "100 names in turn", 100),
         inProcess("fresh", "A new name each time", Infinity),
+        onMachine("lpm", inNewFolder),
+        onMachine("mpm", () => ({ url: "mpm:" })),
         onServer("redis", [ ...firstUse, ...redisPeers ], 5000),
         ...[ "pgsql", "etcd", "consul" ].map((where) => onServer(where, firstUse, 200))
     ]

@@ -44,6 +44,9 @@ export const group = {
             scenario(where, "busy", "20 callers on one name", [ manager, peer ], backlog({ callers: 20 })),
             scenario(where, "free", "one free name", [ manager, peer ], free)
         ]),
+        scenario("redis", "readers", "100 readers, 20 ms each",
+            [ contender("ours", "ipc-mutex", "readers", "records"), contender("floor", "no lock", "unlocked", "records") ],
+            backlog({ callers: 100, permits: Infinity, work: 20 })),
         scenario("pgsql", "try", "`tryLock()` of a free name", [ contender("ours", "ipc-mutex", "tries"), LOCK_PEERS.pgsql ], free)
     ]
 }
