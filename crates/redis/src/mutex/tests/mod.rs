@@ -20,7 +20,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 /// Seconds, also where nothing is optimized.
-const BOUNDS: &str = "XSX10 XXT10 XX11 XS11 xO11 xX01 xX10 xS10 tX10";
+const BOUNDS: &str = "XSX10 XXT10 XX11 XS11 SS11 SSX10 xO11 xX01 xX10 xS10 tX10";
 
 fn cast(letters: &str) -> Cast {
     let role = |letter: char| match letter.to_ascii_uppercase() {
