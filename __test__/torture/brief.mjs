@@ -12,5 +12,6 @@ export function testBriefly (target) {
         assert.deepEqual(violations, [])
         assert.ok(counts.grants > 0, "nobody was granted anything")
         assert.ok(counts.weight > 0 || target === "pgbouncer", "nobody was granted a permit")
+        assert.ok(counts.reserved > 0 || [ "pgsql", "pgbouncer" ].includes(target), "nobody was granted a reservation")
     })
 }

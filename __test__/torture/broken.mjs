@@ -40,6 +40,16 @@ const JAVASCRIPT = [
         name: "a worker that was cut off does not know", file: "lib/models/machine/machine.js",
         changes: [ [ "    refused.set(place, why)\n", "    return\n" ] ],
         target: "mpm", only: "workers alone", minutes: 3, says: OVERLAP
+    },
+    {
+        name: "a late release ends the next reservation", file: "lib/reservations/rules.js",
+        changes: [ [ "state?.token === own.token;", "state !== undefined;" ] ],
+        target: "lpm", only: CALM, minutes: 0.25, says: /reservation .* had two owners/
+    },
+    {
+        name: "a reservation outlasts its length", file: "lib/reservations/record.js",
+        changes: [ [ "end = writtenAt + ms + resolution", "end = writtenAt + 2 * ms + resolution" ] ],
+        target: "lpm", only: CALM, minutes: 0.25, says: /reservation .* was blocked by/
     }
 ]
 

@@ -1,14 +1,15 @@
 // A client of the torture: several flows that ask, hold, release, cancel, close and reopen at random, and record what they believe.
 //   node client.mjs <settings as JSON>
-// Settings: { target, urls, flows, seed, history, register, ttl, threads, isCalm, timed, long, held }. Says "listening" once it hears its parent, who sends
-// "stop" (finish what is under way and leave), "burst" (ask for many more locks at once) and { block: ms } (block the event loop for so long).
-// Without a parent it goes on for a moment, and leaves.
+// Settings: { target, urls, flows, seed, history, register, ttl, threads, isCalm, timed, long, held, bookings }.
+// Says "listening" once it hears its parent, who sends "stop" (finish what is under way and leave), "burst" (ask for many more locks at once)
+// and { block: ms } (block the event loop for so long). Without a parent it goes on for a moment, and leaves.
 import { parentPort, Worker, workerData, isMainThread } from "node:worker_threads"
 import { writeSync, openSync } from "node:fs"
 import { setTimeout as sleep } from "node:timers/promises"
-import { Mutex } from "./product.mjs"
+import { LockManager, Mutex } from "./product.mjs"
 import { History, now } from "../support/history.mjs"
 import { randomness } from "../model/reference.mjs"
+import { Booker } from "./booker.mjs"
 import { Register, Use } from "./guarded.mjs"
 import { Named } from "./named.mjs"
 import { PERMITS, PERMIT_FLOWS, Permits } from "./permits.mjs"
@@ -354,7 +355,9 @@ const ended = worker === undefined ? undefined : new Promise((resolve) => worker
 const permitFlows = settings.urls[0].includes("pooler=transaction") ? 0 : PERMIT_FLOWS
 const flows = Array.from({ length: settings.flows + settings.held + permitFlows }, (_, number) =>
     new Flow(number, number >= settings.flows + settings.held))
-await Promise.all([ flows[0].tick(), ...flows.map((flow) => flow.number < settings.flows || flow.takesPermits ? flow.run() : flow.keep()) ])
+// Earlier releases have no reservations.
+const booking = settings.bookings && LockManager.prototype.tryReserve && new Booker(new Flow(2_000_000), settings, say).run(() => stopping)
+await Promise.all([ booking, flows[0].tick(), ...flows.map((flow) => flow.number < settings.flows || flow.takesPermits ? flow.run() : flow.keep()) ])
 await Promise.all(bursting.values())
 await Promise.all([ ...bursting.keys() ].flatMap((flow) => [ ...flow.mutexes.keys() ].map((url) => flow.close(url))))
 await ended

@@ -1,5 +1,6 @@
 // The judgement of a torture: of the histories, of the register, of what clients wrote besides, of the bystander.
 import { History, check, now } from "../support/history.mjs"
+import { callsOf, judgeBookings } from "./bookings.mjs"
 import { isAboutOthers, judgeRegister } from "./guarded.mjs"
 import { endsExclusion, endsFencing, isHarmless } from "./faults.mjs"
 import { PERMITS } from "./permits.mjs"
@@ -26,6 +27,9 @@ const DISTURBED = { holdersRefused: "the register refuses", holdersOverwritten: 
 
 /** Faults after which the server may lack its last writes. */
 const LOSES_MARKS = /without its data|that lags|failover/
+
+/** How late a store may end a reservation (milliseconds). These two tell whole seconds, and other stores milliseconds. */
+const LATENESS = { consul: 2000, kubernetes: 2000 }, ROUNDING = 5
 
 const nanoseconds = (seconds) => BigInt(Math.round(seconds * 1e9))
 const concerns = ({ pids }, owner) => pids === undefined || pids.includes(parseInt(owner))
@@ -85,6 +89,12 @@ export function judge ({ histories, lines, accesses, calls, schedule, ttl, targe
         violations.push(...repeated.map((period) => `once() ran the period ${period} twice`))
     Object.assign(counts, { terms: count("term"), runs: periods.length, repeatedRuns: repeated.length, expired: count("expired"), extended: count("extended") })
     Object.assign(counts, { unfenced: count("unfenced"), queried: count("queried") })
+    const bookings = judgeBookings(callsOf(lines), {
+        isDurable: !schedule.some(({ name }) => LOSES_MARKS.test(name) || name.includes("clock")),
+        lateness: timed ? (LATENESS[target] ?? 0) + ROUNDING : undefined
+    })
+    violations.push(...bookings.violations)
+    Object.assign(counts, bookings.counts)
     if (timed) {
         const order = overtaken(events, schedule, ttl)
         // Behind a transaction pooler, waiters poll and have no order.

@@ -181,7 +181,8 @@ export class World {
         const urls = await this.#urls(number)
         const seed = this.seed + 1009 * number
         const settings = { target: this.target, urls, flows: FLOWS, seed, history: join(this.folder, "history"), register: join(this.folder, "register"),
-            ttl: this.ttl, threads: number % 2 === 0, isCalm: this.isCalm, timed: this.timed, long: this.long, held: this.held }
+            ttl: this.ttl, threads: number % 2 === 0, isCalm: this.isCalm, timed: this.timed, long: this.long, held: this.held,
+            bookings: this.#bookings(number) }
         const program = this.target === "mpm" ? "./cluster.mjs" : "./client.mjs"
         // Of each four clients, one with a worker thread and one without use the other release.
         const env = { TORTURE_RELEASE: this.beside !== undefined && number % 4 >= 2 ? this.beside : "" }
@@ -189,6 +190,12 @@ export class World {
         client.number = number
         this.clients.push(client)
         return client
+    }
+
+    /** See booker.mjs. Advisory locks have the reservations of the target `table`. Those of spm: and mpm: end with their client. */
+    #bookings (number) {
+        const prefix = WITHIN_ONE.includes(this.target) ? `booked${number}-` : "booked"
+        return [ "pgsql", "pgbouncer" ].includes(this.target) ? undefined : { prefix, mailbox: join(this.folder, "passed") }
     }
 
     /** Beside a pooler, every fourth client connects directly. */
