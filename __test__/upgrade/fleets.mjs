@@ -4,7 +4,6 @@ import { createRequire } from "node:module"
 import { test } from "node:test"
 import { PATIENT, freshId, waiting } from "../conformance/world.mjs"
 import { startChild, waitFor } from "../support/children.mjs"
-import { atEnd } from "../support/ending.mjs"
 import { History, check } from "../support/history.mjs"
 import { whyLeftOut } from "../support/install.mjs"
 import { lockFolder } from "../support/lock-folder.mjs"
@@ -12,6 +11,8 @@ import { contractStores } from "../support/servers.mjs"
 import { HAND_OVERS } from "./hand-overs.mjs"
 import { MARKS } from "./marks.mjs"
 import { RELEASES, mutexes as fleet } from "./releases.mjs"
+import { startStore } from "./recordings/stores.mjs"
+import { leavesReservations, sweepsBesideReservations } from "./reservations.mjs"
 import { SEMAPHORES, contendForPermits } from "./semaphores.mjs"
 
 const only = process.argv.slice(3)
@@ -39,9 +40,7 @@ async function start (t, name) {
         const dir = encodeURIComponent(lockFolder(t))
         return { url: (id) => `lpm:${id}?dir=${dir}` }
     }
-    const server = await contractStores[name].start()
-    atEnd(t, () => server.close())
-    return server
+    return await startStore(t, name)
 }
 
 /** Each runs twice, with the releases swapped. */
@@ -138,8 +137,10 @@ for (const name of only.length > 0 ? only : STORES)
             for (const [ one, other ] of ORDERS)
                 await t.test(`${title}: the ${one} release first`, { skip }, (t) => scene(t, place, one, other))
         await t.test("under contention, permits reach the limit and never pass it", { skip }, (t) => contendForPermits(t, place))
+        await t.test("reservations: the earlier release's locks, jobs and queries leave them alone", { skip }, (t) => leavesReservations(t, store, PATIENT))
         if (!hasRecords(name))
             return
+        await t.test("reservations: the earlier release's sweep leaves them alone", (t) => sweepsBesideReservations(t, store, PATIENT))
         for (const [ title, scene ] of Object.entries(HAND_OVERS))
             for (const [ one, other ] of ORDERS)
                 await t.test(`${title}: the ${one} release first`, (t) => {

@@ -1,4 +1,5 @@
-// One process of a mixed fleet, with a semaphore of five permits and a job. Arguments: the package's main file, the URL, a label, the name of both.
+// One process of a mixed fleet, with a semaphore of five permits and a job. It can also reserve names.
+// Arguments: the package's main file, the URL, a label, the name of the semaphore and the job.
 import { createRequire } from "node:module"
 
 const [ , , main, url, label, subject ] = process.argv
@@ -22,6 +23,11 @@ const calls = {
         return tried !== null
     },
     query: () => semaphore.query(),
+    /** The names of all held locks. */
+    list: async () => (await locks.query()).held.map(({ name }) => name),
+    /** Resolves to the token, or to null. */
+    reserve: async ({ name, ms, owner }) => (await locks.tryReserve(name, ms, { owner }))?.token ?? null,
+    unreserve: async (name) => (await locks.reservation(name)).release(),
     once: async (options) => (await locks.once(subject, options, () => {})).reason ?? "ran",
     /** Starts a job that lasts until `finish`. */
     begin: (options) => new Promise((begun) => {

@@ -25,4 +25,4 @@ export const mutexes = (t, url, ...releases) =>
 
 /** Processes of manager.mjs that all use `name`. */
 export const managers = (t, url, name, ...releases) =>
-    startFleet(t, "manager.mjs", [ "lock", "release", "fits", "query", "once", "begin", "finish" ], url, releases, name)
+    startFleet(t, "manager.mjs", [ "lock", "release", "fits", "query", "once", "begin", "finish", "list", "reserve", "unreserve" ], url, releases, name)

@@ -1,4 +1,4 @@
-// Records what a built release stores, and what that release then makes of it, in <version>/<store>.json:
+// Records what a built release stores, and what that release then makes of it, in <version>/<store>.json, which must not exist:
 //   node __test__/upgrade/recordings/record.mjs <absolute path of the release> [<store>...]
 import { execFileSync } from "node:child_process"
 import { mkdirSync, writeFileSync } from "node:fs"
@@ -10,12 +10,13 @@ import { waiting } from "../../conformance/world.mjs"
 import { waitFor } from "../../support/waiting.mjs"
 import { RELEASES, startFleet } from "../releases.mjs"
 import { STORES, startStore } from "./stores.mjs"
-import { LEASE, LONG, PERMITS, day, survey } from "./subjects.mjs"
+import { LEASE, LONG, PERMITS, RESERVATIONS, day, survey } from "./subjects.mjs"
 
 os.hostname = () => "web-1"
 const require = createRequire(import.meta.url)
 const [ , , release, ...only ] = process.argv
 const Mutex = require(RELEASES.earlier), { version, bin } = require(join(release, "package.json"))
+const hasReservations = "tryReserve" in Mutex.LockManager.prototype
 
 async function untilAwaited (url, name) {
     const observer = new Mutex(url, { name })
@@ -24,11 +25,14 @@ async function untilAwaited (url, name) {
 }
 
 async function populate (t, url) {
-    const user = async (label) => (await startFleet(t, "recordings/user.mjs", [ "ask", "granted", "lock", "release", "once" ], url, [ "earlier" ], label))[0]
+    const calls = [ "ask", "granted", "lock", "release", "once", "reserve" ]
+    const user = async (label) => (await startFleet(t, "recordings/user.mjs", calls, url, [ "earlier" ], label))[0]
     const [ first, second, victim ] = await Promise.all([ "café #1", "nightly job", "victim" ].map(user))
     for (const name of [ "job/é", `job ${LONG}`, "reset" ])
         await first.once({ name, ...day(1) })
     execFileSync(process.execPath, [ join(release, bin["ipc-mutex"]), "reset", "--name", "reset", url ])
+    for (const reservation of hasReservations ? RESERVATIONS : [])
+        await first.reserve(reservation)
 
     await victim.lock([ { name: "stolen" } ])
     await victim.kill()
@@ -56,7 +60,7 @@ for (const name of only.length > 0 ? only : Object.keys(STORES))
         await populate(t, url)
         if (heartbeats)
             await waitFor(async () => heartbeats(await dump(server)).length >= 2, { timeout: 300_000, every: 500, what: "the heartbeats of both users" })
-        const recording = { stored: await dump(server), seen: await survey(Mutex, url) }
+        const recording = { stored: await dump(server), seen: await survey(Mutex, url, hasReservations) }
         mkdirSync(new URL(version, import.meta.url), { recursive: true })
-        writeFileSync(new URL(`${version}/${name}.json`, import.meta.url), `${JSON.stringify(recording, null, 2)}\n`)
+        writeFileSync(new URL(`${version}/${name}.json`, import.meta.url), `${JSON.stringify(recording, null, 2)}\n`, { flag: "wx" })
     })

@@ -22,11 +22,12 @@ export function testRecordings (...names) {
         const versions = readdirSync(new URL(".", import.meta.url)).filter((version) => existsSync(fileOf(version)))
         assert.notDeepEqual(versions, [], `${name} has no recording`)
         for (const version of versions)
-            test(`${name}: the holders, waiters, permits and marks of ${version} count, and query() describes them`, async (t) => {
+            test(`${name}: what ${version} stored counts, and query() describes its holders and waiters`, async (t) => {
                 const { stored, seen } = JSON.parse(readFileSync(fileOf(version), "utf8")), { restore, notRestored = [] } = STORES[name]
                 const server = await startStore(t, name)
                 await restore(server, stored, t)
-                assert.deepEqual(comparable(await survey(Mutex, server.url("", LEASE)), notRestored), comparable(seen, notRestored))
+                const surveyed = await survey(Mutex, server.url("", LEASE), "reservations" in seen)
+                assert.deepEqual(comparable(surveyed, notRestored), comparable(seen, notRestored))
             })
     }
 }

@@ -49,9 +49,16 @@ const pgsql = {
         const sessions = {}
         for (const [ pid, application, granted, call ] of locks)
             (sessions[pid] ??= { application, holds: [], awaits: [] })[granted === "t" ? "holds" : "awaits"].push(call)
-        return { sessions: Object.values(sessions), marks: await admin.query("SELECT * FROM ipc_mutex_marks ORDER BY 1") }
+        const hasReservations = (await admin.query("SELECT FROM pg_tables WHERE schemaname = 'ipc_mutex'")).length > 0
+        return {
+            sessions: Object.values(sessions),
+            marks: await admin.query("SELECT * FROM ipc_mutex_marks ORDER BY 1"),
+            records: hasReservations ? await table.dump({ admin }) : undefined
+        }
     },
-    async restore ({ admin, host, port, user }, { sessions, marks }, t) {
+    async restore ({ admin, host, port, user }, { sessions, marks, records }, t) {
+        if (records !== undefined)
+            await table.restore({ admin }, records)
         for (const row of marks)
             await admin.query(`INSERT INTO ipc_mutex_marks VALUES (${literals(row)})`)
         const clients = sessions.map(({ application }) => new PgClient({ host, port }, { user, database: "postgres", application }))
@@ -146,5 +153,8 @@ export const STORES = { redis, pgsql, "pgsql+table": table, mysql, consul, etcd,
 export async function startStore (t, name) {
     const server = await contractStores[name].start()
     atEnd(t, () => server.close())
+    // Advisory locks create a table for their reservations.
+    if (name === "pgsql")
+        await server.admin.query(`GRANT CREATE ON DATABASE postgres TO ${server.user}`)
     return server
 }

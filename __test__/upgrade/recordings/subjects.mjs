@@ -6,6 +6,14 @@ export const LEASE = Object.freeze({ ttl: 600, connect_timeout: 60 })
 
 export const day = (number) => ({ at: new Date(Date.UTC(2020, 0, number)) })
 
+/** The finite ones last 28 years, because a restore does not renew them. */
+export const RESERVATIONS = [
+    { name: "a/é", owner: "café \"#1\" \\ 'x'", ms: 9e11 },
+    { name: LONG, owner: "o".repeat(256), ms: Infinity },
+    { name: "extended", owner: "worker", ms: 600_000, extendTo: 9e11 },
+    { name: "released", owner: "worker", ms: 9e11, isReleased: true }
+]
+
 const plain = (value) => JSON.parse(JSON.stringify(value, (_, each) => typeof each === "bigint" ? String(each) : each))
 
 async function isGranted (attempt) {
@@ -14,8 +22,18 @@ async function isGranted (attempt) {
     return lock !== null
 }
 
-/** Queries, tries and runs each name with the package `Mutex`. Resolves to the results, as JSON has them. */
-export async function survey (Mutex, url) {
+async function surveyReservation (locks, { name, owner }) {
+    const found = await locks.reservation(name), admitsAnother = await isGranted(locks.tryReserve(name, 600_000))
+    const seen = { owner: found?.owner, token: found?.token, hasEnd: found && found.expires < 8.64e15, admitsAnother }
+    const again = await locks.tryReserve(name, 600_000, { owner })
+    return { ...seen, keepsToken: again.token === found?.token, isReleased: await again.release() }
+}
+
+/**
+ * Queries, tries and runs each name with the package `Mutex`. Resolves to the results, as JSON has them.
+ * @param {boolean} hasReservations whether the recorded release has them
+ */
+export async function survey (Mutex, url, hasReservations) {
     const locks = new Mutex.LockManager(url), seen = { locks: {}, semaphores: {}, jobs: {} }
     try {
         for (const name of [ "a/é", "readers", "handed over", "stolen", "released", LONG ]) {
@@ -37,6 +55,8 @@ export async function survey (Mutex, url) {
             const run = async (number) => (await locks.once(name, day(number), () => {})).reason ?? "ran"
             seen.jobs[name] = [ await run(1), await run(2) ]
         }
+        for (const each of hasReservations ? RESERVATIONS : [])
+            (seen.reservations ??= {})[each.name] = await surveyReservation(locks, each)
         return plain(seen)
     }
     finally {

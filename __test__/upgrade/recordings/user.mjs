@@ -18,6 +18,13 @@ const calls = {
     /** Makes all requests at once, and waits for them. */
     lock: async (all) => void await Promise.all(all.map((options) => holds.set(options.name, request(options)).get(options.name))),
     release: async (name) => (await holds.get(name)).release(),
+    async reserve ({ name, owner, ms, extendTo, isReleased }) {
+        const reservation = await locks.tryReserve(name, ms, { owner })
+        if (extendTo !== undefined)
+            await reservation.extend(extendTo)
+        if (isReleased)
+            await reservation.release()
+    },
     once: ({ name, ...options }) => locks.once(name, options, () => {})
 }
 process.on("message", async ({ name, options }) => process.send({ name, result: await calls[name](options) }))
