@@ -58,12 +58,12 @@ function visitBy (moment) {
     const begun = now(), pause = Math.ceil(Math.min(Math.max(moment - begun, SHORTEST_PAUSE), LONGEST_PAUSE))
     nextVisit = begun + pause
     clearTimeout(timer)
-    timer = outside.runInAsyncScope(setTimeout, undefined, visit, pause)
+    timer = outside.runInAsyncScope(setTimeout, undefined, visitRequests, pause)
     // A fake timer may be a number.
     timer?.unref?.()
 }
 
-function visit () {
+function visitRequests () {
     timer = undefined
     const moment = now()
     let next = Infinity
