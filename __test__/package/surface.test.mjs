@@ -281,7 +281,7 @@ test("the typings keep their types and error codes", () => {
         assert.deepEqual(missing(file, `MutexOptions Credentials TryOptions AcquireOptions LockManagerOptions LockOptions WithLockOptions RequestOptions
             NamedLockInfo LockManagerSnapshot LockSet Lock LockInfo Snapshot HoldInfo Events AcquireMessage HoldMessage WithReleaseError MutexErrorCode
             TokenOption Unfenced Semaphore SemaphoreOptions PermitOptions CloseOptions LeadOptions Term LeadMessage OnceOptions OnceResult OnceMessage
-            TryLockOptions FromClientOptions ShutdownOptions OnceOutcome`), [])
+            TryLockOptions FromClientOptions ShutdownOptions OnceOutcome Reservation ReservationOptions ReserveOptions ReservationMessage`), [])
     assert.deepEqual(missing("index.d.ts", `ERR_INVALID_URL ERR_ALREADY_OPEN ERR_NOT_OPEN ERR_NOT_ACQUIRED ERR_TIMEOUT ERR_CLOSED ERR_CONNECT ERR_AUTH
         ERR_TLS ERR_SERVER ERR_LOCK_LOST ERR_PRIMARY ERR_DEADLOCK ERR_QUEUE_FULL`), [])
     for (const file of [ "lib/testing/index.d.ts", "lib/testing/index.d.mts" ])
@@ -337,6 +337,24 @@ test("release, reset and the retry of a job keep their exit codes and JSON", asy
     const lock = await locks.lock("a/b")
     assert.equal(run("release").status, 0)
     await assert.rejects(lock.release(), { code: "ERR_LOCK_LOST" })
+})
+
+test("reservations keep their members, and their flags and JSON in the commands", async (t) => {
+    const url = `lpm:?dir=${encodeURIComponent(lockFolder(t))}`, locks = new LockManager(url, { warnAfter: 600_000 })
+    t.after(() => locks.close())
+    const program = join(home, require("ipc-mutex/package.json").bin["ipc-mutex"])
+    const run = (line) => spawnSync(process.execPath, [ program, ...words(line), "--name", "a/b", url ], { encoding: "utf8" })
+    const booked = await locks.reserve("a/b", 3_600_000, { owner: "me", timeout: 600_000, signal: new AbortController().signal })
+    assertHas(await locks.reservation("a/b", { owner: "me" }), { name: "a/b", owner: "me", token: booked.token })
+    assertMethods(booked, words("extend release"))
+    assert.deepEqual([ typeof booked.token, booked.expires instanceof Date, await locks.tryReserve("a/b", Infinity) ], [ "bigint", true, null ])
+    const { reservation } = JSON.parse(run("status --json").stdout)
+    assert.deepEqual([ reservation.owner, reservation.token, typeof reservation.end ], [ "me", String(booked.token), "string" ])
+    assert.deepEqual([ "", "--reservation --owner you", "--reservation --owner me" ].map((options) => run(`release ${options}`).status), [ 1, 1, 0 ])
+    const lock = await locks.lock("a/b")
+    assert.deepEqual([ process.pid + 1, process.pid ].map((pid) => run(`release --pid ${pid} --host ${hostname()}`).status), [ 1, 0 ])
+    await assert.rejects(lock.release(), { code: "ERR_LOCK_LOST" })
+    assert.equal(lock.aborted, true)
 })
 
 test("schema prints the SQL of a table without a server", () => {

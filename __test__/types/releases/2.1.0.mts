@@ -1,0 +1,23 @@
+// A user's program that compiles with 2.1.0. If it fails, change the typings and not this file.
+import { LockManager, Mutex, MutexError } from "ipc-mutex"
+import type { AcquireMessage, Lock, LockInfo, Reservation, ReservationMessage, ReservationOptions, ReserveOptions } from "ipc-mutex"
+
+const locks = new LockManager("redis://localhost", { warnAfter: 30_000 })
+export const mutex = new Mutex("lpm:backup", { warnAfter: 30_000 })
+
+export async function book (owner: string | undefined, signal: AbortSignal): Promise<[ string, string, bigint, Date ]> {
+    const own: ReservationOptions = { owner }, waiting: ReserveOptions = { owner, timeout: 5000, signal }
+    const booked: Reservation = await locks.tryReserve("export", 60_000, own) ?? await locks.reserve("export", Infinity, waiting)
+    await booked.extend(60_000)
+    return [ booked.name, booked.owner, booked.token, booked.expires ]
+}
+
+export const finish = async (owner: string): Promise<boolean | undefined> => (await locks.reservation("export", { owner }))?.release()
+
+/** A mock in the user's tests. */
+export const fake: Reservation = { name: "export", owner: "a", token: 1n, expires: new Date(), extend: async () => {}, release: async () => true }
+
+export const holdersOf = (error: unknown): LockInfo[] => error instanceof MutexError ? error.holders ?? [] : []
+export const isLost = (lock: Lock): boolean => lock.aborted === true
+export const wasGranted = (message: AcquireMessage): boolean | undefined => message.granted
+export const isRelease = (message: ReservationMessage): boolean => message.operation === "release"
