@@ -20,6 +20,7 @@ test("the record has its documented key and value, and expires by itself", async
     const booked = await manager(t, world).tryReserve("foo", HOUR, { owner: "a" }), key = "{foo/lock.IPC-Mutex-rpm}:reservation"
     assert.match(await server.admin.command("GET", key), new RegExp(`^${booked.token} \\d{13} \\{"owner":"a","ms":3600000\\}$`))
     assert.ok(await server.admin.command("PTTL", key) > 0)
+    assert.deepEqual(await server.admin.command("KEYS", "*foo/lock*"), [ key ])
     await booked.extend(Infinity)
     assert.match(await server.admin.command("GET", key), new RegExp(`^\\d{16} \\d{13} \\{"owner":"a","ms":null,"token":"${booked.token}"\\}$`))
     assert.equal(await server.admin.command("PTTL", key), -1)

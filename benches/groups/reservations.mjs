@@ -25,7 +25,7 @@ const free = (where, name, title, callers) => ({
 
 /**
  * Each gives its URL and a function that counts the `records` of reservations, and `all` that it stores. It adds to `opened` what must be closed.
- * As after a lock, a name's token stays on Redis for a minute, and a deleted row in the table for ten.
+ * As after a lock, a deleted row stays in the table for ten minutes.
  */
 const STORES = {
     async redis (serverOf) {

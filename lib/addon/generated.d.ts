@@ -193,7 +193,7 @@ export declare function localPlaces(handle: number): Places | undefined
 export declare function localRaiseMark(id: string, period: number): number
 
 /** Performs an operation on the reservations of `spm:`, or on those that a primary keeps for its workers. Returns the answer. */
-export declare function localReservations(operation: string, ofCluster: boolean): string
+export declare function localReservations(call: string, ofCluster: boolean): string
 
 /** The holders and waiters of a lock, as the text that `lib/addon/snapshot.js` reads. */
 export declare function localSnapshot(id: string): string
@@ -309,8 +309,8 @@ export declare function remoteQuery(env: number, call: number, mutex: number, id
 /** Stores the larger of `period` and the mark. `call` receives the previous mark, in decimal. */
 export declare function remoteRaiseMark(env: number, call: number, mutex: number, id: string, period: number): void
 
-/** Performs an operation on the reservations of the mutex's server. `call` receives the answer. */
-export declare function remoteReservations(env: number, call: number, mutex: number, operation: string): void
+/** `calls` is a JSON array of operations on the reservations of the mutex's server, each with a `number` that later receives its answer. */
+export declare function remoteReservations(env: number, mutex: number, calls: string): void
 
 /** Takes the CA certificates of Node.js, if they are given. Returns whether they are still needed, because the system has none. */
 export declare function remoteRoots(pem?: string | undefined | null): boolean

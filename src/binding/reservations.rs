@@ -13,9 +13,14 @@ use std::sync::Arc;
 static LOCAL: Mutex<Reservations> = Mutex::new(Reservations::new());
 static CLUSTER: Mutex<Reservations> = Mutex::new(Reservations::new());
 
-/// A text that is no operation only lists: a worker's frame may hold anything.
-fn parse(text: &str) -> Operation {
-    operation(&serde_json::from_str(text).unwrap_or_default())
+/// A worker's frame may hold any text. One that is no JSON becomes `null`, an operation that only lists.
+fn parse(text: &str) -> Value {
+    serde_json::from_str(text).unwrap_or_default()
+}
+
+/// Of one call in a batch.
+pub fn number_of(call: &Value) -> u32 {
+    call["number"].as_u64().unwrap_or_default() as u32
 }
 
 pub fn operation(json: &Value) -> Operation {
@@ -54,21 +59,27 @@ pub fn answer_json(answer: &Answer) -> String {
 
 /// Performs an operation on the reservations of `spm:`, or on those that a primary keeps for its workers. Returns the answer.
 #[napi]
-pub fn local_reservations(operation: String, of_cluster: bool) -> guard::Result<String> {
+pub fn local_reservations(call: String, of_cluster: bool) -> guard::Result<String> {
     let store = if of_cluster { &CLUSTER } else { &LOCAL };
-    guard::run(|| answer_json(&store.lock().perform(parse(&operation))))
+    guard::run(|| answer_json(&store.lock().perform(operation(&parse(&call)))))
 }
 
-/// Performs an operation on the reservations of the mutex's server. `call` receives the answer.
+/// `calls` is a JSON array of operations on the reservations of the mutex's server, each with a `number` that later receives its answer.
 #[napi]
-pub fn remote_reservations(env: u32, call: u32, mutex: u32, operation: String) -> guard::Result<()> {
+pub fn remote_reservations(env: u32, mutex: u32, calls: String) -> guard::Result<()> {
     guard::run(|| {
+        let command = |json: &Value| Command::Reservations {
+            mutex: MutexId(mutex),
+            call: Call {
+                env,
+                cookie: number_of(json),
+            },
+            operation: Box::new(operation(json)),
+        };
+        // All are ready before the first one wakes the runtime's thread.
+        let commands = Vec::from_iter(parse(&calls).as_array().into_iter().flatten().map(command));
         if let Some(runtime) = environment::running() {
-            runtime.send(Command::Reservations {
-                mutex: MutexId(mutex),
-                call: Call { env, cookie: call },
-                operation: Box::new(parse(&operation)),
-            });
+            commands.into_iter().for_each(|command| runtime.send(command));
         }
     })
 }

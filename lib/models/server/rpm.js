@@ -10,6 +10,7 @@ const { variables } = require("../../url.js")
 const { checkService, withIgnoredSwitch } = require("./environment.js")
 const { startHeartbeat } = require("./heartbeat.js")
 const lanes = require("./lane.js")
+const { RecordBatch } = require("./record-batch.js")
 const { Place, Sequence } = require("./sequence.js")
 const snapshot = require("../../addon/snapshot.js")
 
@@ -44,6 +45,7 @@ class RpmModel {
         this.id      = undefined
         /** Shared by the models of a manager's names. */
         this.order   = undefined
+        this.records = undefined
         this.maxStall      = maxStall
         this.stopHeartbeat = undefined
     }
@@ -203,8 +205,8 @@ class RpmModel {
         await port.call((number) => native.remoteClearMark(port.attach(), number, this.mutex, id))
     }
 
-    async reservations (operation) {
-        return JSON.parse(await port.call((number) => native.remoteReservations(port.attach(), number, this.mutex, JSON.stringify(operation))))
+    reservations (operation) {
+        return (this.records ??= new RecordBatch(this.mutex)).submit(operation)
     }
 
     close (holds) {

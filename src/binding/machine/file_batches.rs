@@ -57,7 +57,7 @@ pub fn reservations(member: &Member, calls: &[Value]) -> Vec<Event> {
 
 fn events<T>(calls: &[Value], results: Vec<Result<T>>, answered: fn(u32, T) -> Event) -> Vec<Event> {
     let event = |(call, result): (&Value, Result<T>)| {
-        let number = call["number"].as_u64().unwrap_or_default() as u32;
+        let number = reservations::number_of(call);
         result.map_or_else(|error| Event::Failed(number, error), |answer| answered(number, answer))
     };
     calls.iter().zip(results).map(event).collect()

@@ -1,4 +1,4 @@
-//! The record of a reservation: a key in the slot of the lock with the same name, whose token counter it shares.
+//! The record of a reservation: a key in the slot of the lock with the same name, whose tokens it shares.
 
 use super::locks::Locks;
 use super::query::scan_page;

@@ -13,7 +13,7 @@ elseif body == '' then
     call('DEL', RECORD)
     return { micros, 1, false }
 end
-value = above(value and expected, mint('1')) .. ' ' .. string.sub(micros, 1, -4) .. ' ' .. body
+value = above(value and expected, mint('1', nil, true)) .. ' ' .. string.sub(micros, 1, -4) .. ' ' .. body
 if life == '' then
     call('SET', RECORD, value)
 else

@@ -56,7 +56,8 @@ local steady
 -- those of a clock that was set back.
 --
 -- Earlier releases know only COUNTER. For them it lasts until the clock is a minute past the token, and the day that they give it is not cut short.
-local function mint (fenced, has_high)
+-- They know no reservations, so with `is_lean`, COUNTER is written only if HIGH is out of reach.
+local function mint (fenced, has_high, is_lean)
     if fenced ~= '1' then
         return '-'
     elseif not micros then
@@ -78,6 +79,9 @@ local function mint (fenced, has_high)
         if steady and steady ~= micros then
             call('SET', HIGH, steady, 'PX', DAY)
         end
+    end
+    if is_lean and steady then
+        return steady
     end
     local last = call('SET', COUNTER, micros, 'KEEPTTL', 'GET')
     local token = above(last, steady or micros)

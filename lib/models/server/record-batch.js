@@ -1,0 +1,32 @@
+// @ts-check
+"use strict"
+
+const native = require("../../addon/native.js")
+const port = require("../../addon/port.js")
+const { setImmediate } = require("../../host/timing.js")
+
+/** Passes the operations on reservations of one turn of the event loop to the addon together. One by one, each would wake its thread, and the server. */
+class RecordBatch {
+    #mutex
+    /** @type {Array<import("../model.js").RecordOperation & { number: number }>} */
+    #calls = []
+
+    /** @param {number} mutex the addon's number of an open one */
+    constructor (mutex) {
+        this.#mutex = mutex
+    }
+
+    /**
+     * @param {import("../model.js").RecordOperation} operation
+     * @returns {Promise<import("../model.js").RecordAnswer>}
+     */
+    async submit (operation) {
+        const answer = await port.call((number) => {
+            if (this.#calls.push({ ...operation, number }) === 1)
+                setImmediate(() => native.remoteReservations(port.attach(), this.#mutex, JSON.stringify(this.#calls.splice(0))))
+        })
+        return JSON.parse(String(answer))
+    }
+}
+
+module.exports = { RecordBatch }
