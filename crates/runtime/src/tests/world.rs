@@ -413,6 +413,7 @@ fn word(notice: &Notice) -> String {
         Notice::Done | Notice::HeldHere => "done".into(),
         Notice::Shortened(_) => "shortened".into(),
         Notice::Mark(_) | Notice::Receipt(_) => "mark".into(),
+        Notice::Reservations(_) => "reservations".into(),
         Notice::Snapshot(_) | Notice::Snapshots(_) => "snapshot".into(),
         Notice::Failed(error) => format!("failed {}", error.kind.code()),
         Notice::Lost(_) => "lost".into(),
