@@ -129,16 +129,23 @@ test("a query draws no token for another lock, nor for a call with token: false"
     }), 0)
 })
 
-test("while commits wait for a standby, the function runs and a query omits its token", async (t) => {
-    const stalling = await postgres(t, { password: true, config: [ "wal_level = replica", "max_wal_senders = 1" ] })
-    const locks = manager(t, stalling, { connect_timeout: 20 }), name = freshId()
-    await stalling.configure("synchronous_standby_names", "away")
-    await waitFor(() => locks.withLock(name, async () => {
-        const { pid, token } = await locks.leader(name)
-        assert.equal(pid, process.pid)
-        return token === undefined
-    }), { what: "a query without a token" })
+test("a primary that has lost its synchronous standby runs no function, and still answers queries", async (t) => {
+    const stalling = await postgres(t, { password: true, config: [ "synchronous_standby_names = 'away'", "wal_level = replica", "max_wal_senders = 1" ] })
+    const locks = manager(t, stalling), name = freshId()
+    let hasRun = false
+    const call = locks.withLock(name, () => { hasRun = true })
+    await waitFor(async () => (await stalling.admin.query("SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep'")).length > 0, { what: "a commit" })
+    assert.deepEqual([ await locks.isLocked(name), hasRun ], [ true, false ])
     await stalling.configure("synchronous_standby_names", "")
+    await call
+    assert.equal(hasRun, true)
+})
+
+test("a hold that begins during a query draws its token", async (t) => {
+    const locks = manager(t, server), call = () => locks.withLock(freshId(), () => {})
+    // The query is for another name, and so draws nothing itself.
+    await waitFor(async () => await idsUsed(() => Promise.all([ locks.isLocked(freshId()), call() ])) > 0, { what: "a call that draws its token" })
+    assert.equal(await idsUsed(call), 0)
 })
 
 test("behind a transaction pooler, every call draws its token, which tests the pool", async (t) => {

@@ -30,7 +30,8 @@ use tokio_postgres::{Client, Config, NoTls, SimpleQueryMessage};
 const INTRODUCTION: &str = "SET LOCAL statement_timeout = 0; SET LOCAL ROLE NONE; SELECT pg_catalog.pg_backend_pid(), pg_catalog.pg_is_in_recovery(), \
      (EXTRACT(epoch FROM a.backend_start) * 1000000)::bigint, pg_catalog.current_setting('server_version_num'), \
      (EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time()) * 1000000)::bigint, pg_catalog.current_setting('log_lock_waits'), \
-     pg_catalog.current_setting('exit_on_error'), pg_catalog.current_setting('transaction_read_only') \
+     pg_catalog.current_setting('exit_on_error'), pg_catalog.current_setting('transaction_read_only'), \
+     pg_catalog.current_setting('synchronous_standby_names', true) \
      FROM pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid()) a";
 
 /// What tells a session from all others of its server, also from a later one with the same process id.
@@ -91,6 +92,7 @@ pub struct Introduction {
     /// When it was asked for.
     pub sent: Moment,
     pub logs_lock_waits: bool,
+    pub has_synchronous_standby: bool,
     pub(super) exits_on_error: bool,
     is_replica: bool,
     is_read_only: bool,
@@ -213,6 +215,7 @@ fn read(message: &SimpleQueryMessage, sent: Moment) -> Option<Introduction> {
             marker: None,
         },
         logs_lock_waits: text(5) == Some("on"),
+        has_synchronous_standby: text(8).is_some_and(|names| !names.is_empty()),
         exits_on_error: text(6) == Some("on"),
         is_replica: text(1)? == "t",
         is_read_only: text(7) == Some("on"),

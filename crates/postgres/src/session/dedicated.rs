@@ -96,6 +96,7 @@ impl Session {
 
     async fn open_at(group: &Rc<Group>, purpose: Purpose, address: &Address, limit: Duration) -> Result<Rc<Self>> {
         let (link, introduction) = connect::connect(&group.login, address, limit).await?;
+        group.has_synchronous_standby.set(introduction.has_synchronous_standby);
         let session = Self::start(group.clone(), purpose, link, &introduction);
         let settled = tokio::time::timeout(limit, session.settle(introduction.logs_lock_waits)).await;
         let settled = settled.unwrap_or_else(|_| Err(fault::silent(&session.peer, limit)));

@@ -1,9 +1,10 @@
 //! Tokens that are drawn for a query, because the holder cannot read its own.
 //!
 //! Such a token is drawn during the hold, and a heartbeat then finds the lock still held. So it lies between the tokens of earlier and later holders,
-//! like any other. A hold that begins during the query is shown without a token.
+//! like any other. A hold that begins during a query defers nothing.
 //!
 //! Behind a transaction pooler no token is deferred: its draw also proves that the pool has a session to spare, and leads to one server.
+//! Nor is one on a server with a synchronous standby. Once that is promoted, the former primary cannot commit a token, and so grants nothing.
 
 use super::locks::Locks;
 use super::request::{Phase, Request};

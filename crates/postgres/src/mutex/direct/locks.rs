@@ -79,6 +79,8 @@ pub struct Locks {
     pub requests: RefCell<HashMap<Owner, [Option<Rc<Request>>; 2]>>,
     pub claims: Rc<Claims>,
     pub fence: Fence,
+    /// Each query under way has a clone.
+    pub queries: Rc<()>,
     labels: Labels,
     batches: Batches,
     /// When the server last answered a try.
@@ -112,6 +114,7 @@ impl Locks {
                 main,
                 waiting: Waiting::new(&group, &control, &claims),
                 fence: Fence::new(&control),
+                queries: Rc::default(),
                 control,
                 group,
                 requests: RefCell::default(),
@@ -164,6 +167,7 @@ impl Locks {
             _ => {
                 ask.restarted();
                 let request = Request::new(key, is_last, ask);
+                self.limit_deferral(&request);
                 let owner = request.ask.owner.clone();
                 self.requests.borrow_mut().entry(owner).or_default()[usize::from(is_last)] = Some(request.clone());
                 tokio::select! {
@@ -403,11 +407,21 @@ impl Locks {
         .await
     }
 
+    /// Whether no token may be [deferred](super::deferred) at present.
+    fn draws_all_tokens(&self) -> bool {
+        self.group.has_synchronous_standby.get() || Rc::strong_count(&self.queries) > 1
+    }
+
+    fn limit_deferral(&self, request: &Request) {
+        request.defers.update(|defers| defers && !self.draws_all_tokens());
+    }
+
     /// Makes a grant of the server a hold, with a token if one is wanted.
     async fn complete(self: &Rc<Self>, request: Rc<Request>, tried: Option<Tried>) {
         if let Some(session) = request.held_at() {
             self.labels.show(&session, &request).await;
         }
+        self.limit_deferral(&request);
         let awaits_label = || request.held_at().is_some_and(|session| session.is_renaming());
         if !(request.wants_token() || request.defers_token() && awaits_label()) {
             return Self::settle(&request, None);
@@ -558,7 +572,7 @@ impl Locks {
 
     /// Whether `ask` needs a connection that was closed for being idle.
     pub fn needs_login(&self, ask: &LockRequest) -> bool {
-        let draws = ask.fenced && !ask.defers_token;
+        let draws = ask.fenced && (!ask.defers_token || self.draws_all_tokens());
         let is_open = || self.main.current().is_some() && (!draws || self.control.tokens.current().is_some());
         self.idle.has_closed.update(|has_closed| has_closed && !is_open());
         self.idle.has_closed.get()

@@ -109,6 +109,7 @@ impl Direct {
     async fn snapshots(&self, wanted: Wanted) -> Result<Snapshots> {
         let locks = &self.locks;
         locks.tidy_soon();
+        let _query = locks.queries.clone();
         deferred::draw_tokens(locks, &wanted).await;
         let rows = calls::who(&locks.control, wanted.only_key()).await;
         // The server may have been replaced, and only a request would find that out.

@@ -52,6 +52,8 @@ pub struct Request {
     /// When it asked, then when the server granted; in milliseconds since 1970.
     pub since: Cell<u64>,
     is_withdrawn: Cell<bool>,
+    /// See [`super::deferred`].
+    pub defers: Cell<bool>,
 }
 
 impl Request {
@@ -60,6 +62,7 @@ impl Request {
             key,
             is_last,
             since: Cell::new(ask.since),
+            defers: Cell::new(ask.defers_token),
             ask,
             phase: RefCell::new(Phase::Asking),
             news: Notify::new(),
@@ -74,12 +77,12 @@ impl Request {
 
     /// Whether its grant waits for a token.
     pub fn wants_token(&self) -> bool {
-        self.ask.fenced && self.is_last && !self.ask.defers_token
+        self.ask.fenced && self.is_last && !self.defers.get()
     }
 
     /// Whether its token is left to the first query that shows the hold.
     pub fn defers_token(&self) -> bool {
-        self.ask.defers_token && self.is_last
+        self.defers.get() && self.is_last
     }
 
     pub fn is_asking(&self) -> bool {
