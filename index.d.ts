@@ -959,7 +959,7 @@ declare namespace Mutex {
         readonly name: "MutexError"
         readonly code: MutexErrorCode
         /**
-         * With `ERR_TIMEOUT`: who held the lock up to 3 s before. Absent if the `timeout` is below 200 ms, or if no answer has shown a
+         * With `ERR_TIMEOUT`: who held the lock up to 2 s before. Absent if the `timeout` is below 200 ms, or if no answer has shown a
          * holder in time. A thread looks up at most ten locks a second. Not enumerable.
          */
         readonly holders?: LockInfo[]

@@ -4,6 +4,7 @@ import { managerOf } from "../conformance/world.mjs"
 import { aborted } from "../manager/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { redis } from "../support/servers.mjs"
+import { onLinux } from "../support/systems.mjs"
 import { PATIENT, run } from "./programs.mjs"
 
 watchLeaks()
@@ -26,4 +27,13 @@ test("each prefix has its own job, which the commands reach by its full name", a
     assert.equal((await aborted(stuck.signal)).code, "ERR_LOCK_LOST")
     assert.equal((await call("reset")).code, 0)
     assert.deepEqual(await runs(), [ true, false ])
+})
+
+test("on a terminal, a name that is unused gets a hint at the prefix", onLinux, async (t) => {
+    const url = (await redis(t)).url("", PATIENT)
+    for (const word of [ "status", "release", "reset" ]) {
+        const call = (terminal) => run(t, "ipc-mutex", [ word, url, "--name", "report" ], { terminal })
+        assert.match((await call(true)).stdout, /if your program has a prefix/)
+        assert.equal((await call(false)).stderr, "")
+    }
 })

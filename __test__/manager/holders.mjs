@@ -20,7 +20,7 @@ async function explained (call) {
 
 export function holders (world) {
     const scene = (t) => ({ name: fresh(), other: manager(t, world, { prefix: "shop:", label: "billing" }), locks: manager(t, world, { prefix: "shop:" }) })
-    const by = (subject) => new RegExp(`^${subject} has been held for \\d[^,]* by ${hostname()}, pid ${process.pid} \\(billing\\)$`)
+    const by = (subject) => new RegExp(`^${subject} has been held for \\d[^,]* by ${hostname()}, pid ${process.pid} \\(billing\\), as of \\d+ ms ago$`)
 
     test("a timeout names the holder and the full name, but not in its message or its JSON", async (t) => {
         const { name, other, locks } = scene(t), lock = await other.lock(name)
@@ -44,7 +44,7 @@ export function holders (world) {
         const permits = [ await semaphore.lock(), await semaphore.lock({ weight: 2 }) ]
         const error = await explained((options) => locks.semaphore(name, { permits: 3 }).lock(options))
         assert.deepEqual(error.holders.map(({ weight }) => weight).sort(), [ 1, 2 ])
-        assert.match(error.cause.message, new RegExp(`^semaphore "shop:${name}" .* and 1 more$`))
+        assert.match(error.cause.message, new RegExp(`^semaphore "shop:${name}" .* and 1 more, as of`))
         await Promise.all(permits.map((permit) => permit.release()))
     })
 
@@ -56,7 +56,7 @@ export function holders (world) {
 
     referenceOnly(world)("a name and a label bring no control characters into the cause", async (t) => {
         const name = `${fresh()}\n`, lock = await manager(t, world, { label: "a\x1b[2Jb" }).lock(name), locks = manager(t, world)
-        assert.match((await explained((options) => locks.lock(name, options))).cause.message, /^"[^"]+\?" .*\(a\?\[2Jb\)$/)
+        assert.match((await explained((options) => locks.lock(name, options))).cause.message, /^"[^"]+\?" .*\(a\?\[2Jb\), as of \d+ ms ago$/)
         await lock.release()
     })
 }

@@ -22,13 +22,35 @@ async function jam (t, names, timeout, answer) {
     return { errors, looks: mock.callCount(), seconds: Math.ceil((performance.now() - begun) / 1000) }
 }
 
+/** The first jam that gets a look. On a busy machine, a timeout may come first. */
+async function lookedAt (t, names, answer) {
+    for (let timeout = 600; ; timeout *= 2) {
+        const outcome = await jam(t, names(), timeout, answer)
+        t.mock.restoreAll()
+        if (outcome.looks > 0)
+            return outcome
+    }
+}
+
+test("the cause counts a hold only up to the look", async (t) => {
+    // By the timeout, this hold would be over a second old.
+    const answer = async () => ({ held: [ { mode: "exclusive", host: "web-3", pid: process.pid + 1, since: new Date(Date.now() - 950) } ], pending: [] })
+    const { errors: [ error ] } = await lookedAt(t, () => [ fresh() ], answer)
+    assert.match(error.cause.message, /held for 0 s by web-3, pid \d+, as of \d+ ms ago$/)
+})
+
+test("a request whose own grant is unfinished is not named as the holder", async (t) => {
+    const { errors: [ error ] } = await lookedAt(t, () => [ fresh() ], async () => ({ held: [ { mode: "exclusive", pid: process.pid } ], pending: [] }))
+    assert.deepEqual([ error.code, "holders" in error ], [ "ERR_TIMEOUT", false ])
+})
+
 test("the waiters of a name share a look", async (t) => {
-    const { looks, seconds } = await jam(t, Array(200).fill(fresh()), 600)
+    const { looks, seconds } = await lookedAt(t, () => Array(200).fill(fresh()))
     assert.ok(looks <= seconds, `${looks} looks in ${seconds} s`)
 })
 
 test("a jam of many names gets ten looks a second", async (t) => {
-    const { looks, seconds } = await jam(t, Array.from({ length: 200 }, () => fresh()), 600)
+    const { looks, seconds } = await lookedAt(t, () => Array.from({ length: 200 }, () => fresh()))
     assert.ok(looks <= 10 * seconds, `${looks} looks in ${seconds} s`)
 })
 

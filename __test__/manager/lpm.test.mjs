@@ -1,6 +1,6 @@
 import { test } from "node:test"
 import assert from "node:assert/strict"
-import { readdirSync, rmSync } from "node:fs"
+import { readdirSync, rmSync, symlinkSync } from "node:fs"
 import { createRequire } from "node:module"
 import { join } from "node:path"
 import { watchLeaks } from "../support/leaks.mjs"
@@ -83,6 +83,19 @@ test("a new name joins the next table if the thread has not heard yet that its o
     const lock = await locks.lock("second")
     assert.equal(await other.tryLock("second"), null)
     assert.equal(lock.aborted, false)
+})
+
+test("a new name follows the folder's link when the last look is over", onUnix, async (t) => {
+    const [ first, second ] = [ lockFolder(t), lockFolder(t) ], link = join(lockFolder(t), "link")
+    symlinkSync(first, link)
+    const [ locks, other ] = [ link, second ].map((folder) => new LockManager(`lpm:?dir=${encodeURIComponent(folder)}`))
+    t.after(() => Promise.all([ locks.close(), other.close() ]))
+    await other.lock("second")
+    await locks.withLock("first", () => {})
+    rmSync(link)
+    symlinkSync(second, link)
+    standStill(1)
+    assert.equal(await locks.tryLock("second"), null)
 })
 
 test("a name that finds its table ended goes on with the next one", async (t) => {

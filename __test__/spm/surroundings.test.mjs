@@ -71,6 +71,23 @@ test("a package that was loaded under fake timers has the real ones when they ar
     assert.deepEqual(heard, [ "ERR_TIMEOUT" ])
 })
 
+test("under fake timers, a call that waits sets no timer of its own", async (t) => {
+    const before = `
+        import timers from "node:timers"
+        let count = 0
+        timers.setTimeout = Object.assign(() => { count++ }, { clock: "as Sinon has it" })
+    `
+    const heard = await results(t, `
+        const locks = new Mutex.LockManager("spm:"), lock = await locks.lock("a"), second = locks.lock("a")
+        results.push(count)
+        await lock.release()
+        await second
+        await locks.close()
+        done()
+    `, undefined, before)
+    assert.deepEqual(heard, [ 0 ])
+})
+
 test("a package that was loaded under a fake setImmediate() does not wait for it", async (t) => {
     const before = `
         import timers from "node:timers"

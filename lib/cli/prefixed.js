@@ -28,4 +28,23 @@ async function prefixed (inspector, target) {
     }).join("")
 }
 
-module.exports = { prefixed }
+/**
+ * Neither marks nor advisory locks can be listed, so a person gets a general hint. A script gets none, because an unused name is no fault.
+ * @param {import("./say.js").Speaker} speaker
+ */
+function hintAtPrefix (speaker) {
+    if (speaker.isTerminal)
+        speaker.say("if your program has a prefix, begin the name with it")
+}
+
+/**
+ * For a command that has found the inspector's name unused.
+ * @param {import("../inspector.js").Inspector} inspector
+ * @param {Pick<import("./operator.js").Call, "target" | "write" | "speaker">} call
+ */
+async function showPrefixed (inspector, { target, write, speaker }) {
+    const lines = await prefixed(inspector, target)
+    await (lines === "" ? hintAtPrefix(speaker) : write(lines))
+}
+
+module.exports = { hintAtPrefix, showPrefixed }

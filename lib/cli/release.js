@@ -4,7 +4,7 @@
 const { EXIT, Exit, usage } = require("./exit.js")
 const help = require("./help.js")
 const { inspect, operatorCommand } = require("./operator.js")
-const { prefixed } = require("./prefixed.js")
+const { showPrefixed } = require("./prefixed.js")
 const { directions } = require("./report.js")
 const { oneLine } = require("./say.js")
 const { inTheWay, reserved } = require("./words.js")
@@ -23,7 +23,7 @@ const release = operatorCommand({ word: "release", help: help.RELEASE, options: 
         throw usage(values.reservation ? "a reservation has no process: give --owner instead of --pid" : "--owner needs --reservation")
     return inspect({ subject, signals, speaker }, async (inspector, elsewhere) => {
         if (values.reservation)
-            return await endReservation(inspector, values.owner, { target, write })
+            return await endReservation(inspector, values.owner, { target, write, speaker })
         const lock = await inspector.lock(), name = oneLine(lock.name)
         const ended = lock.held.length === 0 ? undefined : await endHolds(subject, name, suspect, 2 * (target.ttl ?? 0) + STEAL_MARGIN)
         if (ended !== undefined) {
@@ -40,7 +40,7 @@ const release = operatorCommand({ word: "release", help: help.RELEASE, options: 
         const found = directions(await elsewhere.users())
         await write(found === "" ? `lock "${name}" is free: nothing to release\n` : `nothing to release with this URL\n${found}`)
         if (found === "")
-            await write(await prefixed(inspector, target))
+            await showPrefixed(inspector, { target, write, speaker })
         return new Exit(EXIT.OK)
     })
 })
@@ -48,16 +48,16 @@ const release = operatorCommand({ word: "release", help: help.RELEASE, options: 
 /**
  * @param {import("../inspector.js").Inspector} inspector
  * @param {unknown} owner the only one whose reservation may end, if given
- * @param {Pick<import("./operator.js").Call, "target" | "write">} call
+ * @param {Pick<import("./operator.js").Call, "target" | "write" | "speaker">} call
  */
-async function endReservation (inspector, owner, { target, write }) {
+async function endReservation (inspector, owner, { target, write, speaker }) {
     const found = await inspector.reservation(), name = oneLine(inspector.name)
     if (found !== undefined && owner !== undefined && owner !== found.state.owner)
         return new Exit(EXIT.CONFLICT, `"${name}" was not released: it is ${reserved(found.state)}`)
     const hasEnded = found !== undefined && await inspector.endReservation(found)
     await write(hasEnded ? `released "${name}", which was ${oneLine(reserved(found.state))}\n` : `"${name}" is not reserved: nothing to release\n`)
     if (found === undefined)
-        await write(await prefixed(inspector, target))
+        await showPrefixed(inspector, { target, write, speaker })
     return new Exit(EXIT.OK)
 }
 

@@ -4,6 +4,7 @@
 const { EXIT, Exit } = require("./exit.js")
 const help = require("./help.js")
 const { inspect, operatorCommand } = require("./operator.js")
+const { hintAtPrefix } = require("./prefixed.js")
 const { directions } = require("./report.js")
 const { oneLine } = require("./say.js")
 const { dateOf, inTheWay } = require("./words.js")
@@ -16,6 +17,8 @@ const reset = operatorCommand({ word: "reset", help: help.RESET }, ({ subject, s
         if (mark === 0) {
             const found = directions([ ...lock.held.length === 0 ? await elsewhere.users() : [], ...await elsewhere.marks() ])
             await write(found === "" ? `job "${name}" has no mark: nothing to reset\n` : `nothing to reset with this URL\n${found}`)
+            if (found === "")
+                hintAtPrefix(speaker)
         }
         else {
             await inspector.resetMark()

@@ -4,7 +4,7 @@ const { setTimeout: sleep } = require("node:timers/promises")
 const { EXIT, Exit, usage, verdict } = require("./exit.js")
 const { inspect, operatorCommand } = require("./operator.js")
 const { checkNamed } = require("./permits.js")
-const { prefixed } = require("./prefixed.js")
+const { showPrefixed } = require("./prefixed.js")
 const { isInUse, json, text } = require("./report.js")
 const help = require("./help.js")
 
@@ -33,7 +33,7 @@ function show ({ subject, isOne, target, values: { json: asJson = false, watch =
         const reports = await look()
         await write(render(reports))
         if (isOne && !asJson && isUnused(reports[0]))
-            await write(await prefixed(inspector, target))
+            await showPrefixed(inspector, { target, write, speaker })
         return new Exit(EXIT.OK)
     })
 }

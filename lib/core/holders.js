@@ -14,15 +14,18 @@ const { span } = require("../span.js")
 
 /** @typedef {import("./request.js").Request} Request */
 /** @typedef {import("../../index.js").LockInfo} LockInfo */
-/** @typedef {{ url: string, begun: number, held: LockInfo[] }} Look `held` is empty until the answer comes */
+/** @typedef {{ url: string, begun: number, date: number, held: LockInfo[] }} Look `held` is empty until the answer comes */
 
 /** A look precedes the timeout by half of that, within these milliseconds. An earlier look would often show a former holder. */
-const SHORTEST_LEAD = 100, LONGEST_LEAD = 2000
+const SHORTEST_LEAD = 100, LONGEST_LEAD = 1000
 /** At most so many looks begin within `WINDOW` milliseconds. */
 const MOST_LOOKS = 10, WINDOW = 1000
 
 /** @type {Look[]} those of the last `WINDOW`, oldest first */
 const recent = []
+
+/** @param {LockInfo} info */
+const isOwn = ({ pid }) => pid === process.pid
 
 /** @param {Request} request has a timeout */
 const lookTime = ({ askedAt, timeout }) => askedAt + timeout - Math.min(Math.floor(timeout / 2), LONGEST_LEAD)
@@ -67,10 +70,11 @@ function visit (request, moment) {
  */
 function begin ({ url, model }, begun) {
     /** @type {Look} */
-    const look = { url, begun, held: [] }
+    const look = { url, begun, date: new Date().getTime(), held: [] }
     recent.push(look)
-    const read = async () => /** @type {{ held: LockInfo[] }} */ (await (model.queryInBackground?.() ?? model.query()))
-    read().then(({ held }) => { look.held = held }, () => {})
+    const read = async () => /** @type {import("../../index.js").Snapshot} */ (await (model.queryInBackground?.() ?? model.query()))
+    // A request that neither waits nor has heard of its grant is the holder itself, as when its token's commit stalls.
+    read().then(({ held, pending }) => { look.held = held.some(isOwn) && !pending.some(isOwn) ? [] : held }, () => {})
     return look
 }
 
@@ -81,13 +85,14 @@ function describe ({ host, pid, label }) {
 }
 
 /**
+ * Says only what the look has shown, and when. The lock may have changed hands since.
  * @param {string} id of a lock or a semaphore
- * @param {LockInfo[]} held
+ * @param {Look} look
  */
-function sentence (id, [ first, ...others ]) {
+function sentence (id, { held: [ first, ...others ], begun, date }) {
     const subject = id.startsWith(SEMAPHORE) ? `semaphore "${nameOf(id.slice(SEMAPHORE.length))}"` : `"${nameOf(id)}"`
-    const state = first.since === undefined ? "is held" : `has been held for ${span(new Date().getTime() - first.since.getTime())}`
-    const text = `${subject} ${state} by ${describe(first)}${others.length === 0 ? "" : ` and ${others.length} more`}`
+    const state = first.since === undefined ? "is held" : `has been held for ${span(date - first.since.getTime())}`
+    const text = `${subject} ${state} by ${describe(first)}${others.length === 0 ? "" : ` and ${others.length} more`}, as of ${Math.ceil(now() - begun)} ms ago`
     // The words of another process go into this one's log.
     return text.replace(/[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu, "?")
 }
@@ -99,11 +104,10 @@ function sentence (id, [ first, ...others ]) {
  * @param {boolean} isHeldByOwner a look that does not show this process is out of date then
  */
 function explain (error, { look, session }, isHeldByOwner) {
-    const held = look?.held ?? []
-    if (held.length === 0 || isHeldByOwner && !held.some(({ pid }) => pid === process.pid))
+    if (look === undefined || look.held.length === 0 || isHeldByOwner && !look.held.some(isOwn))
         return
-    attach(error, "holders", [ ...held ])
-    attach(error, "cause", errors.withCondition(errors.quoted(sentence(session.id, held)), "held"))
+    attach(error, "holders", [ ...look.held ])
+    attach(error, "cause", errors.withCondition(errors.quoted(sentence(session.id, look)), "held"))
 }
 
 module.exports = { explain, plan, visit }

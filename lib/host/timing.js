@@ -43,6 +43,9 @@ const turn = (call) => {
 
 const { clearTimeout, setImmediate, setTimeout } = isEarly ? { clearTimeout: late("clearTimeout"), setImmediate: turn, setTimeout: late("setTimeout") } : taken
 
+/** Whether the timers above are a test's at present. */
+const hasFakeTimers = () => isEarly && areFake()
+
 /** Milliseconds since some moment, never going back. No test fakes it, and `performance` would be a megabyte that not every program has loaded. */
 const now = () => 1000 * uptime()
 
@@ -52,4 +55,4 @@ const microtask = (call) => { resolved.then(call) }
 /** Sinon fakes this one too. */
 const nextTick = realm.process.nextTick.clock === undefined ? realm.process.nextTick : (call, argument) => microtask(() => call(argument))
 
-module.exports = { clearTimeout, microtask, nextTick, now, setImmediate, setTimeout }
+module.exports = { clearTimeout, hasFakeTimers, microtask, nextTick, now, setImmediate, setTimeout }
