@@ -55,3 +55,20 @@ for (const [ name, start ] of Object.entries(servers))
         await Promise.all(all.map((manager) => manager.close()))
         await noLeftovers(server)
     })
+
+test("pgsql: a call that reads its token takes over the place of one that cannot, and gets a token", async (t) => {
+    const [ holder, busy, other ] = processes(t, await servers.pgsql(t), 3), order = [], stop = new AbortController()
+    const own = await busy.lock("foo"), held = holder.lock("foo")
+    await pending(busy, 1)
+    const first = assert.rejects(busy.withLock("foo", { signal: stop.signal }, () => assert.fail()), { name: "AbortError" })
+    const second = busy.withLock("foo", ({ token }) => order.push(typeof token))
+    await own.release()
+    const lock = await held
+    await pending(holder, 1)
+    const third = other.withLock("foo", () => order.push("other"))
+    await pending(holder, 2)
+    stop.abort()
+    await first
+    await Promise.all([ lock.release(), second, third ])
+    assert.deepEqual(order, [ "bigint", "other" ])
+})

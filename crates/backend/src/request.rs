@@ -45,7 +45,7 @@ pub struct LockRequest {
     /// Whether a fencing token is wanted. The 1.x `acquire()` wants none and must not pay for one.
     pub fenced: bool,
     /// Whether only a query can see that token. A store whose tokens are expensive may grant without one, and draw it for the query.
-    pub defers_token: bool,
+    pub defers_token: Cell<bool>,
     /// What a query shows of the caller.
     pub label: Option<Arc<str>>,
     /// The calling JavaScript thread (0 is the main thread).
@@ -78,7 +78,7 @@ impl LockRequest {
             mode,
             attempt,
             fenced: true,
-            defers_token: false,
+            defers_token: Cell::new(false),
             label: None,
             thread: 0,
             since: 0,
@@ -104,7 +104,8 @@ impl LockRequest {
 
     /// The same request, for a caller that can or cannot read its token.
     pub fn deferring_token(self, defers_token: bool) -> Self {
-        Self { defers_token, ..self }
+        self.defers_token.set(defers_token);
+        self
     }
 
     /// The same request, for a store that [expires each hold by itself](super::Backend::expires_holds) or not.

@@ -25,7 +25,7 @@ use ipc_mutex_core::error::Error;
 use ipc_mutex_core::mode::Mode;
 use ipc_mutex_core::rules::{self, Storage};
 use ipc_mutex_core::time::Moment;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use std::convert::Infallible;
@@ -55,6 +55,8 @@ pub struct LockQueue {
     tally: Rc<Tally>,
     waiting: InOrder,
     thieves: InOrder,
+    /// Whether a caller that reads its token has had to wait. It may become a [successor](Self::successor), so no request defers its token then.
+    has_token_reader: Cell<bool>,
     /// How many ended requests may still have a trace at the server, and why the last cleanup failed.
     cleanups: RefCell<Option<(usize, Box<Error>)>>,
     // One wake-up for each kind of sleeper. During an outage, thousands of tries wait: woken by every change, they would leave the runtime no
@@ -110,6 +112,8 @@ impl LockQueue {
             Attempt::Try if self.tally.has(Phase::Held) && !self.has_room_soon(request) => return Admission::Busy,
             // A try waits too, while nobody knows who has the lock.
             Attempt::Wait | Attempt::Try => {
+                let reads_token = request.spec().fenced && !request.spec().defers_token.get();
+                self.has_token_reader.update(|has| has || reads_token);
                 self.waiting.borrow_mut().insert(request.serial(), request.clone());
                 return Admission::Queued;
             }
@@ -129,6 +133,7 @@ impl LockQueue {
     }
 
     fn admit(&self, request: &Rc<Request>) {
+        (request.spec().defers_token).update(|defers| defers && !self.has_token_reader.get());
         self.admitted.borrow_mut().insert(request.serial(), request.clone());
         request.count_in(&self.tally);
         // Behind a cleanup, only a hold answers the tries that wait.
@@ -302,13 +307,13 @@ fn waits_alone(spec: &LockRequest) -> bool {
     }
 }
 
-/// Whether both wait for the same, and a query would show the same of them. Readers acquire side by side, and need no successor.
+/// Whether the grant of `other` would serve `one`, and a query would show the same of them. Readers acquire side by side, and need no successor.
 fn are_alike(one: &LockRequest, other: &LockRequest) -> bool {
     waits_alone(one)
         && waits_alone(other)
         && one.mode == other.mode
         && one.fenced == other.fenced
-        && one.defers_token == other.defers_token
+        && (one.defers_token.get() || !other.defers_token.get())
         && one.label == other.label
         && one.limit.asked() == other.limit.asked()
 }

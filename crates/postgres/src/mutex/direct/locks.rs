@@ -572,7 +572,7 @@ impl Locks {
 
     /// Whether `ask` needs a connection that was closed for being idle.
     pub fn needs_login(&self, ask: &LockRequest) -> bool {
-        let draws = ask.fenced && (!ask.defers_token || self.draws_all_tokens());
+        let draws = ask.fenced && (!ask.defers_token.get() || self.draws_all_tokens());
         let is_open = || self.main.current().is_some() && (!draws || self.control.tokens.current().is_some());
         self.idle.has_closed.update(|has_closed| has_closed && !is_open());
         self.idle.has_closed.get()

@@ -62,7 +62,7 @@ impl Request {
             key,
             is_last,
             since: Cell::new(ask.since),
-            defers: Cell::new(ask.defers_token),
+            defers: ask.defers_token.clone(),
             ask,
             phase: RefCell::new(Phase::Asking),
             news: Notify::new(),
