@@ -41,6 +41,17 @@ export function network (world) {
         assert.deepEqual([ await booked.release(), await locks.reservation(name) ], [ true, null ])
     })
 
+    test("a call that gives up while its reply is lost leaves no reservation", async (t) => {
+        const locks = manager(t, world), name = fresh(), stop = new AbortController()
+        atSwap(t, name, async (send) => {
+            await send()
+            stop.abort()
+            throw lost()
+        })
+        await assert.rejects(locks.reserve(name, HOUR, { signal: stop.signal }), { name: "AbortError" })
+        assert.equal(await locks.reservation(name), null)
+    })
+
     test("a write that arrives late neither frees nor replaces the next owner's reservation", async (t) => {
         const locks = manager(t, world), name = fresh(), delayed = []
         const delay = () => atSwap(t, name, async (send) => {

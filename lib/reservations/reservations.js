@@ -88,9 +88,11 @@ class Reservations {
         const { ms, owner: given, timeout, signal } = reserveArguments(args, true), owner = given ?? randomOwner()
         const { place } = this.#setup, { id } = place.lockOf(name)
         const wait = new Wait({ clock: place.clock, closing: this.#closing.signal, hasConnected: () => this.#connection.isOpen }, name, timeout)
-        /** @param {Turn} turn */
+        /**
+         * A try that has begun is left to end, also if the caller gives up: only its answer shows whether there is a grant to undo.
+         * @param {Turn} turn
+         */
         const attempt = async (turn) => {
-            turn.isAbandoned = () => wait.isOver
             // A poll only reads, because a swap that fails costs some servers a write.
             if (wait.obstacle !== undefined && !wait.isOver)
                 await rules.look(turn)

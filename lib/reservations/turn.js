@@ -36,8 +36,6 @@ const MOST_SWAPS = 1000
 class Turn {
     /** Whether an operation was repeated, so that its first copy may have taken effect. */
     hasRepeated = false
-    /** @type {() => boolean} whether the caller has given up, so that nothing is repeated */
-    isAbandoned = () => false
     #host
     #id
     #line
@@ -119,7 +117,7 @@ class Turn {
                 if (codeOf(error) !== "ERR_CONNECT" || isOverdue)
                     throw error
                 await aborts.sleep(pause, closing, clock)
-                if (closing.aborted || this.isAbandoned())
+                if (closing.aborted)
                     throw error
                 this.hasRepeated = true
             }
