@@ -3,8 +3,10 @@ import { after, describe, test } from "node:test"
 import assert from "node:assert/strict"
 import { manager } from "../manager/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
+import { legacyNumber } from "../support/legacy.mjs"
 import { lockFolder } from "../support/lock-folder.mjs"
 import { postgres, redis } from "../support/servers.mjs"
+import { onLinux } from "../support/systems.mjs"
 import { PATIENT, run } from "./programs.mjs"
 
 watchLeaks()
@@ -39,7 +41,10 @@ for (const [ store, url ] of Object.entries(urls))
         test("a listing and a search behind a prefix find reservations, whose owners stay text", async (t) => {
             const locks = manager(t, { url: () => url }, { prefix: "shop:" }), call = caller(t), owner = "x\u001b[2J\ny"
             const booked = await locks.tryReserve("cart", Infinity, { owner }), line = "\"shop:cart\" is reserved by \"x?[2J y\" without an end"
-            assert.ok((await call("status", "--name", "cart")).includes(`but ${line}; if your program has the prefix "shop:"`))
+            if (!onLinux.skip) {
+                const { stdout } = await run(t, "ipc-mutex", [ "status", url, "--name", "cart" ], { terminal: true })
+                assert.ok(stdout.includes(`but ${line}; if your program has the prefix "shop:"`), stdout)
+            }
             assert.doesNotMatch((await call("release", "--name", "shop:cart")).trimEnd(), /\p{Cc}/u)
             if (store !== "advisory locks") {
                 assert.equal(await call("status"), `0 ${line}\n`)
@@ -48,6 +53,14 @@ for (const [ store, url ] of Object.entries(urls))
             await booked.release()
         })
     })
+
+test("status shows an advisory lock although the server has no connection left for the table", async (t) => {
+    const server = await postgres(t, { database: "postgres" }), url = server.url("", PATIENT)
+    await server.admin.query(`SELECT pg_advisory_lock(${legacyNumber("foo")})`)
+    await server.admin.query(`ALTER ROLE "${server.user}" CONNECTION LIMIT 3`)
+    const { code, stdout } = await run(t, "ipc-mutex", [ "status", url, "--name", "foo" ])
+    assert.deepEqual([ code, stdout.split("\n")[0] ], [ 0, "lock \"foo\" is held" ])
+})
 
 test("--owner needs --reservation, which takes no --pid", async (t) => {
     for (const options of [ [ "--owner", "a" ], [ "--reservation", "--pid", "7" ] ])

@@ -29,7 +29,7 @@ async function prefixed (inspector, target) {
 }
 
 /**
- * Neither marks nor advisory locks can be listed, so a person gets a general hint. A script gets none, because an unused name is no fault.
+ * Neither marks nor advisory locks can be listed, so a person gets a general hint.
  * @param {import("./say.js").Speaker} speaker
  */
 function hintAtPrefix (speaker) {
@@ -38,12 +38,12 @@ function hintAtPrefix (speaker) {
 }
 
 /**
- * For a command that has found the inspector's name unused.
+ * For a command that has found the inspector's name unused. Only on a terminal: a script that polls a free lock must not scan the server each time.
  * @param {import("../inspector.js").Inspector} inspector
  * @param {Pick<import("./operator.js").Call, "target" | "write" | "speaker">} call
  */
 async function showPrefixed (inspector, { target, write, speaker }) {
-    const lines = await prefixed(inspector, target)
+    const lines = speaker.isTerminal ? await prefixed(inspector, target) : ""
     await (lines === "" ? hintAtPrefix(speaker) : write(lines))
 }
 

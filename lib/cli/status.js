@@ -18,7 +18,8 @@ const OPTIONS = { semaphore: { type: "boolean" }, json: { type: "boolean" }, wat
 const status = operatorCommand({ word: "status", help: help.STATUS, options: OPTIONS, canList: true }, show)
 
 /** @param {import("./operator.js").Call} call */
-function show ({ subject, isOne, target, values: { json: asJson = false, watch = false, semaphore }, signals, speaker, write }) {
+function show (call) {
+    const { subject, isOne, target, values: { json: asJson = false, watch = false, semaphore }, signals, speaker, write } = call
     // An empty list would say that no lock is held.
     if (target.hashesNames && !isOne)
         throw usage(`${target.serverName} stores no names of locks, so they cannot be listed: give --name`)
@@ -27,7 +28,7 @@ function show ({ subject, isOne, target, values: { json: asJson = false, watch =
     const render = (reports, as = asJson ? json : text) => reports.map(as).join("") || (asJson ? "" : "no lock is held\n")
     // Any name leads to the listing.
     return inspect({ subject: isOne ? subject : { ...subject, name: "anchor" }, signals, speaker }, async (inspector, elsewhere) => {
-        const look = semaphore ? () => lookAtSemaphore(inspector, elsewhere) : isOne ? lookAtName(inspector, elsewhere, speaker) : list(inspector, speaker)
+        const look = semaphore ? () => lookAtSemaphore(inspector, elsewhere) : isOne ? lookAtName(inspector, elsewhere, call) : list(inspector, speaker)
         if (watch)
             return await follow(look, render, { asJson, signals, speaker, write })
         const reports = await look()
@@ -57,31 +58,35 @@ async function lookAtSemaphore (inspector, elsewhere) {
 }
 
 /** @returns {() => Promise<import("./report.js").Report[]>} reads all that has the inspector's name */
-function lookAtName (inspector, elsewhere, speaker) {
+function lookAtName (inspector, elsewhere, { speaker, target }) {
     const readSemaphore = optional("the semaphore", () => inspector.semaphore(), speaker)
     const readMark = optional("the last period", () => inspector.mark(), speaker)
-    const readReservation = optional("the reservation", () => inspector.reservation(), speaker)
+    const readReservation = optional("the reservation", () => inspector.reservation(), speaker, target.hashesNames)
     return async () => {
-        const lock = await inspector.lock(), semaphore = await readSemaphore(), reservation = (await readReservation())?.state
+        const lock = await inspector.lock(), semaphore = await readSemaphore(), mark = await readMark(), reservation = (await readReservation())?.state
         const permits = semaphore && isInUse(semaphore) ? semaphore : undefined
-        return [ { ...lock, permits, reservation, mark: await readMark(), elsewhere: isInUse(lock) || permits ? [] : await elsewhere.users() } ]
+        return [ { ...lock, permits, reservation, mark, elsewhere: isInUse(lock) || permits ? [] : await elsewhere.users() } ]
     }
 }
 
-/** Showing a lock needs neither the table of marks nor permissions for other keys. A refused read is not repeated: servers log each refusal. */
-function optional (what, read, speaker) {
+/**
+ * Showing a lock needs neither the table of marks nor permissions for other keys. A refused read is not repeated: servers log each refusal.
+ * @param {boolean} [isElsewhere] whether the read needs the table of locks beside advisory locks. A full server may have no connection for it,
+ *     and a role without rights there can have made no reservation
+ */
+function optional (what, read, speaker, isElsewhere = false) {
     let isRefused = false
     return async () => {
         try {
             return isRefused ? undefined : await read()
         }
         catch (error) {
-            if (error.code !== "ERR_AUTH" && error.code !== "ERR_SERVER")
+            if (error.code !== "ERR_AUTH" && error.code !== "ERR_SERVER" && !isElsewhere)
                 throw error
             // A database without the table has no marks.
             const hasNoTable = error.condition === "table-missing"
             isRefused = hasNoTable || error.code === "ERR_AUTH"
-            if (!hasNoTable)
+            if (!hasNoTable && !(isElsewhere && isRefused))
                 speaker.sayOnce(`cannot show ${what}: ${verdict(error).message}`)
             return undefined
         }
