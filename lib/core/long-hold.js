@@ -1,7 +1,6 @@
 // @ts-check
 "use strict"
 
-const { dirname, sep } = require("node:path")
 const notify = require("./notify.js")
 const { SEMAPHORE, nameOf } = require("../names.js")
 
@@ -9,7 +8,8 @@ const { SEMAPHORE, nameOf } = require("../names.js")
 
 /** The frames of this package come first, and must leave room for those of the caller. */
 const FRAMES = 24
-const OWN_FILES = dirname(__dirname) + sep
+/** Undefined in a bundle, whose frames are all in one file. An ES module of esbuild has no `__dirname`. */
+const OWN_FILES = /^(.*)core[\\/]long-hold\.js$/.exec(__filename)?.[1]
 
 /** The option `warnAfter` for one call. The call gives at most one warning, however many names it holds. */
 class LongHoldWarning {
@@ -68,7 +68,8 @@ class LongHoldWarning {
             return
         this.#hasWarned = true
         const isPermit = id.startsWith(SEMAPHORE), name = JSON.stringify(nameOf(isPermit ? id.slice(SEMAPHORE.length) : id))
-        const frames = String(this.#call.stack).split("\n").slice(1), callers = frames.filter((frame) => !frame.includes(OWN_FILES))
+        const frames = String(this.#call.stack).split("\n").slice(1)
+        const callers = frames.filter((frame) => OWN_FILES === undefined || !frame.includes(OWN_FILES))
         const stack = (callers.length > 0 ? callers : frames).join("\n")
         process.emitWarning(`${isPermit ? "a permit of" : "lock"} ${name} ${fact} (warnAfter); it was taken\n${stack}`,
             { type: "MutexWarning", code: "IPC_MUTEX_LONG_HOLD" })

@@ -60,8 +60,10 @@ pub fn answer_json(answer: &Answer) -> String {
 /// Performs an operation on the reservations of `spm:`, or on those that a primary keeps for its workers. Returns the answer.
 #[napi]
 pub fn local_reservations(call: String, of_cluster: bool) -> guard::Result<String> {
-    let store = if of_cluster { &CLUSTER } else { &LOCAL };
-    guard::run(|| answer_json(&store.lock().perform(operation(&parse(&call)))))
+    guard::run(|| {
+        let store = if of_cluster { &CLUSTER } else { &LOCAL };
+        answer_json(&store.lock().perform(operation(&parse(&call))))
+    })
 }
 
 /// `calls` is a JSON array of operations on the reservations of the mutex's server, each with a `number` that later receives its answer.
