@@ -26,14 +26,6 @@ const { Semaphore } = require("./semaphore.js")
  * @property {() => boolean} isObserved whether somebody listens to the manager's events
  */
 
-/**
- * Made here, because a closure in `runLocked()` would cost each call of the shortcut an allocation.
- * @param {Host["manager"]} manager
- * @param {unknown} name
- * @param {Given | undefined} given
- */
-const deferredLock = (manager, name, given) => () => manager.lock(name, given)
-
 class Parts {
     #host
     #setup
@@ -74,11 +66,21 @@ class Parts {
         const { manager, plainLock } = this.#host
         // A subclass's lock() may change the name.
         const hold = manager.lock === plainLock && !rejectOnLoss ? this.connection.sessions.takeFree(name, given) : undefined
-        if (hold !== undefined)
-            return withLock(hold.handle, fn, false, undefined, this.#work)
+        return hold === undefined ? this.#runRequested(name, given, fn, rejectOnLoss) : withLock(hold.handle, fn, false, undefined, this.#work)
+    }
+
+    /**
+     * Apart from `runLocked()`, because a closure there would cost each call of the shortcut an allocation.
+     * @param {unknown} name
+     * @param {Given | undefined} given
+     * @param {Section} fn
+     * @param {boolean} [rejectOnLoss]
+     */
+    #runRequested (name, given, fn, rejectOnLoss) {
+        const { manager, plainLock } = this.#host
         // A subclass's lock() sees the token, and so do nested calls.
         const options = manager.lock === plainLock && !this.#setup.options.reentrant ? optionsFor(given, fn, this.#setup.place.target) : given
-        return withLock(deferredLock(manager, name, options), fn, rejectOnLoss, Array.isArray(name) ? checkSet : undefined, this.#work)
+        return withLock(() => manager.lock(name, options), fn, rejectOnLoss, Array.isArray(name) ? checkSet : undefined, this.#work)
     }
 
     /**
