@@ -80,6 +80,7 @@ export const FAULTS = [
     [ "signals are known by their class", "settings.js", "const isSignal = (value) => ",
         "const isSignal = (value) => value instanceof AbortSignal && ", [ SPM ] ],
     [ "a listener of the signal can keep the event from us", "core/aborts.js", "events.addAbortListener ??", "", [ SPM ] ],
-    [ "timers may be faked", "host/timing.js", "module.exports = { clearTimeout, microtask, nextTick, now, setImmediate, setTimeout }",
-        "module.exports = { clearTimeout, microtask, nextTick, now, setImmediate, setTimeout: (...args) => globalThis.setTimeout(...args) }", [ SURROUNDINGS ] ]
+    [ "timers may be faked", "host/timing.js", "module.exports = { clearTimeout, hasFakeTimers, microtask, nextTick, now, setImmediate, setTimeout }",
+        "module.exports = { clearTimeout, hasFakeTimers, microtask, nextTick, now, setImmediate, setTimeout: (...args) => globalThis.setTimeout(...args) }",
+        [ SURROUNDINGS ] ]
 ]
