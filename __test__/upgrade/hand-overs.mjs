@@ -118,6 +118,8 @@ export const HAND_OVERS = {
         assert.ok(await second > first)
         await heir.release()
         assert.ok(await third > await second)
+        // The dead waiter may have been passed over before its lease has ended.
+        await waitFor(async () => (await heir.query()).pending.length === 0, { timeout: 50_000, every: 200, what: "the dead waiter to expire" })
         await assertState(heir, [ last ], [])
     }
 }
