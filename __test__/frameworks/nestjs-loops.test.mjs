@@ -30,7 +30,10 @@ async function passTime (t, isDone) {
     }
 }
 
-const WAYS = [ "withLock()", "@Locked", "withLock() of another provider", "withLock() by closing its source", "withLock() by closing its source in the class" ]
+const WAYS = [
+    "withLock()", "@Locked", "withLock() of another provider",
+    "withLock() by closing its source", "@Locked by closing its source", "withLock() by closing its source in the class"
+]
 
 for (const version of [ 10, 11, 12 ])
     for (const place of [ "before", "after" ])
@@ -38,9 +41,23 @@ for (const version of [ 10, 11, 12 ])
             test(`NestJS ${version}: a global module ${place} LocksModule stops ${how}, and a long call keeps its database`, { skip }, async (t) => {
                 const { Inject, LockManager, Locked, LocksModule, Module, NestFactory } = await load(version)
                 const stopped = deferred(), written = deferred(), events = []
+                // Only a loop that begins with the application can end by its source. Any other may begin later.
+                const bySource = how.includes("source")
+                // NestJS 10 itself closes an earlier module before the wait begins.
+                const stopsLast = bySource && !(version === 10 && place === "before")
+                let loop
                 class Consumer {
                     async poll () {
                         await stopped.promise
+                    }
+
+                    begin () {
+                        loop = how.startsWith("@Locked") ? this.poll() : this.locks.withLock("consumer", () => stopped.promise)
+                    }
+
+                    onApplicationBootstrap () {
+                        if (bySource)
+                            this.begin()
                     }
                 }
                 const { prototype } = Consumer, poll = Object.getOwnPropertyDescriptor(prototype, "poll")
@@ -52,7 +69,7 @@ for (const version of [ 10, 11, 12 ])
                 Inject(Source)(Consumer, undefined, 0)
                 Inject(Consumer)(Stopper, undefined, 0)
                 Inject(Source)(Broker, undefined, 0)
-                const stopper = how.includes("class") ? Broker : how.includes("source") ? Source : how.includes("another") ? Stopper : Consumer
+                const stopper = how.includes("class") ? Broker : bySource ? Source : how.includes("another") ? Stopper : Consumer
                 stopper.prototype.onApplicationShutdown = async () => {
                     events.push("stopped")
                     stopped.resolve()
@@ -70,34 +87,43 @@ for (const version of [ 10, 11, 12 ])
                 const database = { module: class Store {}, global: true, providers: [ settings, Database ] }, locks = LocksModule.forRoot({ url: "spm:" })
                 class App {}
                 Module({ imports: place === "before" ? [ broker, locks, database ] : [ locks, database, broker ] })(App)
-                const app = await NestFactory.createApplicationContext(App, { logger: false, abortOnError: false }), consumer = app.get(Consumer)
-                const loop = how === "@Locked" ? consumer.poll() : consumer.locks.withLock("consumer", () => stopped.promise)
+                const app = await NestFactory.createApplicationContext(App, { logger: false, abortOnError: false })
+                if (!bySource)
+                    app.get(Consumer).begin()
                 const long = app.get(LockManager).withLock("report", () => written.promise.then(() => events.push("written")))
 
                 t.mock.method(process, "emitWarning", () => {})
                 t.mock.timers.enable({ apis: [ "setTimeout" ] })
                 const closing = app.close().then(() => events.push("closed"))
                 let seconds = 0
-                await passTime(t, () => events.includes("stopped") && seconds++ > 60)
+                await passTime(t, () => (stopsLast || events.includes("stopped")) && seconds++ > 60)
                 written.resolve()
                 await passTime(t, () => events.includes("closed"))
                 await Promise.all([ closing, long ])
-                assert.deepEqual(events, [ "stopped", "written", "database closed", "closed" ])
+                assert.deepEqual(events, [ ...stopsLast ? [ "written", "stopped" ] : [ "stopped", "written" ], "database closed", "closed" ])
             })
 
 for (const version of [ 11, 12 ])
-    test(`NestJS ${version}: a long call keeps a database that only shares its global module with a user of locks`, { skip }, async (t) => {
+    test(`NestJS ${version}: a long call keeps a database that a user of locks injects from its own global module`, { skip }, async (t) => {
         const { Inject, LockManager, LocksModule, Module, NestFactory } = await load(version)
         const written = deferred(), events = []
         class Settings {}
-        class Guard {}
+        class Guard {
+            constructor (locks) {
+                this.locks = locks
+            }
+
+            onModuleInit () {
+                return this.locks.withLock("migration", () => {})
+            }
+        }
         class Database {
             onApplicationShutdown () {
                 events.push("database closed")
             }
         }
         Inject(LockManager)(Guard, undefined, 0)
-        Inject(Settings)(Guard, undefined, 1)
+        Inject(Database)(Guard, undefined, 1)
         Inject(Settings)(Database, undefined, 0)
         class App {}
         Module({ imports: [ LocksModule.forRoot({ url: "spm:" }), { module: class Core {}, global: true, providers: [ Settings, Guard, Database ] } ] })(App)

@@ -26,6 +26,9 @@ function tokensOf ({ inject, metatype }) {
     return tokens.map((each) => each?.forwardRef?.() ?? each?.token ?? each)
 }
 
+/** @type {(wrapper: any) => unknown[]} */
+const instancesOf = (wrapper) => wrapper.isTransient ? wrapper.getStaticTransientInstances().map((/** @type {any} */ each) => each?.instance) : [ wrapper.instance ]
+
 /** @param {unknown} instance */
 const isPlain = (instance) => isObject(instance) && Object.getPrototypeOf(instance) === Object.prototype
 
@@ -140,10 +143,20 @@ class Application {
         return (this.#isReversed ? started.reverse() : started).flatMap(({ providers, controllers, isGlobal, instance: own }) => {
             const wrappers = [ ...controllers.values(), ...providers.values() ]
             const sources = isGlobal ? sourcesOf(providers, own, wrappers.filter((wrapper) => users.has(wrapper))) : []
-            const instances = wrappers.filter((wrapper) => (users.has(wrapper) || sources.includes(wrapper)) && wrapper.isDependencyTreeStatic())
-                .flatMap((wrapper) => wrapper.isTransient ? wrapper.getStaticTransientInstances().map((each) => each?.instance) : [ wrapper.instance ])
-            return [ instances.filter((each) => each !== own), instances.filter((each) => each === own) ]
-        }).filter((step) => step.length > 0)
+            const owners = wrappers.filter((wrapper) => (users.has(wrapper) || sources.includes(wrapper)) && wrapper.isDependencyTreeStatic())
+                .flatMap((wrapper) => instancesOf(wrapper).map((instance) => ({ instance, isSource: !users.has(wrapper) })))
+            return [ owners.filter(({ instance }) => instance !== own), owners.filter(({ instance }) => instance === own) ]
+        })
+    }
+
+    /** The calls under locks that a shutdown waits for. */
+    #running () {
+        return this.#bindings().flatMap(({ calls, sections }) => [ calls, sections ])
+    }
+
+    /** The global modules have started, and with them their loops. */
+    markResidents () {
+        this.#running().forEach((each) => each.markResidents())
     }
 
     async onModuleInit () {
@@ -179,8 +192,17 @@ class Application {
      */
     async outlast (wait) {
         const isOverdue = this.#bindings().some(({ calls }) => calls.isOverdue)
-        const timer = setTimeout(() => this.#laterHooks.runDuring(wait, this.#signal), isOverdue ? 0 : SLOW_STOP)
+        const timer = setTimeout(() => this.#runLaterHooks(wait), isOverdue ? 0 : SLOW_STOP)
         await wait.finally(() => clearTimeout(timer))
+    }
+
+    /** @param {Promise<unknown>} wait */
+    async #runLaterHooks (wait) {
+        const signal = this.#signal, running = this.#running()
+        this.#laterHooks.runDuring(wait, { signal, withSources: false })
+        await Promise.all(running.map((each) => each.waitForOthers()))
+        if (running.some(({ hasResident }) => hasResident))
+            await this.#laterHooks.runDuring(wait, { signal, withSources: true })
     }
 
     atBarrier () {
@@ -194,7 +216,7 @@ class Application {
 
     /** The modules that are not global have shut down, and the global ones, such as TypeORM's, follow. */
     async #beforeGlobalModules () {
-        await this.outlast(Promise.all(this.#bindings().flatMap(({ calls, sections }) => [ calls.wait(), sections.wait() ])))
+        await this.outlast(Promise.all(this.#running().map((each) => each.wait())))
     }
 
     /** The workers of queues have stopped by now. A test's mock may lack the method. */

@@ -4,12 +4,16 @@
 /*
  * A provider may run a loop under a lock, and stop it in an `onApplicationShutdown` that NestJS calls only after our wait for that loop.
  * A call does not show who made it, and to stop waiting would close the database under every other long call. So a wait that lasts too long calls the
- * hooks of the providers that use locks, and of their sources, ahead of their turn, and goes on. NestJS later gets the result of that one call.
+ * hooks of the providers that use locks ahead of their turn, and goes on. NestJS later gets the result of that one call.
+ *
+ * A loop may also end when its source closes, such as a broker. Nothing tells a source from a database, so the hooks of sources run ahead only for
+ * calls that began with the application, and only after all other calls.
  */
 
 const { isObject } = require("./arguments.js")
 
 /** @typedef {(signal?: string) => Promise<unknown>} Hook */
+/** @typedef {{ instance: unknown, isSource: boolean }} Owner a source uses no locks itself */
 
 const KEY = "onApplicationShutdown"
 
@@ -33,9 +37,9 @@ class LaterHooks {
     /** @type {Map<object, PropertyDescriptor | undefined>} what the objects had as their own property */
     #replaced = new Map()
 
-    /** @param {unknown[][]} steps the objects with such hooks, in the order of their shutdown; those of one step shut down together */
+    /** @param {Owner[][]} steps the objects with such hooks, in the order of their shutdown; those of one step shut down together */
     constructor (steps) {
-        this.#steps = steps.map((instances) => instances.flatMap((instance) => this.#take(instance))).filter((hooks) => hooks.length > 0)
+        this.#steps = steps.map((owners) => owners.flatMap(({ instance, isSource }) => this.#take(instance).map((hook) => ({ hook, isSource }))))
     }
 
     /**
@@ -71,11 +75,12 @@ class LaterHooks {
     /**
      * Calls the hooks that have not run, until `wait` has ended. NestJS hears of their errors at their turn.
      * @param {Promise<unknown>} wait
-     * @param {string} [signal]
+     * @param {{ signal: string | undefined, withSources: boolean }} options
      */
-    async runDuring (wait, signal) {
+    async runDuring (wait, { signal, withSources }) {
         const ended = wait.then(() => true)
-        for (const hooks of this.#steps) {
+        const steps = this.#steps.map((step) => step.filter(({ isSource }) => withSources || !isSource).map(({ hook }) => hook))
+        for (const hooks of steps.filter((step) => step.length > 0)) {
             // The end of a call reaches the wait some microtasks later.
             const done = Promise.allSettled(hooks.map((hook) => hook(signal))).then(() => new Promise((resolve) => setImmediate(resolve, false)))
             if (await Promise.race([ ended, done ]))

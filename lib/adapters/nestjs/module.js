@@ -71,7 +71,7 @@ function moduleFor ({ Logger, ModulesContainer }) {
     }
 
     /** @param {Application} application */
-    const barrierOf = (application) => ({ onApplicationShutdown: () => application.atBarrier() })
+    const barrierOf = (application) => ({ onApplicationBootstrap: () => application.markResidents(), onApplicationShutdown: () => application.atBarrier() })
     const barrier = {
         module: class LocksBarrierModule {},
         imports: [ core ],

@@ -16,6 +16,8 @@ class Running {
     #calls = new Map()
     /** @type {unknown[]} those of a wait that has given up */
     #givenUp = []
+    /** @type {Set<unknown>} those that began with the application, as a consumer's loop does */
+    #residents = new Set()
 
     /**
      * @param {string} kind what a warning calls them
@@ -31,6 +33,21 @@ class Running {
         return this.#givenUp.some((call) => this.#calls.has(call))
     }
 
+    /** Whether a call still runs that began with the application. */
+    get hasResident () {
+        return this.#residents.size > 0
+    }
+
+    /** Notes that the present calls have begun with the application. */
+    markResidents () {
+        this.#residents = new Set(this.#calls.keys())
+    }
+
+    /** The end of the present calls that began later. */
+    waitForOthers () {
+        return Promise.allSettled([ ...this.#calls.keys() ].filter((call) => !this.#residents.has(call)))
+    }
+
     /**
      * @param {unknown} name
      * @param {() => Promise<unknown>} call
@@ -43,6 +60,7 @@ class Running {
         }
         finally {
             this.#calls.delete(running)
+            this.#residents.delete(running)
         }
     }
 
