@@ -55,6 +55,19 @@ test("a job listens for no signal, and leaves no listener", (t) => {
         require("node:assert").deepEqual([ during.filter((each) => /^SIG/.test(each)), listeners() ], [ [], before ])`), [])
 })
 
+test("a job leaves the application all listeners that Node.js allows, and its limit", (t) => {
+    assert.deepEqual(said(t, `await locks.open()
+        const { equal } = require("node:assert"), job = (name, fn = () => {}) => locks.once(name, daily, fn)
+        while (process.listenerCount("exit") < 9) process.on("exit", () => {})
+        await job("the tenth comes meanwhile", () => process.on("exit", () => {}))
+        await job("ten are there")
+        require("node:events").defaultMaxListeners = 15
+        equal(process.getMaxListeners(), 15)
+        await job("the limit changes", () => process.setMaxListeners(0))
+        await job("no limit")
+        equal(process.getMaxListeners(), 0)`), [])
+})
+
 test("NODE_DEBUG logs a skipped job with its reason", (t) => {
     const lines = said(t, `await locks.once("a", daily, () => {}); await locks.once("a", daily, () => {})
         await locks.withLock("b", () => locks.once("b", daily, () => {}))

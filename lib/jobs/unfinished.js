@@ -21,18 +21,36 @@ function warn () {
 }
 
 /**
+ * Listens for the exit, without using up one of the listeners that Node.js allows before it warns of a leak.
+ * @returns {() => void} undoes that
+ */
+function listen () {
+    const limit = process.getMaxListeners(), raised = limit === 0 ? 0 : limit + 1
+    // Only this property tells that the limit follows `EventEmitter.defaultMaxListeners`.
+    const own = Reflect.get(process, "_maxListeners")
+    // Another listener may end the process at once.
+    process.setMaxListeners(raised).prependListener("exit", warn)
+    return () => {
+        process.off("exit", warn)
+        if (process.getMaxListeners() === raised)
+            Reflect.set(process, "_maxListeners", own)
+    }
+}
+
+let stopListening = () => {}
+
+/**
  * @param {RunningJob} job
  * @returns {() => void} to call when the job's function has ended
  */
 function warnAtExit (job) {
-    // Another listener may end the process at once.
     if (running.size === 0)
-        process.prependListener("exit", warn)
+        stopListening = listen()
     running.add(job)
     return () => {
         running.delete(job)
         if (running.size === 0)
-            process.off("exit", warn)
+            stopListening()
     }
 }
 
