@@ -129,6 +129,23 @@ test("a holder and a thief in a crowd look without a turn", async (t) => {
     await stealing
 })
 
+// If all others leave at once, the last one must look before an index build reaches deadlock_timeout.
+test("a process that misses its turns asks at every second tick, however large the crowd", async (t) => {
+    const server = await loggingServer(t), size = 28
+    await manager(t, server).lock("leader")
+    await crowd(t, server, { size })
+    await takeAllTurns(server)
+    // A holder looks at each tick, and so counts them.
+    const clock = manager(t, server, { application_name: "clock" })
+    await clock.lock("own")
+    clock.lock("leader").catch(() => {})
+    await queued(server, size + 1)
+    const count = await counter(server), ticks = 24
+    await waitFor(async () => await count("clock", LOOK) >= ticks, { what: `${ticks} ticks` })
+    const asks = await count("standby", ASK)
+    assert.ok(asks >= size * ticks / 3, `${asks} questions`)
+})
+
 test("each role and each database has turns of its own", async (t) => {
     const server = await loggingServer(t)
     await server.admin.query("CREATE ROLE other LOGIN")

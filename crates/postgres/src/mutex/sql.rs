@@ -218,7 +218,7 @@ fn waits(version: i32) -> String {
 /// where a thief stands behind others; with a locator of zeros, all, because somebody waits for the snapshot of one, or it is older than `seconds`.
 /// Rows with `false`, the locator and the process id of each thief that has only thieves before it: whoever holds the lock is to let go.
 /// The process id is null while waits begin anew: those that have stepped aside must be back before anybody queues behind the thief.
-/// One row with null has the length of the longest queue in its second column, and the number of waits in its last.
+/// One row with null has the number of waits in its last column.
 pub fn look_around(version: i32, seconds: u64) -> String {
     let waits = waits(version);
     format!(
@@ -230,7 +230,7 @@ pub fn look_around(version: i32, seconds: u64) -> String {
          UNION ALL SELECT false, classid::bigint, objid::bigint, objsubid, CASE WHEN NOT EXISTS (SELECT FROM pg_catalog.pg_locks l \
          WHERE l.locktype = 'advisory' AND {DATABASE} AND (l.classid::bigint, l.objid::bigint) = {RESTART:?}) THEN pid END FROM w WHERE steals \
          AND (classid, objid, objsubid) NOT IN (SELECT * FROM misplaced) \
-         UNION ALL SELECT NULL, COALESCE(pg_catalog.max(place), 0), 0::bigint, 0::smallint, pg_catalog.count(*)::int FROM w"
+         UNION ALL SELECT NULL, 0::bigint, 0::bigint, 0::smallint, pg_catalog.count(*)::int FROM w"
     )
 }
 

@@ -6,40 +6,33 @@
 //! The first process to ask in a period gets [that period's lock](sql::TakeTurn), and keeps the lock until the period ends. No process has a duty to
 //! hand on: one that dies or stands still has taken a single period from the others.
 //!
-//! Even the question costs the server a wake-up. So a process that misses a turn rests for a random time, while the process that got it goes on asking.
+//! Even the question costs the server a wake-up. So a process that misses a turn leaves out its next question, while the process that got it goes on asking.
+//! It rests no longer, because all others may leave at once, and an index build has only `deadlock_timeout` until somebody must have looked.
 
 use crate::client::fault::{self, Fault, uncancelled};
 use crate::mutex::sql;
 use crate::session::dedicated::Session;
-use ipc_mutex_core::clock;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout};
 
 /// So many waits of other processes make a crowd. Fewer processes look sooner without turns, and that costs little.
-const CROWD: u32 = 8;
-/// A rest lasts up to so long for each other process, so a crowd asks about 30 times a second.
-const REST_PER_PEER: Duration = Duration::from_millis(60);
-/// The last process of a crowd that has left looks again after this time.
-const LONGEST_REST: Duration = Duration::from_secs(2);
+const CROWD: usize = 8;
 
 /// The turns of this process.
 #[derive(Default)]
 pub struct Turns {
     /// The waits of other processes at the last look.
-    waits: u32,
-    /// So many other processes wait at least. The number of waits does not tell, because a few processes can have many.
-    peers: u32,
-    rests_until: Option<Instant>,
+    waits: usize,
+    has_missed: bool,
     /// The session that may have the lock of a period, and the end of that period.
     taken: Option<(Rc<Session>, Instant)>,
 }
 
 impl Turns {
-    /// Notes how many waits of other processes a look has seen, and the longest queue, in which each wait stands for a process.
-    pub fn saw(&mut self, waits: usize, longest_queue: u32) {
-        self.peers = longest_queue.saturating_sub(1);
-        self.waits = u32::try_from(waits).unwrap_or(u32::MAX);
+    /// Notes how many waits of other processes a look has seen.
+    pub fn saw(&mut self, waits: usize) {
+        self.waits = waits;
     }
 
     /// Whether this process is to look now. Only the server's word that another process has the turn spares the look.
@@ -47,14 +40,14 @@ impl Turns {
         let Some(session) = control.filter(|_| self.waits >= CROWD) else {
             return true;
         };
-        let sent = Instant::now();
-        if self.rests_until.is_some_and(|end| sent < end) {
+        if std::mem::take(&mut self.has_missed) {
             return false;
         }
+        let sent = Instant::now();
         let take = async |_| session.value::<Option<i64>>(sql::TakeTurn, &[]).await;
         let left = match ask(&session, take).await {
             Some(None) => {
-                self.rests_until = Some(sent + clock::part_of(LONGEST_REST.min(REST_PER_PEER * self.peers)));
+                self.has_missed = true;
                 return false;
             }
             Some(Some(left)) => left.unsigned_abs(),

@@ -396,8 +396,7 @@ impl Waiting {
         let count = rows.iter().find(|row| is_in_the_way(row).is_none());
         let all = count.and_then(|row| usize::try_from(row.try_get::<_, i32>(4).ok()?).ok());
         let own = self.claims.all(|claim| claim.state() == State::Waiting).len();
-        let longest = count.and_then(|row| u32::try_from(row.try_get::<_, i64>(1).ok()?).ok());
-        turns.saw(all.unwrap_or_default().saturating_sub(own), longest.unwrap_or_default());
+        turns.saw(all.unwrap_or_default().saturating_sub(own));
         if rows.iter().any(|row| is_in_the_way(row) == Some(true)) {
             let session = self.control.session().await?;
             let restart = sql::begin_anew(session.server.version, OLDEST);
