@@ -60,11 +60,17 @@ describe("--once-every", () => {
         const server = await postgres(t, { database: "postgres", marks: true }), url = server.url("job", PATIENT)
         const job = start(t, "ipc-mutex", [ ...ONCE, url, ...shell("echo in; exec sleep 1000") ])
         await job.says("in\n")
-        assert.match(String(await outcome(t, "exec", "--once-every", "86400", url)),
+        assert.match(String(await outcome(t, "exec", "--once-every", "0.001", url)),
             new RegExp(`^0,ipc-mutex: "job" is skipped: .* pid ${job.pid}\\), and the period of its last start began \\d+ d.* ago; max_hold.*\n$`))
-        // The mark is 1500000000 s after 1970, and so one period of this length old.
-        const every = String(Math.floor(Date.now() / 1000) - 1_500_000_000)
-        assert.deepEqual(await outcome(t, "exec", "--once-every", every, "--retry", url), [ 0, "" ], "the holder may be this period's run")
+    })
+
+    test("on advisory locks, a young run is not reported after periods without a success", async (t) => {
+        const server = await postgres(t, { database: "postgres", marks: true }), url = server.url("job", PATIENT)
+        const every = (seconds) => [ "exec", "--once-every", seconds, "--retry", url ]
+        await mark(t, url, "2001-02-03")
+        await start(t, "ipc-mutex", [ ...every("86400"), ...shell("echo in; exec sleep 1000") ]).says("in\n")
+        assert.deepEqual(await outcome(t, ...every("86400")), [ 0, "" ])
+        assert.match(String(await outcome(t, ...every("0.001"))), /^0,.* is skipped: .* its last success began/)
     })
 
     test("the manual's crontab works with the environment of cron", async (t) => {

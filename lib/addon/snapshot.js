@@ -3,6 +3,12 @@
 const { serializable } = require("../core/json.js")
 
 /**
+ * When the sessions of holders began, where the server does not tell when their holds did. That is only a bound, so `query()` does not show it.
+ * @type {WeakMap<object, Date>}
+ */
+const sessionStarts = new WeakMap()
+
+/**
  * What `query()` resolves to, from the addon's text.
  * @param {string} text JSON: `{ held: [...], pending: [...] }`, tokens as decimal text, times in milliseconds since 1970
  * @returns {{ held: object[], pending: object[] }}
@@ -29,7 +35,9 @@ function info (raw) {
             known[name] = raw[name]
     if (raw.since !== null)
         known.since = new Date(raw.since)
+    if (raw.sessionSince !== undefined)
+        sessionStarts.set(known, new Date(raw.sessionSince))
     return serializable(known)
 }
 
-module.exports = { parse, parseAll }
+module.exports = { parse, parseAll, sessionStarts }

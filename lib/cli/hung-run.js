@@ -4,6 +4,7 @@
 /* Whether the holder behind which `exec --once-every` skips a period has hung. Cron mails any output, so a healthy overlap must stay silent. */
 
 const { setTimeout: sleep } = require("node:timers/promises")
+const { sessionStarts } = require("../addon/snapshot.js")
 const { withInspector } = require("../inspector.js")
 const { ago, inTheWay } = require("./words.js")
 
@@ -29,7 +30,11 @@ function describeHungRun (subject, { every, retry }) {
         const skipped = `"${subject.name}" is skipped: its lock is ${inTheWay(seen)}`
         if (holder.since !== undefined)
             return isOlder(holder.since, 1) ? `${skipped}; ${ADVICE}` : undefined
-        // Advisory locks do not tell when a hold began, so the mark stands in. With `retry`, it is that of the run before the holder's.
+        // Advisory locks do not tell when a hold began. It is no older than its session, but a session may serve many runs.
+        const sessionStart = sessionStarts.get(holder)
+        if (sessionStart !== undefined && !isOlder(sessionStart, 1))
+            return undefined
+        // So the mark must be old too. With `retry`, it is that of the run before the holder's.
         await sleep(TIME_TO_MARK)
         const mark = new Date(await inspector.mark())
         if (mark.getTime() === 0 || !isOlder(mark, retry ? 2 : 1))

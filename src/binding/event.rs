@@ -148,5 +148,8 @@ pub fn snapshots_json(snapshots: &[(Arc<str>, Snapshot)]) -> String {
 fn info_json(info: &Info) -> serde_json::Value {
     let mut object = json!(info);
     object["token"] = json!(info.token.map(|token| token.to_string()));
+    if let Some(time) = info.session_since {
+        object["sessionSince"] = json!(time);
+    }
     object
 }

@@ -363,5 +363,6 @@ fn described(seen: Seen) -> runtime::Info {
         thread: Some(seen.thread),
         label: seen.label,
         since: seen.since,
+        session_since: None,
     }
 }

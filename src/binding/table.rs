@@ -493,5 +493,6 @@ fn described(info: Info) -> runtime::Info {
         thread: Some(info.tag.who.thread),
         label: info.tag.who.label.as_deref().map(str::to_owned),
         since: info.tag.since,
+        session_since: None,
     }
 }

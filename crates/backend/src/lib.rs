@@ -116,6 +116,9 @@ pub struct Info {
     pub label: Option<String>,
     /// When the wait began, or for a holder the time of its grant, in milliseconds since 1970.
     pub since: Option<u64>,
+    /// For a holder without `since`: when its session at the server began. The hold is no older.
+    #[serde(skip)]
+    pub session_since: Option<u64>,
 }
 
 impl Info {
@@ -129,6 +132,7 @@ impl Info {
             thread: Some(ask.thread),
             label: ask.label.as_deref().map(str::to_owned),
             since: Some(ask.since),
+            session_since: None,
         }
     }
 

@@ -141,6 +141,7 @@ impl Entry {
             thread: self.thread,
             label: self.label.clone(),
             since: self.since,
+            session_since: None,
         }
     }
 }

@@ -22,6 +22,7 @@ pub struct LockRow {
     mode: Mode,
     application: String,
     since: Option<u64>,
+    session_since: Option<u64>,
     locator: Locator,
 }
 
@@ -40,6 +41,7 @@ impl LockRow {
             is_granted: column(2) != Some("false"),
             application: column(3).unwrap_or_default().to_owned(),
             since: number(column(4)),
+            session_since: number(column(8)),
             locator: (
                 number(column(5)).unwrap_or_default(),
                 number(column(6)).unwrap_or_default(),
@@ -155,6 +157,7 @@ impl<'a> LockTable<'a> {
                 infos.push(Info {
                     mode: row.mode,
                     since: row.since,
+                    session_since: row.session_since,
                     ..label::read(&row.application, key)
                 });
             }

@@ -307,7 +307,8 @@ pub fn who(version: i32, key: Option<Key>) -> String {
     format!(
         "SELECT l.pid::text, l.mode, l.granted::text, a.application_name, \
          CASE WHEN NOT l.granted THEN (EXTRACT(epoch FROM {waiting}) * 1000)::bigint::text END, \
-         l.classid::text, l.objid::text, l.objsubid::text \
+         l.classid::text, l.objid::text, l.objsubid::text, \
+         CASE WHEN l.granted THEN (EXTRACT(epoch FROM a.backend_start) * 1000)::bigint::text END \
          FROM pg_catalog.pg_locks l LEFT JOIN pg_catalog.pg_stat_activity a ON a.pid = l.pid \
          WHERE l.locktype = 'advisory' AND {DATABASE} AND {is_wanted} \
          ORDER BY l.granted DESC, {waiting} NULLS LAST, l.pid"
