@@ -3,6 +3,7 @@
 
 const { EventEmitter } = require("node:events")
 const native = require("./addon/native.js")
+const { sessionStarts } = require("./addon/snapshot.js")
 const { Session } = require("./core/session.js")
 const overview = require("./reservations/overview.js")
 const { tableUrl } = require("./clients/table.js")
@@ -70,6 +71,11 @@ class Inspector {
     async lock () {
         const seen = await this.#model.query().catch(withoutTable({ held: [], pending: [] }))
         return /** @type {Entry} */ ({ name: this.name, storedId: this.#session.id, ...seen })
+    }
+
+    /** @param {object} holder of `lock()`, without `since` */
+    sessionStartOf (holder) {
+        return sessionStarts.get(holder)
     }
 
     /** @returns {Promise<Entry>} */

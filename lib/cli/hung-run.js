@@ -4,7 +4,6 @@
 /* Whether the holder behind which `exec --once-every` skips a period has hung. Cron mails any output, so a healthy overlap must stay silent. */
 
 const { setTimeout: sleep } = require("node:timers/promises")
-const { sessionStarts } = require("../addon/snapshot.js")
 const { withInspector } = require("../inspector.js")
 const { ago, inTheWay } = require("./words.js")
 
@@ -31,7 +30,7 @@ function describeHungRun (subject, { every, retry }) {
         if (holder.since !== undefined)
             return isOlder(holder.since, 1) ? `${skipped}; ${ADVICE}` : undefined
         // Advisory locks do not tell when a hold began. It is no older than its session, but a session may serve many runs.
-        const sessionStart = sessionStarts.get(holder)
+        const sessionStart = inspector.sessionStartOf(holder)
         if (sessionStart !== undefined && !isOlder(sessionStart, 1))
             return undefined
         // So the mark must be old too. With `retry`, it is that of the run before the holder's.

@@ -27,7 +27,8 @@ function tokensOf ({ inject, metatype }) {
 }
 
 /** @type {(wrapper: any) => unknown[]} */
-const instancesOf = (wrapper) => wrapper.isTransient ? wrapper.getStaticTransientInstances().map((/** @type {any} */ each) => each?.instance) : [ wrapper.instance ]
+const instancesOf = (wrapper) =>
+    wrapper.isTransient ? wrapper.getStaticTransientInstances().map((/** @type {any} */ each) => each?.instance) : [ wrapper.instance ]
 
 /** @param {unknown} instance */
 const isPlain = (instance) => isObject(instance) && Object.getPrototypeOf(instance) === Object.prototype
