@@ -176,7 +176,7 @@ class Reservations {
     async #close () {
         this.#closing.abort(this.#setup.shutdown.error())
         await this.#turns.finished()
-        await this.#sweeper.finished()
+        await this.#sweeper.finished(this.#setup.place.target.connectTimeout ?? 0)
         if (this.#isOwnConnection)
             await this.#connection.close()
     }

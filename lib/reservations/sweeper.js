@@ -1,6 +1,7 @@
 // @ts-check
 "use strict"
 
+const timing = require("../host/timing.js")
 const { codeOf, messageOf } = require("../errors.js")
 const { warnOnce } = require("../settings.js")
 const { stateOf } = require("./record.js")
@@ -26,6 +27,8 @@ class Sweeper {
     #due = LEAST_WRITES
     /** @type {Promise<void> | undefined} */
     #running
+    /** @type {Promise<Answer> | undefined} the last request for a page */
+    #listing
 
     /**
      * @param {(operation: Operation) => Promise<Answer>} perform
@@ -42,9 +45,20 @@ class Sweeper {
             this.#running ??= this.#run(sweepAfter)
     }
 
-    /** @returns {Promise<void> | undefined} the end of the sweep under way */
-    finished () {
-        return this.#running
+    /**
+     * Awaits the sweep under way. A page has no time limit while its answer arrives, so the wait for it has one.
+     * @param {number} patience in milliseconds; 0 without a network
+     * @returns {Promise<void> | undefined}
+     */
+    finished (patience) {
+        const running = this.#running
+        if (running === undefined || patience === 0)
+            return running
+        return new Promise((resolve) => {
+            const timer = timing.setTimeout(resolve, patience), stop = () => timing.clearTimeout(timer)
+            this.#listing?.then(stop, stop)
+            running.then(() => resolve(stop()))
+        })
     }
 
     /** @param {number} sweepAfter */
@@ -61,7 +75,7 @@ class Sweeper {
                 warnOnce(`reservations that end without a release stay on the server: ${messageOf(error)}`, "IPC_MUTEX_SWEEP")
         }
         finally {
-            this.#running = undefined
+            this.#running = this.#listing = undefined
         }
     }
 
@@ -72,7 +86,7 @@ class Sweeper {
     async #sweep (sweepAfter) {
         let left = 0, cursor = /** @type {string | null} */ (null)
         do {
-            const page = await this.#perform({ cursor })
+            const page = await (this.#listing = this.#perform({ cursor }))
             const ended = page.records.filter((record) => page.now >= stateOf(record, page, 0).end + sweepAfter)
             left += page.records.length - ended.length
             do

@@ -3,7 +3,7 @@
 //! A stalled server has to work off all that it was sent before it gets to a renewal, so the number of probes must not follow the number of callers.
 
 use ipc_mutex_backend::net::backoff::Backoff;
-use ipc_mutex_backend::{Backend, catch_panic};
+use ipc_mutex_backend::{Backend, Latch, catch_panic};
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Result};
 use ipc_mutex_core::time::Moment;
@@ -48,6 +48,7 @@ pub struct Health {
     /// The server's `connect_timeout`.
     timeout: Duration,
     status: RefCell<Status>,
+    on_close: Latch,
     failure: RefCell<Option<Error>>,
     served: Cell<Instant>,
     retry: Notify,
@@ -64,6 +65,7 @@ impl Health {
             backend,
             timeout,
             status: RefCell::new(Status::Connected { since: clock::now() }),
+            on_close: Latch::default(),
             failure: RefCell::default(),
             served: Cell::new(Instant::now()),
             retry: Notify::new(),
@@ -163,11 +165,17 @@ impl Health {
     /// Stops probing and reconnecting for good. Returns whether this call did.
     pub fn close(&self) -> bool {
         self.probes.take();
+        self.on_close.set();
         !matches!(self.status.replace(Status::Closed), Status::Closed)
     }
 
     pub fn is_closed(&self) -> bool {
         matches!(*self.status.borrow(), Status::Closed)
+    }
+
+    /// Resolves once it is closed.
+    pub async fn closed(&self) {
+        self.on_close.wait().await;
     }
 
     /// The pause between two attempts. A new connection ends it early.

@@ -4,7 +4,7 @@ use super::commands::{Call, Notice};
 use super::query::still_open;
 use super::server::{RemoteServer, no_answer};
 use ipc_mutex_backend::{Receipt, catch_panic};
-use ipc_mutex_core::error::Result;
+use ipc_mutex_core::error::{Error, Kind, Result};
 use ipc_mutex_core::mark;
 use ipc_mutex_core::reservation::Operation;
 use std::sync::Arc;
@@ -46,10 +46,13 @@ pub async fn reservations(server: &RemoteServer, operation: Operation) -> Result
     Ok(Notice::Reservations(Box::new(answer)))
 }
 
-/// A listing takes as long as the server has data, so the store limits each exchange instead.
+/// A listing takes as long as the server has data, so the store limits each exchange instead. It ends when the last mutex of the server closes.
 async fn listing<T>(server: &RemoteServer, call: impl Future<Output = Result<T>>) -> Result<T> {
-    still_open(server, "the lock manager was closed")?;
-    catch_panic(call).await
+    tokio::select! {
+        biased;
+        () = server.health.closed() => Err(Error::new(Kind::Closed, "the lock manager was closed")),
+        answer = catch_panic(call) => answer,
+    }
 }
 
 /// Fails after `connect_timeout` of silence. In a burst, a call waits longer than that behind others that the server does answer.
