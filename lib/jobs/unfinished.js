@@ -26,14 +26,18 @@ function warn () {
  */
 function listen () {
     const limit = process.getMaxListeners(), raised = limit === 0 ? 0 : limit + 1
-    // Only this property tells that the limit follows `EventEmitter.defaultMaxListeners`.
+    // On Node.js, only this property tells that the limit follows `EventEmitter.defaultMaxListeners`.
     const own = Reflect.get(process, "_maxListeners")
+    // On Bun, this returns nothing.
+    process.setMaxListeners(raised)
     // Another listener may end the process at once.
-    process.setMaxListeners(raised).prependListener("exit", warn)
+    process.prependListener("exit", warn)
     return () => {
         process.off("exit", warn)
-        if (process.getMaxListeners() === raised)
-            Reflect.set(process, "_maxListeners", own)
+        if (process.getMaxListeners() !== raised)
+            return
+        process.setMaxListeners(limit)
+        Reflect.set(process, "_maxListeners", own)
     }
 }
 
