@@ -127,7 +127,7 @@ impl Suspects {
                 }
                 // Only the list of all suspects and this round have it: nobody waits for it any more.
                 (Some(_), None) if Rc::strong_count(suspect) <= 2 => {}
-                // The next ping follows an answer at once. That costs no more, because a process answers only when it renews.
+                // The next ping follows an answer at once. That is one ping for each renewal, because a process answers only then.
                 (_, None) => {
                     pings.extend([
                         Op::CheckAbsent(ping.clone()),
