@@ -130,7 +130,7 @@ test("a holder and a thief in a crowd look without a turn", async (t) => {
 })
 
 // If all others leave at once, the last one must look before an index build reaches deadlock_timeout.
-test("a process that misses its turns asks at every second tick, however large the crowd", async (t) => {
+test("a process that misses its turns asks in every period, however large the crowd", async (t) => {
     const server = await loggingServer(t), size = 28
     await manager(t, server).lock("leader")
     await crowd(t, server, { size })
@@ -143,7 +143,7 @@ test("a process that misses its turns asks at every second tick, however large t
     const count = await counter(server), ticks = 24
     await waitFor(async () => await count("clock", LOOK) >= ticks, { what: `${ticks} ticks` })
     const asks = await count("standby", ASK)
-    assert.ok(asks >= size * ticks / 3, `${asks} questions`)
+    assert.ok(asks >= size * ticks * 0.6, `${asks} questions`)
 })
 
 test("each role and each database has turns of its own", async (t) => {

@@ -237,7 +237,7 @@ pub fn look_around(version: i32, seconds: u64) -> String {
 /// The length of a period of the server's clock, in milliseconds: no more than the pause between two ticks of a process.
 const PERIOD: u32 = 250;
 
-/// Takes the lock of the current period for this session's role. The answer is the milliseconds left of the period, or null if another session has the lock.
+/// Takes the lock of the current period for this session's role. The answer is the milliseconds left of the period, and negative if another session has the lock.
 /// The cost does not depend on the number of sessions or locks. The key is a negative one among the [`MARKERS`], which no release takes for a hold or a wait.
 pub struct TakeTurn;
 
@@ -250,7 +250,7 @@ impl Prepared for TakeTurn {
         let now = "(pg_catalog.date_part('epoch', pg_catalog.statement_timestamp()) * 1000)::bigint";
         let key = format!("pg_catalog.hashtext(pg_catalog.concat(current_user, ' ', {now} / {PERIOD})) | (1 << 31)");
         let take = format!("pg_catalog.pg_try_advisory_lock({MARKERS}, {key})");
-        format!("SELECT CASE WHEN {take} THEN {PERIOD} - {now} % {PERIOD} END")
+        format!("SELECT CASE WHEN {take} THEN 1 ELSE -1 END * ({PERIOD} - {now} % {PERIOD})")
     }
 }
 

@@ -6,8 +6,8 @@
 //! The first process to ask in a period gets [that period's lock](sql::TakeTurn), and keeps the lock until the period ends. No process has a duty to
 //! hand on: one that dies or stands still has taken a single period from the others.
 //!
-//! Even the question costs the server a wake-up. So a process that misses a turn leaves out its next question, while the process that got it goes on asking.
-//! It rests no longer, because all others may leave at once, and an index build has only `deadlock_timeout` until somebody must have looked.
+//! Every process asks at the start of each period. So the next look is one period away even if all others leave at once, which matters to an
+//! index build that has only `deadlock_timeout`.
 
 use crate::client::fault::{self, Fault, uncancelled};
 use crate::mutex::sql;
@@ -24,7 +24,8 @@ const CROWD: usize = 8;
 pub struct Turns {
     /// The waits of other processes at the last look.
     waits: usize,
-    has_missed: bool,
+    /// When the next period has begun, according to the last answer.
+    next: Option<Instant>,
     /// The session that may have the lock of a period, and the end of that period.
     taken: Option<(Rc<Session>, Instant)>,
 }
@@ -35,26 +36,28 @@ impl Turns {
         self.waits = waits;
     }
 
+    /// Waits for `span`, or until the next period has begun. Ends the last turn meanwhile.
+    pub async fn pause(&mut self, span: Duration) {
+        let end = Instant::now() + span;
+        let end = self.next.take().map_or(end, |next| next.min(end));
+        tokio::join!(sleep_until(end), self.end());
+    }
+
     /// Whether this process is to look now. Only the server's word that another process has the turn spares the look.
     pub async fn take(&mut self, control: Option<Rc<Session>>) -> bool {
         let Some(session) = control.filter(|_| self.waits >= CROWD) else {
             return true;
         };
-        if std::mem::take(&mut self.has_missed) {
+        let sent = Instant::now();
+        let take = async |_| session.value::<i64>(sql::TakeTurn, &[]).await;
+        let answer = ask(&session, take).await;
+        let left = answer.map(|left| Duration::from_millis(left.unsigned_abs()));
+        self.next = left.map(|left| Instant::now() + left);
+        if answer.is_some_and(i64::is_negative) {
             return false;
         }
-        let sent = Instant::now();
-        let take = async |_| session.value::<Option<i64>>(sql::TakeTurn, &[]).await;
-        let left = match ask(&session, take).await {
-            Some(None) => {
-                self.has_missed = true;
-                return false;
-            }
-            Some(Some(left)) => left.unsigned_abs(),
-            // The statement may have failed after it took the lock.
-            None => 0,
-        };
-        self.taken = Some((session, sent + Duration::from_millis(left)));
+        // A statement that has failed may have taken the lock before.
+        self.taken = Some((session, sent + left.unwrap_or_default()));
         true
     }
 

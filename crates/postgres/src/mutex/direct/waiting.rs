@@ -376,7 +376,7 @@ impl Waiting {
                 // A thief is in a hurry.
                 let steals = |claim: &Claim| claim.steals && waits(claim);
                 let is_urgent = !this.claims.all(steals).is_empty();
-                tokio::join!(sleep(WATCH / if is_urgent { 10 } else { 1 }), turns.end());
+                turns.pause(WATCH / if is_urgent { 10 } else { 1 }).await;
                 // The look of another process tells neither a thief nor a holder here anything.
                 let needs_rows = |claim: &Claim| claim.steals || claim.state() == State::Held;
                 if !this.claims.all(needs_rows).is_empty() || turns.take(this.control.current()).await {
