@@ -24,7 +24,6 @@ use tokio::net::TcpStream;
 #[derive(Debug)]
 pub struct Socket {
     state: Arc<Mutex<State>>,
-    is_shut_down: bool,
 }
 
 #[derive(Debug)]
@@ -33,6 +32,8 @@ struct State {
     stream: Option<TcpStream>,
     /// The task that last waited for the stream. A closed stream wakes nobody.
     waker: Option<Waker>,
+    /// Whether a drop is an ordinary close.
+    ends_in_order: bool,
 }
 
 /// Gives up a [`Socket`] that a client library owns. Does not keep it open.
@@ -40,6 +41,13 @@ struct State {
 pub struct SocketHandle(Weak<Mutex<State>>);
 
 impl SocketHandle {
+    /// Makes the socket's drop an ordinary close, for a connection whose late requests do no harm.
+    pub fn spare(&self) {
+        if let Some(state) = self.0.upgrade() {
+            state.lock().ends_in_order = true;
+        }
+    }
+
     /// Resets the connection now if the server has not acknowledged all that was written. Its reads and writes then fail.
     pub fn give_up(&self) {
         let Some(state) = self.0.upgrade() else { return };
@@ -73,10 +81,10 @@ impl Socket {
         let state = State {
             stream: Some(stream),
             waker: None,
+            ends_in_order: false,
         };
         Self {
             state: Arc::new(Mutex::new(state)),
-            is_shut_down: false,
         }
     }
 
@@ -113,7 +121,7 @@ fn given_up() -> io::Error {
 
 impl Drop for Socket {
     fn drop(&mut self) {
-        if !self.is_shut_down {
+        if !self.state.lock().ends_in_order {
             self.handle().give_up();
         }
     }
@@ -146,8 +154,8 @@ impl AsyncWrite for Socket {
         self.poll(cx, |stream, cx| stream.poll_flush(cx))
     }
 
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.is_shut_down = true;
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.handle().spare();
         self.poll(cx, |stream, cx| stream.poll_shutdown(cx))
     }
 }
@@ -185,7 +193,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_socket_that_is_shut_down_or_has_nothing_to_send_ends_in_order() {
+    async fn a_socket_that_is_spared_or_shut_down_or_has_nothing_to_send_ends_in_order() {
+        let (ours, theirs) = congested().await;
+        Socket::new(ours).handle().spare();
+        assert_eq!(ending(theirs).await, Ok(()));
         let (ours, theirs) = congested().await;
         Socket::new(ours).shutdown().await.unwrap();
         assert_eq!(ending(theirs).await, Ok(()));

@@ -7,10 +7,11 @@ use super::login::Login;
 use super::pooler;
 use super::wire::{self, Wire};
 use crate::options::Options;
-use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use futures_util::{FutureExt, TryFutureExt};
 use ipc_mutex_backend::net::bounded::BytesRead;
 use ipc_mutex_backend::net::endpoints::{ConnectError, Severity};
+use ipc_mutex_backend::net::socket::{Socket, SocketHandle};
 use ipc_mutex_backend::url::Address;
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind, Result};
@@ -63,6 +64,8 @@ pub struct Link {
     pub client: Client,
     pub pump: Pump,
     pub came: BytesRead,
+    /// Leads nowhere on a Unix socket.
+    pub socket: SocketHandle,
     /// `host:port`, for messages.
     pub peer: String,
 }
@@ -248,13 +251,14 @@ pub(super) async fn dial(
         return log_in(login, address, wire, None, config, deadline, pooled).await;
     }
     let tls = login.tls().await?;
-    let handshake = |stream, _| {
+    let handshake = |stream: Socket, _| {
         let tls = tls.clone().map(|mut make| {
             let Ok(connector) = MakeTlsConnect::<Wire>::make_tls_connect(&mut make, &address.host);
             connector
         });
+        let socket = stream.handle();
         let wire = wire::tcp(stream, login.options.ttl);
-        log_in(login, address, wire, tls, config.clone(), deadline, pooled)
+        log_in(login, address, wire, tls, config.clone(), deadline, pooled).map_ok(|link| Link { socket, ..link })
     };
     let severity = |error: &Error| match error.kind {
         Kind::Connect => Severity::Unavailable,
@@ -306,6 +310,7 @@ async fn log_in(
             client,
             pump,
             came,
+            socket: SocketHandle::default(),
             peer,
         }),
         Ok(Err(failure)) if stranger => Err(fault::not_postgresql(&peer).because(failure)),

@@ -61,6 +61,7 @@ impl Connection {
             pump,
             came,
             peer,
+            ..
         } = connect::dial(login, host, deadline, None).await?;
         let end = watch::Sender::new(None);
         let (its_login, its_end) = (login.clone(), end.clone());

@@ -110,6 +110,10 @@ impl Session {
     }
 
     fn start(group: Rc<Group>, purpose: Purpose, link: Link, introduction: &Introduction) -> Rc<Self> {
+        // Every withdrawn wait is cut, and the server would log the resets. A request that arrives late ends with its session.
+        if purpose == Purpose::Wait {
+            link.socket.spare();
+        }
         let session = Rc::new(Self {
             group,
             peer: link.peer,
