@@ -10,7 +10,8 @@ const HOUR = 3_600_000
 async function besideReservations (t, url, name, work) {
     const [ maker ] = await managers(t, url, name, "current"), freed = `${name}:freed`
     const live = [ { name, ms: HOUR, owner: "ä 'one'" }, { name: `${name}/leader`, ms: Infinity, owner: "two" } ]
-    const tokens = await Promise.all(live.map(maker.reserve)), before = await maker.reserve({ name: freed, ms: HOUR })
+    // One at a time, because an answer does not tell which call of `reserve` it belongs to.
+    const tokens = [ await maker.reserve(live[0]), await maker.reserve(live[1]) ], before = await maker.reserve({ name: freed, ms: HOUR })
     assert.equal(await maker.unreserve(freed), true)
     await maker.kill()
 
