@@ -443,6 +443,7 @@ declare namespace Mutex {
          *
          * - If the lock is lost: waits for `fn`, drops its result, and queues for the lock again. See {@link LeadOptions.onError}.
          * - If `fn` returns or throws: aborts `term.signal`, releases the lock, and resolves to its result or rejects with its error.
+         *   A lasting leader sets {@link LeadOptions.retry}, and so survives that error.
          * - If `options.signal` aborts, and at `shutdown()`: keeps the lock until `fn` ends, and resolves. An `AbortError` of `fn` is swallowed.
          * - At `close()`: the same, but without `drain` the lock is released at once.
          * - After `ERR_CONNECT` or `ERR_SERVER`: calls `onError`, and tries again after 1 to 30 seconds.
@@ -451,6 +452,9 @@ declare namespace Mutex {
          * The call keeps the process alive.
          */
         lead<T> (name: string, fn: (term: Term) => T | PromiseLike<T>): Promise<T | undefined>
+        /** With `retry`, `onError` also receives whatever `fn` throws. */
+        lead<T> (name: string, options: Omit<LeadOptions, "onError"> & { retry: true, onError?: ((error: any) => void) | undefined },
+            fn: (term: Term) => T | PromiseLike<T>): Promise<T | undefined>
         lead<T> (name: string, options: LeadOptions | undefined, fn: (term: Term) => T | PromiseLike<T>): Promise<T | undefined>
 
         /**
@@ -696,6 +700,11 @@ declare namespace Mutex {
          * the function is still running one `ttl` after the loss.
          */
         onError?: ((error: MutexError) => void) | undefined
+        /**
+         * If the leader's function throws, release the lock, pass that error unchanged to `onError`, and queue again after a pause. The pause doubles
+         * from 1 to 30 seconds, and starts anew after a term of over 30 seconds. A function that returns still ends the call. Default `false`.
+         */
+        retry?: boolean | undefined
     }
 
     /** The period of {@link LockManager.once}: give `every`, `at` or both. */
@@ -712,7 +721,10 @@ declare namespace Mutex {
         every?: undefined
         timeZone?: undefined
     }) & {
-        /** Mark the period only after `fn` has succeeded, so that a later call repeats a failed run. Default `false`. */
+        /**
+         * Mark the period only after `fn` has succeeded, so that a later call repeats a failed run. Default `false`.
+         * A run whose function has read `lock.signal` or `lock.aborted` succeeds only if that signal has not aborted.
+         */
         retry?: boolean | undefined
         /**
          * How many milliseconds to keep trying while the server is down. Then the call rejects with `ERR_TIMEOUT`. Neither `fn` nor the wait behind

@@ -322,18 +322,21 @@ function checkEvent (name) {
         warnOnce(`once(${quotedOption(name)}, fn) waits for an unknown event; to run a job, call once(name, { every }, fn)`)
 }
 
-/** @returns {{ signal?: AbortSignal, onError?: Function }} */
+/** @returns {{ signal?: AbortSignal, onError?: Function, retry: boolean }} */
 function leadOptions (options = {}, fn) {
     checkFunction(options, fn)
     if (options === null || typeof options !== "object")
         throw wrongType("options", "an object", options)
-    checkNames(options, [ "signal", "onError" ])
-    const { signal, onError } = options
+    checkNames(options, [ "signal", "onError", "retry" ])
+    const { signal, onError, retry = false } = options
     if (signal !== undefined && !isSignal(signal))
         throw wrongType("options.signal", "an AbortSignal", signal)
     if (onError !== undefined && typeof onError !== "function")
         throw wrongType("options.onError", "a function", onError)
-    return { signal, onError }
+    // Only a warning: releases up to 2.2.0 ignore the option, whatever its value.
+    if (typeof retry !== "boolean")
+        warnOnce(`option "retry" is ignored: it must be a boolean, not ${retry === null ? "null" : typeof retry}`)
+    return { signal, onError, retry: retry === true }
 }
 
 /** @returns {{ retry: boolean, timeout?: number, signal?: AbortSignal, maxHold?: number, rejectOnLoss?: boolean }} those of `once()` besides its period */

@@ -74,6 +74,33 @@ test("a stop hides no real error of the leader", async (t) => {
     assert.equal(await locks.lead("clock", { signal }, assert.fail), undefined)
 })
 
+test("lead() with retry warns of whatever was thrown, and shutdown() ends its pause", async (t) => {
+    const { locks } = served(t), leading = locks.lead("clock", { retry: true }, () => Promise.reject(null))
+    const [ { code, message } ] = await once(process, "warning")
+    assert.deepEqual([ code, message ], [ "IPC_MUTEX_LEAD", "lead(\"clock\") tries again in 1 s: null" ])
+    await locks.shutdown()
+    assert.equal(await leading, undefined)
+})
+
+test("lead() with retry reports a real error after a stop, but not the abort", async (t) => {
+    const { locks } = served(t), reports = []
+    for (const thrown of [ "stopped", "cleanup failed" ]) {
+        const controller = new AbortController()
+        assert.equal(await locks.lead("clock", { retry: true, signal: controller.signal, onError: (error) => reports.push(error) }, () => {
+            controller.abort("stopped")
+            throw thrown
+        }), undefined)
+    }
+    assert.deepEqual(reports, [ "cleanup failed" ])
+})
+
+test("lead() rejects if onError throws, or if retry is no boolean", async (t) => {
+    const { locks } = served(t), fail = () => assert.fail("failed"), warned = once(process, "warning")
+    await assert.rejects(locks.lead("clock", { retry: true, onError: () => assert.fail("fatal") }, fail), { message: "fatal" })
+    await assert.rejects(locks.lead("clock", { retry: 3 }, fail), { message: "failed" })
+    assert.match((await warned)[0].message, /"retry" is ignored: it must be a boolean/)
+})
+
 test("a term is a span", async (t) => {
     const seen = traced(t, "lead")
     const token = await served(t).locks.lead("clock", (term) => term.token)

@@ -15,6 +15,14 @@ export function leading (world) {
         assert.equal(await other.withLock(name, { shared: true }, () => other.leader(name)), null)
     })
 
+    test("lead: with retry, an error frees the lock and goes to onError, and a new term follows", async (t) => {
+        const locks = manager(t, world), name = fresh(), failure = new Error("failed"), reports = [], terms = []
+        const onError = (error) => reports.push([ error === failure, locks.isHeld(name), terms[0].signal.aborted ])
+        assert.equal(await locks.lead(name, { retry: true, onError }, (term) => terms.push(term) === 1 ? Promise.reject(failure) : "led"), "led")
+        assert.deepEqual(reports, [ [ true, false, true ] ])
+        assert.ok(terms[1].token > terms[0].token)
+    })
+
     test("lead: once a term has begun, leader() names it, also right after the lead() of a standby", async (t) => {
         const first = manager(t, world, { label: "first" }), standby = manager(t, world, { label: "standby" }), name = fresh()
         const begun = deferred(), stop = new AbortController()

@@ -79,6 +79,21 @@ for (const apis of [ [ "setTimeout", "Date" ], [ "setTimeout" ] ])
             assert.equal(await Promise.race([ leading, turn() ]), "led")
         })
 
+        it("lead() with retry doubles its pause up to 30 s, and starts anew after a long term", { skip: !apis.includes("Date") }, async (t) => {
+            const { locks, advance } = setUp(t, apis), terms = []
+            const leading = locks.lead("a", { retry: true, onError () {} }, () => new Promise((resolve, reject) => { terms.push({ resolve, reject }) }))
+            for (const [ length, pause ] of [ [ 0, 1 ], [ 0, 2 ], [ 29, 4 ], [ 0, 8 ], [ 0, 16 ], [ 0, 30 ], [ 0, 30 ], [ 31, 1 ], [ 0, 2 ] ]) {
+                await advance(length * 1000)
+                terms.pop().reject(new Error("failed"))
+                await advance(pause * 1000 - 1)
+                assert.equal(terms.length, 0)
+                await advance(1)
+                assert.equal(terms.length, 1)
+            }
+            terms.pop().resolve("led")
+            assert.equal(await leading, "led")
+        })
+
         it("once() outlasts an outage by the clock", async (t) => {
             const { server, locks, advance } = setUp(t, apis)
             server.disconnect()

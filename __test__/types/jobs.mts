@@ -38,6 +38,10 @@ export declare class Quiet extends Mutex {
 }
 
 await locks.lead("a", { onError: (error: MutexError) => void error.code }, job)
+await locks.lead("a", { retry: true, onError: (error) => error.code === "ECONNREFUSED" }, job)
+await locks.lead("a", { retry: Math.random() < 0.5 }, job)
+// @ts-expect-error without retry, only the package's own errors arrive
+await locks.lead("a", { onError: (error) => error.code === "ECONNREFUSED" }, job)
 export const taken: Array<Lock | LockSet | null> = [
     await locks.lock(names, untyped), await locks.tryLock(names, untyped), await locks.withLock(names, untyped, (lock) => lock)
 ]

@@ -31,7 +31,7 @@ const { warn } = require("../messages.js")
  * @property {Set<{ name: string }>} terms the holds of the manager's running terms
  */
 
-/** The pause after a failed campaign, in milliseconds. It doubles from the first to the longest. */
+/** The pause after a failed campaign or term, in milliseconds. It doubles from the first to the longest. */
 const FIRST_PAUSE = 1000, LONGEST_PAUSE = 30_000
 /** How long a function may outlast its loss unreported where locks have no `ttl`, in milliseconds. */
 const DEFAULT_TTL = 10_000
@@ -54,32 +54,37 @@ class Candidate {
     #election
     #signals
     #onError
+    #retry
     /** Aborts for the caller's signal and for `close()`. */
     #stop = new realm.AbortController()
 
     /**
      * @param {Election} election
-     * @param {{ signal?: AbortSignal, onError?: (error: Error) => void }} options
+     * @param {{ signal?: AbortSignal, onError?: (error: Error) => void, retry?: boolean }} options
      */
-    constructor (election, { signal, onError }) {
+    constructor (election, { signal, onError, retry = false }) {
         this.#election = election
         this.#signals  = signal === undefined ? [ election.closing ] : [ signal, election.closing ]
         this.#onError  = onError
+        this.#retry    = retry
     }
 
     /**
-     * Serves one term after the other, until one ends without a loss or the candidate is stopped.
+     * Serves one term after the other, until one ends without a loss or the candidate is stopped. With `retry`, an error ends only its term.
      * @template T
      * @param {(term: Term) => T | PromiseLike<T>} fn
      * @returns {Promise<T | undefined>}
      */
     async run (fn) {
-        const unlisten = follow(this.#stop, this.#signals)
+        const unlisten = follow(this.#stop, this.#signals), { clock = REAL_TIME } = this.#election
         // A leader may wait for nothing but its signal.
         port.keepAlive()
         try {
-            for (let hold; (hold = await this.#campaign()) !== undefined;) {
+            for (let hold, pause = FIRST_PAUSE; (hold = await this.#campaign()) !== undefined;) {
+                const begun = clock.now()
                 const [ outcome ] = await this.#supervise(hold, realm.allSettled([ this.#serve(hold, fn) ]))
+                if (clock.now() - begun > LONGEST_PAUSE)
+                    pause = FIRST_PAUSE
                 if (!await this.#resign(hold)) {
                     if (outcome.status === "rejected" && !isAbort(outcome.reason, hold.reason) && !this.#isCausedByStop(outcome.reason))
                         this.#report(this.#afterLoss(`threw: ${messageOf(outcome.reason)}`, outcome.reason), "goes on")
@@ -87,8 +92,11 @@ class Candidate {
                 }
                 if (outcome.status === "fulfilled")
                     return outcome.value
-                if (!this.#isCausedByStop(outcome.reason))
+                if (this.#isCausedByStop(outcome.reason))
+                    break
+                if (!this.#retry)
                     throw outcome.reason
+                pause = await this.#backOff(outcome.reason, pause)
             }
             return undefined
         }
@@ -110,12 +118,23 @@ class Candidate {
                     continue
                 if (!this.#mayPass(error))
                     throw error
-                this.#report(error, `tries again in ${pause / 1000} s`)
-                await aborts.sleep(pause, signal, this.#election.clock)
-                pause = nextPause(pause, LONGEST_PAUSE)
+                pause = await this.#backOff(error, pause)
             }
         }
         return undefined
+    }
+
+    /**
+     * Reports a failure, and pauses unless the candidate is stopped.
+     * @param {unknown} error
+     * @param {number} pause in milliseconds
+     * @returns {Promise<number>} the pause after the next failure
+     */
+    async #backOff (error, pause) {
+        const { signal } = this.#stop
+        this.#report(error, signal.aborted ? "failed while it stopped" : `tries again in ${pause / 1000} s`)
+        await aborts.sleep(pause, signal, this.#election.clock)
+        return nextPause(pause, LONGEST_PAUSE)
     }
 
     /**
@@ -226,7 +245,7 @@ class Candidate {
         const onError = this.#onError
         if (onError !== undefined)
             return onError(error)
-        warn(`lead(${JSON.stringify(this.#election.name)}) ${consequence}: ${error.message}`, "IPC_MUTEX_LEAD")
+        warn(`lead(${JSON.stringify(this.#election.name)}) ${consequence}: ${messageOf(error)}`, "IPC_MUTEX_LEAD")
     }
 }
 
