@@ -8,6 +8,7 @@ import { dirname, join, posix } from "node:path"
 import typescript from "typescript"
 import { LockManager } from "../../index.mjs"
 import { npmPack } from "../../scripts/pack.mjs"
+import { startChild } from "../support/children.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { servers } from "../support/servers.mjs"
 import { blocks, page, pagesIn, root, whole } from "./blocks.mjs"
@@ -86,6 +87,11 @@ test("the module for OpenTelemetry records spans below the caller's, and metrics
     const file = join(folderWithFiles("docs/operations.md"), "spans.mjs"), source = page("__test__/examples/spans.mjs")
     writeFileSync(file, source)
     await runs(t, file, source)
+})
+
+test("the guide's unit test passes", async (t) => {
+    const child = await startChild(t, join(folderWithFiles("docs/guide.md"), "locks.test.mjs"))
+    await child.success({ timeout: 120_000 })
 })
 
 test("the guide teaches by programs", () => {
