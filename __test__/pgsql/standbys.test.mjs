@@ -15,7 +15,7 @@ watchLeaks()
 /** Milliseconds of the server's clock that have one turn. */
 const PERIOD = 250
 /** The fewest waiting processes that take turns. */
-const CROWD = 9
+const CROWD = 4
 const LOOK = "WITH w AS"
 const ASK = "hashtext"
 const RESTART = "DO $anew$"
@@ -62,7 +62,8 @@ for (const isPooled of [ false, true ])
         // The last standby keeps its sessions.
         const later = await counter(server)
         await waitFor(async () => await later("standby 0;", LOOK) > 1, { what: "the last standby to look" })
-        await waitFor(async () => !(await server.admin.locks()).some(({ pair, key }) => pair && (key & 1n << 31n) !== 0n), { what: "no turn to be left" })
+        await waitFor(async () => !(await server.admin.locks({ turns: true })).some(({ pair, key }) => pair && (key & 1n << 31n) !== 0n),
+            { what: "no turn to be left" })
         await Promise.all([ standbys[0].close(), leader.close() ])
         if (!isPooled)
             await noLeftovers(server)
@@ -104,6 +105,20 @@ for (const fate of [ "killed", "frozen" ])
 const takeAllTurns = (server) => server.admin.query(`SELECT count(pg_advisory_lock(1768973102,
     hashtext('${server.user} ' || (extract(epoch FROM now()) * 1000)::bigint / ${PERIOD} + n) | (1 << 31))) FROM generate_series(1, ${300_000 / PERIOD}) n`)
 
+test("standbys that hold another lock take turns, and restart their waits for an index build", async (t) => {
+    const server = await loggingServer(t)
+    await server.admin.query("CREATE TABLE cities (name text)")
+    await manager(t, server).lock("leader")
+    const standbys = await crowd(t, server, { size: 9 })
+    await Promise.all(standbys.map((locks, number) => locks.lock(`own ${number}`)))
+    await standbys[0].lock("own 1", { steal: true })
+    const count = await counter(server)
+    for (const number of standbys.keys())
+        await waitFor(async () => await count(`standby ${number};`, ASK) >= 4, { what: `holder ${number} to ask for turns` })
+    await server.admin.query("CREATE INDEX CONCURRENTLY ON cities (name)")
+    assert.ok(await count("standby", RESTART) > 0)
+})
+
 test("a holder and a thief in a crowd look without a turn", async (t) => {
     const server = await loggingServer(t)
     await manager(t, server).lock("leader")
@@ -112,8 +127,7 @@ test("a holder and a thief in a crowd look without a turn", async (t) => {
     const held = await holder.lock("loot")
     const count = await counter(server)
     await waitFor(async () => await count("standby 3;", ASK) >= 8, { what: "eight ticks" })
-    await waitFor(async () => await count("standby 0;", LOOK) >= 4, { what: "the holder to look" })
-    assert.ok(await count("standby 0;", ASK) <= 1)
+    await waitFor(async () => await count("standby 0;", LOOK) >= 1, { what: "the holder to look at its heartbeat" })
     const served = []
     const waiting = waiter.withLock("loot", () => served.push("waiter"))
     await queued(server, CROWD + 1)
@@ -135,9 +149,9 @@ test("a process that misses its turns asks in every period, however large the cr
     await manager(t, server).lock("leader")
     await crowd(t, server, { size })
     await takeAllTurns(server)
-    // A holder looks at each tick, and so counts them.
-    const clock = manager(t, server, { application_name: "clock" })
-    await clock.lock("own")
+    // The only waiter of another role looks at each tick, and so counts them.
+    await server.admin.query("CREATE ROLE clock LOGIN")
+    const clock = manager(t, server, { application_name: "clock" }, { port: { user: "clock" } })
     clock.lock("leader").catch(() => {})
     await queued(server, size + 1)
     const count = await counter(server), ticks = 24

@@ -174,9 +174,13 @@ class PgAdmin extends PgClient {
         return rows.map(([ pid, application, state, query ]) => ({ pid: Number(pid), application, state, query }))
     }
 
-    /** Advisory locks: `{ pid, key (bigint), mode, granted }`; key is that of the one-argument functions. */
-    async locks () {
-        const rows = await this.query("SELECT pid, (classid::bigint << 32) | objid::bigint, objsubid, mode, granted FROM pg_locks WHERE locktype = 'advisory'")
+    /**
+     * Advisory locks: `{ pid, key (bigint), mode, granted }`; key is that of the one-argument functions.
+     * The lock of a turn to look comes and goes with the clock, so it is listed only with `turns`.
+     */
+    async locks ({ turns = false } = {}) {
+        const rows = await this.query("SELECT pid, (classid::bigint << 32) | objid::bigint, objsubid, mode, granted FROM pg_locks WHERE locktype = 'advisory'"
+            + (turns ? "" : " AND NOT (classid = 1768973102 AND objsubid = 2 AND objid::int < 0)"))
         return rows.map(([ pid, key, kind, mode, granted ]) =>
             ({ pid: Number(pid), key: BigInt(key), pair: kind === "2", mode, granted: granted === "t" }))
     }
@@ -194,7 +198,8 @@ class PgAdmin extends PgClient {
     }
 
     async traces () {
-        const locks = (await this.locks()).map(({ pid, key, mode, granted }) => `advisory lock ${key} ${mode} ${granted ? "held" : "awaited"} by ${pid}`)
+        const locks = (await this.locks({ turns: true }))
+            .map(({ pid, key, mode, granted }) => `advisory lock ${key} ${mode} ${granted ? "held" : "awaited"} by ${pid}`)
         const tables = await this.query("SELECT datname FROM pg_stat_activity WHERE state LIKE 'idle in transaction%'")
         return [ ...locks, ...tables.map(([ name ]) => `open transaction in ${name}`) ]
     }

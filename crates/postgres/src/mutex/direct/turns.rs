@@ -16,8 +16,8 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout};
 
-/// So many waits of other processes make a crowd. Fewer processes look sooner without turns, and that costs little.
-const CROWD: usize = 8;
+/// So many waits of other processes make a crowd. A turn reads the locks once more for its release, so fewer processes would save little.
+const CROWD: usize = 3;
 
 /// The turns of this process.
 #[derive(Default)]

@@ -377,8 +377,8 @@ impl Waiting {
                 let steals = |claim: &Claim| claim.steals && waits(claim);
                 let is_urgent = !this.claims.all(steals).is_empty();
                 turns.pause(WATCH / if is_urgent { 10 } else { 1 }).await;
-                // The look of another process tells neither a thief nor a holder here anything.
-                let needs_rows = |claim: &Claim| claim.steals || claim.state() == State::Held;
+                // The look of another process tells a thief here nothing. A holder looks for thieves at each heartbeat.
+                let needs_rows = |claim: &Claim| claim.steals && claim.state() != State::Held;
                 if !this.claims.all(needs_rows).is_empty() || turns.take(this.control.current()).await {
                     // If that fails, the next look finds the same.
                     let _ = this.look_after_waits(&mut turns).await;
