@@ -41,7 +41,7 @@ describe("status", { concurrency: true }, () => {
         assert.match(stdout, BOTH)
     })
 
-    for (const [ store, create, request ] of [ [ "Redis", redis, /SCAN[^]*:reservation/ ], [ "Consul", consul, /reserved/ ] ])
+    for (const [ store, create, request ] of [ [ "Redis", redis, /SCAN[^]*:reservation/ ], [ "Consul", consul, /reserved/ ] ]) {
         test(`shows the locks if ${store} falls silent at the reservations`, async (t) => {
             const { proxy, status, before } = await scene(t, await create(t))
             before(request, () => proxy.blackhole())
@@ -49,6 +49,24 @@ describe("status", { concurrency: true }, () => {
             assert.match(`${code} ${stdout}`, /^0 lock "shop:report" is held\n.*\nholder .*\n$/)
             assert.match(stderr, /^ipc-mutex: cannot show the reservations: .*\n$/)
         })
+
+        test(`--json fails if ${store} falls silent at the reservations`, async (t) => {
+            const { proxy, status, before } = await scene(t, await create(t))
+            before(request, () => proxy.blackhole())
+            const { code, stdout } = await status([ "--json" ])
+            assert.deepEqual({ code, stdout }, { code: 69, stdout: "" })
+        })
+    }
+
+    test("--json shows the locks to a user who may not read the reservations", async (t) => {
+        const server = await redis(t)
+        await scene(t, server)
+        await server.admin.command("ACL", "SETUSER", "reports", "on", ">secret", "~*shop:report*", "&*", "+@all")
+        const url = server.url("", { ...PATIENT, user: "reports" }, { user: "x", password: "secret" })
+        const { code, stdout, stderr } = await run(t, "ipc-mutex", [ "status", "--json", url ])
+        assert.deepEqual([ code, JSON.parse(stdout).id ], [ 0, "shop:report" ])
+        assert.match(stderr, /cannot show the reservations/)
+    })
 
     test("fails if Consul falls silent within its answer", async (t) => {
         const { proxy, status, before } = await scene(t, await consul(t))

@@ -30,7 +30,7 @@ function show (call) {
         checkNamed(subject.name)
     const render = (reports, inJson = asJson) => reports.map(inJson ? json : text).join("") || (inJson ? "" : "no lock is held\n")
     return inspectAny(call, async (inspector, elsewhere) => {
-        const look = semaphore ? () => lookAtSemaphore(inspector, elsewhere) : isOne ? lookAtName(inspector, elsewhere, call) : list(inspector, speaker)
+        const look = semaphore ? () => lookAtSemaphore(inspector, elsewhere) : isOne ? lookAtName(inspector, elsewhere, call) : list(inspector, call)
         if (watch)
             return await follow(look, render, { asJson, signals, speaker, write })
         const reports = await look().catch(async (error) => {
@@ -90,8 +90,9 @@ class Incomplete extends Exit {
 const sorted = (entries) => entries.sort((a, b) => a.name < b.name || a.name === b.name && b.semaphore ? -1 : 1)
 
 /** @returns {() => Promise<import("./report.js").Report[]>} reads the locks and semaphores that are in use, and the reservations */
-function list (inspector, speaker) {
-    const readReservations = optional("the reservations", () => inspector.reservations(), speaker, { mayTimeOut: true })
+function list (inspector, { speaker, values }) {
+    // A script would take the reservations that an outage hides for ended.
+    const readReservations = optional("the reservations", () => inspector.reservations(), speaker, { mayTimeOut: !values.json })
     const reportsOf = (found = []) => sorted(found).map(({ name, storedId, state }) => ({ name, storedId, held: [], pending: [], reservation: state }))
     return async () => {
         const locks = await inspector.list().catch(async (error) => {
