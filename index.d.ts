@@ -464,6 +464,14 @@ declare namespace Mutex {
         leader (name: string): Promise<LockInfo | null>
 
         /**
+         * The start of the latest period that {@link LockManager.once} has marked for this job in any process, or `null`. With `retry`, that is the
+         * period of the last success. Without it, the run may have failed, or may still be going on.
+         *
+         * It opens the manager like any call, and then only reads, with the permissions of `once()`. Rejects with `ERR_CONNECT` during an outage.
+         */
+        lastPeriod (name: string): Promise<Date | null>
+
+        /**
          * Reserves a name for `ms` milliseconds, or resolves to `null` if another owner has it. The {@link Reservation} outlives this process.
          * If the same owner has the name, the reservation keeps its token and ends `ms` from now.
          * @param ms a positive whole number, or `Infinity`. Nothing renews a reservation

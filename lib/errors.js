@@ -84,6 +84,14 @@ function messageOf (error) {
 }
 
 /**
+ * Handles the failure of a read. With ERR_AUTH, the same condition means that the table may exist.
+ * @template T
+ * @param {T} nothing the result where no table exists
+ * @returns {(error: any) => T | Promise<never>}
+ */
+const withoutTable = (nothing) => (error) => error.code === "ERR_SERVER" && error.condition === "table-missing" ? nothing : Promise.reject(error)
+
+/**
  * Names a case within an error's code that the package itself acts upon. The field is not public, and so not enumerable.
  * @template {Error} T
  * @param {T} error
@@ -98,5 +106,5 @@ const copy = (error) =>
 
 module.exports = {
     MutexError, codeOf, messageOf, retraced, copy, withCondition, notOpen, alreadyOpen, notAcquired, closed, managerClosed, stolen, queueFull, timedOut,
-    shutDown, released, quoted
+    shutDown, released, quoted, withoutTable
 }

@@ -7,15 +7,13 @@ const { sessionStarts } = require("./addon/snapshot.js")
 const { Session } = require("./core/session.js")
 const overview = require("./reservations/overview.js")
 const { tableUrl } = require("./clients/table.js")
-const { MutexError } = require("./errors.js")
+const { withoutTable } = require("./errors.js")
 const { MAX_URL } = require("./limits.js")
 const { SEMAPHORE, nameOf } = require("./names.js")
 const { Place } = require("./place.js")
 const { createModel } = require("./models/index.js")
+const { listMarks, readMark } = require("./models/marks.js")
 const { inspectUrl, readUrl, variables } = require("./url.js")
-
-/** The cursor at which the addon lists marks. crates/core/src/mark.rs describes the answer. */
-const MARKS = "\u0001marks"
 
 /**
  * A lock or a semaphore. `storedId` is the id in the keys of its server.
@@ -26,15 +24,7 @@ const MARKS = "\u0001marks"
  * @typedef {{ name?: string, storedId: string, mark?: number }} Job
  */
 
-/**
- * Handles the failure of a read. With ERR_AUTH, the same condition means that the table may exist.
- * @template T
- * @param {T} nothing the result where no table exists
- * @returns {(error: any) => T | Promise<never>}
- */
-const withoutTable = (nothing) => (error) => error.code === "ERR_SERVER" && error.condition === "table-missing" ? nothing : Promise.reject(error)
-
-/** Gives the commands what is stored under one name: lock, semaphore, reservation and mark. The public classes show neither marks nor the ids of a listing. */
+/** Gives the commands what is stored under one name: lock, semaphore, reservation and mark. The public classes list neither marks nor stored ids. */
 class Inspector {
     #session
     /** @type {(() => Inspector) | undefined} for advisory locks, whose reservations are in the table */
@@ -131,7 +121,7 @@ class Inspector {
 
     /** @returns {Promise<number>} the start of the last period of `once()`, or 0 */
     mark () {
-        return this.#model.raiseMark(this.#session.id, 0)
+        return readMark(this.#model, this.#session.id)
     }
 
     /** @returns {Promise<Job[]>} the job of this name, if it has a mark */
@@ -142,12 +132,8 @@ class Inspector {
 
     /** @returns {Promise<Job[]>} those of all names */
     async jobs () {
-        /** @type {Pick<import("./models/model.js").RecordAnswer, "records" | "next">} */
-        const { records, next } = await this.#model.reservations({ cursor: MARKS }).catch(withoutTable({ records: [], next: MARKS }))
-        if (next !== MARKS)
-            throw new MutexError("ERR_SERVER", "this process has loaded an older version of ipc-mutex, which cannot list jobs; install one version only")
-        return records
-            .map(({ id, version, body }) => ({ name: version.tag ? undefined : nameOf(id), storedId: id, mark: body === "" ? undefined : Number(body) }))
+        return (await listMarks(this.#model).catch(withoutTable([])))
+            .map(({ id, isDigest, period }) => ({ name: isDigest ? undefined : nameOf(id), storedId: id, mark: period ?? undefined }))
             .filter(({ mark }) => mark !== 0)
     }
 

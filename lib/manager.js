@@ -200,6 +200,12 @@ class LockManager extends ObservedEmitter {
         return await this.#parts.jobs.once(name, options, fn)
     }
 
+    /** @param {string} name */
+    async lastPeriod (name) {
+        settings.checkString(name)
+        return await this.#parts.queries.lastPeriod(name)
+    }
+
     /**
      * @param {string} name
      * @param {import("../index.js").LeadOptions | Section | undefined} options

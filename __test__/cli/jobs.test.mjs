@@ -1,11 +1,13 @@
 // `status --jobs`. operators.test.mjs runs it on every kind of store.
 import { test } from "node:test"
 import assert from "node:assert/strict"
+import { readdirSync } from "node:fs"
 import { manager } from "../manager/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { lockFolder } from "../support/lock-folder.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { etcd, postgres, redis } from "../support/servers.mjs"
+import { onLinux } from "../support/systems.mjs"
 import { PATIENT, run, start } from "./programs.mjs"
 
 watchLeaks()
@@ -50,6 +52,32 @@ test("lpm: keeps no names, so it shows files, or the one job that is named", asy
     await output("reset", "--name", "b")
     assert.match(await output("status", "--jobs"), /^job \[period-[\da-f-]+\] was started .* ago\n.*\n.*give --name.*\n$/)
     assert.deepEqual(await listed("--name", "a"), [ { id: "a", storedId: "a", lastPeriod: PERIOD } ])
+})
+
+test("lpm: a listing creates no file of reservations", async (t) => {
+    const folder = lockFolder(), { locks, listed } = scene(t, `lpm:?dir=${encodeURIComponent(folder)}`)
+    await locks.once("a", { at }, () => {})
+    assert.equal((await listed()).length, 1)
+    assert.deepEqual(readdirSync(folder).filter((name) => name.startsWith("reservation")), [])
+})
+
+test("a terminal gets a table of 80 columns with whole names, or the same JSON", onLinux, async (t) => {
+    const server = await redis(t), url = server.url("", PATIENT), { locks, output } = scene(t, url)
+    const shown = async (...args) => (await run(t, "ipc-mutex", [ "status", "--jobs", ...args, url ], { terminal: true })).stdout.replaceAll("\r", "")
+    await Promise.all([ "a\u001b", "x".repeat(100), "夜".repeat(25) ].map((name) => locks.once(name, { at }, () => {})))
+    await locks.once("b", { at: new Date("2999-01-01") }, () => {})
+    await server.admin.command("SET", "{c/lock.IPC-Mutex-rpm}:period", "tomorrow")
+    const past = "2001-02-03T00:00:00Z  <age>"
+    assert.deepEqual((await shown()).replace(/\d+ d.*/g, "<age>").split("\n"), [
+        "JOB                                          LAST PERIOD           AGE",
+        `a?                                           ${past}`,
+        "b                                            2999-01-01T00:00:00Z  in the future",
+        "c                                            cannot be read",
+        `${"x".repeat(43)}  ${past}`, "x".repeat(43), "x".repeat(14),
+        `${"夜".repeat(21)}   ${past}`, "夜".repeat(4),
+        "", "without retry, a failed run leaves a mark too;", "with retry, only a run that has succeeded leaves one", ""
+    ])
+    assert.equal(await shown("--json"), await output("status", "--jobs", "--json"))
 })
 
 for (const [ store, create ] of Object.entries({ etcd, "advisory locks": (t) => postgres(t, { database: "postgres", marks: true }) }))

@@ -36,6 +36,7 @@ test("bad arguments are named, and close nothing", async (t) => {
         [ () => locks.once("a", { at: 1000 }, assert.fail), TYPE, /options.at/ ],
         [ () => locks.once("a", { at: new Date(NaN) }, assert.fail), RANGE, /options.at/ ],
         [ () => locks.once("a", { every: 1, retry: 3 }, assert.fail), TYPE, /options.retry/ ],
+        [ () => locks.lastPeriod([ "a" ]), TYPE, /"name"/ ],
         [ () => locks.leader(), TYPE, /"name"/ ],
         [ () => locks.close({ drain: true }), TYPE, /options.drain/ ],
         [ () => mutex.close({ drain: -1 }), RANGE, /options.drain/ ]
@@ -133,4 +134,14 @@ test("once() reports a loss, and does not repeat the job that succeeded", async 
     assert.equal((await locks.once("job", options, assert.fail)).reason, "done")
     server.disconnect()
     await assert.rejects(locks.once("job", options, assert.fail), { code: "ERR_CONNECT" })
+})
+
+test("lastPeriod() reads the marks of its own test server, and rejects in an outage", async (t) => {
+    const { server, locks } = served(t)
+    for (const at of [ new Date(0), new Date(1000) ]) {
+        await locks.once("job", { at }, () => {})
+        assert.deepEqual([ await locks.lastPeriod("job"), await served(t).locks.lastPeriod("job") ], [ at, null ])
+    }
+    server.disconnect()
+    await assert.rejects(locks.lastPeriod("job"), { code: "ERR_CONNECT" })
 })

@@ -17,6 +17,18 @@ export function periods (world) {
         assert.deepEqual(await locks.query(), { held: [], pending: [] })
     })
 
+    test("lastPeriod: gives the mark, which with retry is the period of the last success", async (t) => {
+        const locks = manager(t, world, { prefix: "shop/" }), monitor = manager(t, world), name = fresh("é job")
+        const read = () => monitor.lastPeriod(`shop/${name}`)
+        assert.equal(await read(), null)
+        assert.deepEqual(await locks.once(name, at(1500, { every: 1000, retry: true }), read), ran(null))
+        await assert.rejects(locks.once(name, at(2000, { retry: true }), fail), { message: "failed" })
+        assert.deepEqual([ await read(), await locks.lastPeriod(name), await monitor.lastPeriod(name) ], [ new Date(1000), new Date(1000), null ])
+        assert.deepEqual(await locks.once(name, at(3000), read), ran(new Date(3000)))
+        assert.deepEqual(await Promise.all([ read(), monitor.shutdown() ]), [ new Date(3000), undefined ])
+        await assert.rejects(read(), { code: "ERR_CLOSED" })
+    })
+
     test("once: neither an exception nor close() repeats a period", async (t) => {
         const locks = manager(t, world), name = fresh()
         await assert.rejects(locks.once(name, at(1000), fail), { message: "failed" })

@@ -23,11 +23,14 @@ for (const [ name, front, server ] of [ [ "pgsql", direct, direct ], [ "pgbounce
             assert.equal(error.code, code)
             await server.admin.query(/(CREATE|GRANT) .*/.exec(error.message)[0])
         }
+        assert.equal(await locks.lastPeriod("a b"), null)
         await obey("ERR_SERVER")
         await run()
         await server.admin.query(`REVOKE ALL ON "Jobs" FROM "${server.user}"`)
+        await assert.rejects(locks.lastPeriod("a b"), { code: "ERR_AUTH" })
         await obey("ERR_AUTH")
         await run()
+        assert.deepEqual([ await locks.lastPeriod("a b"), await locks.lastPeriod("other") ], [ new Date(1234), null ])
         assert.deepEqual(await server.admin.query("SELECT id, period FROM \"Jobs\""), [ [ "a%20b", "1234" ] ])
     })
 

@@ -48,3 +48,6 @@ export const taken: Array<Lock | LockSet | null> = [
 export const closers: [ Mutex["close"], LockManager["close"] ] = [ (...args) => mutex.close(...args), (...args) => locks.close(...args) ]
 export const listener: (this: object, code: number) => void = locks.close.bind(locks)
 await mutex.close.call(mutex)
+export const lastPeriod: Date | null = await locks.lastPeriod("a")
+// @ts-expect-error a job may have no mark
+void (await locks.lastPeriod("a")).getTime()

@@ -15,6 +15,7 @@ const TWO_VERSIONS = "IPC_MUTEX_TWO_VERSIONS"
 const warnings = shares ? [] : [ TWO_VERSIONS ]
 const EXCLUDED = { whileHeld: [ false, false ], afterClose: false, warnings }
 const REFUSED = { refused: "ERR_SERVER", warnings }
+const JOBS = { periods: [ null, 1000, 2000 ], errors: [ "failed" ], isFreeInTerm: false, warnings }
 
 const filesOf = (order) => order.map((release) => RELEASES[release])
 
@@ -36,6 +37,10 @@ export function testLocalCopies () {
         for (const model of [ "spm", "mpm" ])
             test(title(`${model}: a second copy ${shares ? "excludes the first" : "refuses and warns"}`), { skip }, async (t) =>
                 assert.deepEqual(await run(t, "locks", [ `${model}:job`, ...filesOf(order) ]), shares ? EXCLUDED : REFUSED))
+
+        for (const place of [ "spm:", "mpm:", "test server" ])
+            test(title(`lastPeriod() and lead() with retry on ${place}`), { skip: skip || !shares }, async (t) =>
+                assert.deepEqual(await run(t, "jobs", [ place, ...filesOf(order) ]), JOBS))
 
         test(title(shares ? "both copies use the test servers of both" : "the test server of a second copy refuses"), { skip }, async (t) =>
             assert.deepEqual(await run(t, "test-server", filesOf(order)), shares ? { rounds: 4, warnings } : REFUSED))
@@ -59,11 +64,14 @@ export function testLocalCopies () {
 /**
  * Runs the subtests of one store.
  * @param {() => string} url gives a new lock
+ * @param {string} place the URL of a manager
  */
-export async function testCopiesOn (t, store, url) {
+export async function testCopiesOn (t, store, url, place) {
     for (const order of ORDERS) {
         await t.test(`two copies in one process exclude each other: the ${order[0]} release first`, { skip }, async (t) =>
             assert.deepEqual(await runOnServer(t, "locks", url(), order), EXCLUDED))
+        await t.test(`lastPeriod() and lead() with retry work beside the earlier copy: the ${order[0]} release first`, { skip: skip || !shares }, async (t) =>
+            assert.deepEqual(await runOnServer(t, "jobs", place, order), JOBS))
         if (store === "redis")
             await t.test(`two copies in one process use the express lane: the ${order[0]} release first`, { skip }, async (t) =>
                 assert.deepEqual(await runOnServer(t, "lane", url(), order), { addons: shares ? 1 : 2, whileHeld: [ false, false ], warnings }))

@@ -240,6 +240,9 @@ export declare function machineIsTaken(session: number, handle: number): boolean
 /** Ends all that the thread has in the session's table. */
 export declare function machineLeave(session: number): void
 
+/** As `machineChangeMarks`, for calls with only a `number`, which later receives the marks of the folder as JSON. */
+export declare function machineListMarks(session: number, calls: string): boolean | Failure
+
 /** Where the session's table is. */
 export declare function machinePath(session: number): string | undefined
 
@@ -297,6 +300,9 @@ export declare function remoteHolders(env: number, call: number, mutex: number, 
 /** `call` receives all locks of the mutex's server. `ids` are some that the server may not know, with spaces between them. */
 export declare function remoteList(env: number, call: number, mutex: number, ids: string): void
 
+/** `call` receives the marks of all locks, as JSON. */
+export declare function remoteListMarks(env: number, call: number, mutex: number): void
+
 /** Why a hold was lost that `remoteBelieved` has denied, if the runtime says so within 100 ms. The inbox still delivers the loss. */
 export declare function remoteLoss(env: number, request: number): Failure | null
 
@@ -320,6 +326,9 @@ export declare function remoteQuery(env: number, call: number, mutex: number, id
 
 /** Stores the larger of `period` and the mark. `call` receives the previous mark, in decimal. */
 export declare function remoteRaiseMark(env: number, call: number, mutex: number, id: string, period: number): void
+
+/** `call` receives the mark, in decimal. Unlike `remoteRaiseMark` with a period of 0, this does not announce the try of a job. */
+export declare function remoteReadMark(env: number, call: number, mutex: number, id: string): void
 
 /** `calls` is a JSON array of operations on the reservations of the mutex's server, each with a `number` that later receives its answer. */
 export declare function remoteReservations(env: number, mutex: number, calls: string): void

@@ -2,7 +2,7 @@
 
 const { setTimeout: sleep } = require("node:timers/promises")
 const { EXIT, Exit, usage, verdict } = require("./exit.js")
-const { jobsAsJson, jobsAsText } = require("./marks.js")
+const { jobsAsJson, jobsAsTable, jobsAsText } = require("./marks.js")
 const { inspect, operatorCommand } = require("./operator.js")
 const { checkNamed } = require("./permits.js")
 const { showPrefixed } = require("./prefixed.js")
@@ -52,7 +52,8 @@ function showJobs (call) {
         throw usage("--jobs and --semaphore exclude each other (see --help)")
     return inspectAny(call, async (inspector, elsewhere) => {
         const none = isOne ? `job "${oneLine(inspector.name)}" has no mark\n` : "no job has a mark\n"
-        const render = (jobs, inJson = asJson) => inJson ? jobsAsJson(jobs) : jobs.length === 0 ? none : jobsAsText(jobs)
+        const asText = process.stdout.isTTY ? jobsAsTable : jobsAsText
+        const render = (jobs, inJson = asJson) => inJson ? jobsAsJson(jobs) : jobs.length === 0 ? none : asText(jobs)
         const look = async () => {
             const jobs = await (isOne ? inspector.job() : inspector.jobs())
             const [ other ] = jobs.length > 0 ? [] : await (isOne ? elsewhere.marks() : elsewhere.jobs())

@@ -2,11 +2,12 @@
 "use strict"
 
 const errors = require("../errors.js")
+const { readMark } = require("../models/marks.js")
 const { snapshot } = require("./web-locks.js")
 
 /** @typedef {import("../../index.js").Snapshot} Snapshot */
 
-/** Asks the coordinator who holds and who waits. `shutdown()` waits for a query under way. */
+/** Asks the coordinator who holds, who waits, and when a job last ran. `shutdown()` waits for a query under way. */
 class Queries {
     #place
     #work
@@ -41,6 +42,27 @@ class Queries {
             }
             finally {
                 await session.close()
+            }
+        })
+    }
+
+    /**
+     * @param {string} name
+     * @returns {Promise<Date | null>}
+     */
+    lastPeriod (name) {
+        const { id } = this.#place.lockOf(name)
+        return this.#work.during(async () => {
+            await this.#open()
+            try {
+                // The manager may have been closed meanwhile.
+                this.#connection.connect()
+                const mark = await this.#connection.withModel((model) => readMark(model, id)).catch(errors.withoutTable(0))
+                // The period from 0, where fake clocks start, is stored as 1.
+                return mark === 0 ? null : new Date(mark === 1 ? 0 : mark)
+            }
+            catch (error) {
+                throw errors.retraced(error)
             }
         })
     }

@@ -55,6 +55,10 @@ export interface Model {
     claimMark? (id: string, period: number, receipts: string[]): Promise<number>
     /** Whether a write with one of the `receipts` has set the mark, and nobody else has tried to write it since. */
     ownsMark? (id: string, receipts: string[]): Promise<boolean>
+    /** Reads a mark where `raiseMark(id, 0)` would announce the try of a job. Undefined with an addon before 2.3.0. */
+    readMark? (id: string): Promise<number> | undefined
+    /** The marks of all locks, in no order. Undefined with an addon before 2.3.0. */
+    listMarks? (): Promise<ListedMark[]> | undefined
     /** Removes the mark of any lock at this coordinator. */
     clearMark (id: string): Promise<void>
 
@@ -62,6 +66,14 @@ export interface Model {
     reservations (operation: RecordOperation): Promise<RecordAnswer>
 
     readonly fastHold?: FastHold
+}
+
+export interface ListedMark {
+    id: string
+    /** Whether `id` is only a digest of the lock's id. */
+    isDigest: boolean
+    /** `null` for a foreign value, and 0 for a mark that was cleared. */
+    period: number | null
 }
 
 /** A model whose lock has a word in shared memory: a plain `acquire()` and its `release()` need no `Request` and no `Hold`. */

@@ -4,6 +4,7 @@ use super::codes::event;
 use super::raw::{Js, Value};
 use super::reservations::answer_json;
 use ipc_mutex_core::error::Error;
+use ipc_mutex_core::mark::Listed;
 use ipc_mutex_core::reservation::Answer;
 use ipc_mutex_runtime::{Info, Snapshot, Snapshots, Warning};
 use serde_json::json;
@@ -18,6 +19,7 @@ pub enum Event {
     Snapshot(u32, Snapshot),
     Snapshots(u32, Arc<Snapshots>),
     Mark(u32, u64),
+    Marks(u32, Vec<Listed>),
     /// Names one write of a mark.
     Receipt(u32, String),
     Reservations(u32, Box<Answer>),
@@ -78,6 +80,7 @@ impl Event {
             Event::Snapshot(number, snapshot) => text(*number, &snapshot_json(snapshot)),
             Event::Snapshots(number, snapshots) => text(*number, &snapshots_json(snapshots)),
             Event::Mark(number, mark) => text(*number, &mark.to_string()),
+            Event::Marks(number, marks) => text(*number, &marks_json(marks)),
             Event::Receipt(number, receipt) => text(*number, receipt),
             Event::Reservations(number, answer) => text(*number, &answer_json(answer)),
             Event::Failed(number, error) => failure(event::FAILED, *number, error),
@@ -152,4 +155,10 @@ fn info_json(info: &Info) -> serde_json::Value {
         object["sessionSince"] = json!(time);
     }
     object
+}
+
+/// An array of `ListedMark`, which `lib/models/model.d.ts` declares.
+fn marks_json(marks: &[Listed]) -> String {
+    let entry = |mark: &Listed| json!({ "id": mark.id, "isDigest": mark.is_digest, "period": mark.period });
+    serde_json::Value::from_iter(marks.iter().map(entry)).to_string()
 }

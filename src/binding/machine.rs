@@ -330,6 +330,12 @@ pub fn machine_change_marks(session: u32, calls: String) -> guard::Result<Either
     guard::run(|| or_failure(file_batches::start(session, &calls, file_batches::marks).map(|()| true)))
 }
 
+/// As `machineChangeMarks`, for calls with only a `number`, which later receives the marks of the folder as JSON.
+#[napi]
+pub fn machine_list_marks(session: u32, calls: String) -> guard::Result<Either<bool, Failure>> {
+    guard::run(|| or_failure(file_batches::start(session, &calls, file_batches::mark_listings).map(|()| true)))
+}
+
 /// As `machineChangeMarks`, for operations on reservations, each with a `number` that later receives its answer.
 #[napi]
 pub fn machine_reservations(session: u32, calls: String) -> guard::Result<Either<bool, Failure>> {

@@ -267,6 +267,32 @@ pub fn remote_list(env: u32, call: u32, mutex: u32, ids: String) -> guard::Resul
     })
 }
 
+/// `call` receives the mark, in decimal. Unlike `remoteRaiseMark` with a period of 0, this does not announce the try of a job.
+#[napi]
+pub fn remote_read_mark(env: u32, call: u32, mutex: u32, id: String) -> guard::Result<()> {
+    guard::run(|| {
+        if let Some(runtime) = environment::running() {
+            runtime.send(Command::ReadMark {
+                lock: wanted(mutex, Some(id)),
+                call: Call { env, cookie: call },
+            });
+        }
+    })
+}
+
+/// `call` receives the marks of all locks, as JSON.
+#[napi]
+pub fn remote_list_marks(env: u32, call: u32, mutex: u32) -> guard::Result<()> {
+    guard::run(|| {
+        if let Some(runtime) = environment::running() {
+            runtime.send(Command::ListMarks {
+                mutex: MutexId(mutex),
+                call: Call { env, cookie: call },
+            });
+        }
+    })
+}
+
 /// Stores the larger of `period` and the mark. `call` receives the previous mark, in decimal.
 #[napi]
 pub fn remote_raise_mark(env: u32, call: u32, mutex: u32, id: String, period: f64) -> guard::Result<()> {

@@ -331,6 +331,11 @@ pub trait Backend {
     /// of itself fails with `Connect`. Concurrent calls share round trips. Bounded by the caller; must be safe to drop.
     async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64>;
 
+    /// Reads the mark for a caller other than `once()`. A store may take [`Backend::raise_mark`] with a period of 0 for the start of a job.
+    async fn read_mark(&self, id: Arc<str>) -> Result<u64> {
+        self.raise_mark(id, 0).await
+    }
+
     /// [`Backend::raise_mark`] for a caller that may lose the lock meanwhile. A store that can tell the write's fate later fills in `receipt` before
     /// the write leaves.
     async fn claim_mark(&self, id: Arc<str>, period: u64, _receipt: Receipt) -> Result<u64> {

@@ -1,7 +1,6 @@
 //! The stored form of a mark: the start of the latest period in which `once()` has run a job, in milliseconds since 1970.
 
 use crate::error::{Error, Kind, Result};
-use crate::reservation::{Answer, Operation, Record, Terms, Version};
 
 /// Enough for JavaScript's last date. With a fixed width, the order of the texts is that of the numbers.
 const DIGITS: usize = 16;
@@ -26,40 +25,6 @@ impl Listed {
             period: decode(value, id).ok(),
         }
     }
-}
-
-/// JavaScript lists marks as it lists records, with this cursor. No page of reservations has it.
-const CURSOR: &str = "\u{1}marks";
-
-/// Whether the operation asks for the [`page`] of marks.
-pub fn is_listing(operation: &Operation) -> bool {
-    matches!(operation, Operation::List(Some(cursor)) if cursor == CURSOR)
-}
-
-/// All marks as records: the body is the period, or empty for a foreign value, and a digest has a tag.
-/// `next` repeats the cursor, which tells this page from the reservations that the addon of 2.1.0 would send.
-pub fn page(marks: Vec<Listed>) -> Answer {
-    let record = |Listed { id, is_digest, period }| {
-        let version = Version {
-            number: 0,
-            tag: is_digest.then(|| "digest".into()),
-        };
-        let body = period.map(encode).unwrap_or_default().into();
-        (
-            id.into(),
-            Record {
-                version,
-                written_at: 0,
-                body,
-            },
-        )
-    };
-    Answer::page(
-        marks.into_iter().map(record).collect(),
-        Some(CURSOR.to_owned()),
-        0,
-        Terms::PLAIN,
-    )
 }
 
 pub fn encode(period: u64) -> String {

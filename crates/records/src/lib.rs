@@ -226,6 +226,11 @@ impl Backend for Engine {
         Ok(previous)
     }
 
+    async fn read_mark(&self, id: Arc<str>) -> Result<u64> {
+        let _use = self.session.activity.begin();
+        mark::raise(&self.session.work, id, 0).await
+    }
+
     async fn list_marks(&self) -> Result<Vec<Listed>> {
         let _use = self.session.activity.begin();
         let listed = async |id: Arc<str>, record: store::Record, _| Ok(Listed::new(&id, record.body.as_bytes()));

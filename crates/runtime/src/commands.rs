@@ -6,6 +6,7 @@ use ipc_mutex_backend::url::Remote;
 use ipc_mutex_backend::{Attempt, MaxHold, Owner, Snapshot, Snapshots, Warning};
 use ipc_mutex_core::error::Error;
 use ipc_mutex_core::lease::Lease;
+use ipc_mutex_core::mark::Listed;
 use ipc_mutex_core::mode::Mode;
 use ipc_mutex_core::reservation::{Answer, Operation};
 use ipc_mutex_core::time::Moment;
@@ -120,6 +121,10 @@ pub enum Command {
     },
     /// See [`ipc_mutex_backend::Backend::clear_mark`]: `Done` or `Failed`.
     ClearMark { lock: Wanted, call: Call },
+    /// See [`ipc_mutex_backend::Backend::read_mark`]: `Mark` or `Failed`.
+    ReadMark { lock: Wanted, call: Call },
+    /// See [`ipc_mutex_backend::Backend::list_marks`]: `Marks` or `Failed`.
+    ListMarks { mutex: MutexId, call: Call },
     /// See [`ipc_mutex_backend::Backend::reservations`]: `Reservations` or `Failed`.
     Reservations {
         mutex: MutexId,
@@ -159,6 +164,7 @@ pub enum Notice {
     Snapshots(Arc<Snapshots>),
     /// The previous mark.
     Mark(u64),
+    Marks(Vec<Listed>),
     Receipt(String),
     Reservations(Box<Answer>),
     Failed(Error),

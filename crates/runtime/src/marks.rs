@@ -5,10 +5,17 @@ use super::query::still_open;
 use super::server::{RemoteServer, no_answer};
 use ipc_mutex_backend::{Receipt, catch_panic};
 use ipc_mutex_core::error::{Error, Kind, Result};
-use ipc_mutex_core::mark;
 use ipc_mutex_core::reservation::Operation;
 use std::sync::Arc;
 use tokio::time::Instant;
+
+pub async fn read(server: &RemoteServer, id: Arc<str>) -> Result<Notice> {
+    bounded(server, server.backend.read_mark(id)).await.map(Notice::Mark)
+}
+
+pub async fn list(server: &RemoteServer) -> Result<Notice> {
+    listing(server, server.backend.list_marks()).await.map(Notice::Marks)
+}
 
 pub async fn raise(server: &RemoteServer, id: Arc<str>, period: u64) -> Result<Notice> {
     bounded(server, server.backend.raise_mark(id, period))
@@ -39,7 +46,6 @@ pub async fn clear(server: &RemoteServer, id: Arc<str>) -> Result<Notice> {
 
 pub async fn reservations(server: &RemoteServer, operation: Operation) -> Result<Notice> {
     let answer = match operation {
-        _ if mark::is_listing(&operation) => mark::page(listing(server, server.backend.list_marks()).await?),
         Operation::List(_) => listing(server, server.backend.reservations(operation)).await?,
         _ => bounded(server, server.backend.reservations(operation)).await?,
     };

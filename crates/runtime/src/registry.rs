@@ -135,6 +135,12 @@ impl Registry {
             Command::ClearMark { lock, call } => {
                 self.answer(lock, call, async |server, id| marks::clear(server, id).await)
             }
+            Command::ReadMark { lock, call } => {
+                self.answer(lock, call, async |server, id| marks::read(server, id).await)
+            }
+            Command::ListMarks { mutex, call } => {
+                self.answer(mutex.into(), call, async |server, _| marks::list(server).await)
+            }
             Command::Reservations { mutex, call, operation } => self.answer(mutex.into(), call, async |server, _| {
                 marks::reservations(server, *operation).await
             }),

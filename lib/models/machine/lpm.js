@@ -1,6 +1,7 @@
 "use strict"
 
 const errors = require("../../errors.js")
+const native = require("../../addon/native.js")
 const { BY_WORD, FastHold } = require("../../core/fast-hold.js")
 const { DONE } = require("../../core/hold.js")
 const { MachineLock } = require("./machine.js")
@@ -120,6 +121,10 @@ class LpmModel extends MachineLock {
 
     async raiseMark (id, period) {
         return Number(await (this.#marks ??= this.createFileQueue("machineChangeMarks")).submit({ id, period }))
+    }
+
+    listMarks () {
+        return native.machineListMarks && this.createFileQueue("machineListMarks").submit({}).then(JSON.parse)
     }
 
     async clearMark (id) {

@@ -194,6 +194,14 @@ class RpmModel {
         return snapshot.parseAll(await port.call((number) => native.remoteList(port.attach(), number, this.mutex, ids.join(" "))))
     }
 
+    readMark (id) {
+        return native.remoteReadMark && port.call((number) => native.remoteReadMark(port.attach(), number, this.mutex, id)).then(Number)
+    }
+
+    listMarks () {
+        return native.remoteListMarks && port.call((number) => native.remoteListMarks(port.attach(), number, this.mutex)).then(JSON.parse)
+    }
+
     async raiseMark (id, period) {
         return Number(await port.call((number) => native.remoteRaiseMark(port.attach(), number, this.mutex, id, period)))
     }

@@ -5,7 +5,7 @@ use crate::binding::environment::find;
 use crate::binding::event::Event;
 use crate::binding::reservations;
 use ipc_mutex_core::error::{Error, Kind, Result};
-use ipc_mutex_local::shared_table::{MarkChange, Member, change_marks, perform_on_reservations};
+use ipc_mutex_local::shared_table::{MarkChange, Member, change_marks, list_marks, perform_on_reservations};
 use serde_json::Value;
 use std::sync::Arc;
 use std::thread;
@@ -46,6 +46,10 @@ pub fn marks(member: &Member, calls: &[Value]) -> Vec<Event> {
         (call["id"].as_str().unwrap_or_default(), change)
     });
     events(calls, change_marks(member, changes), Event::Mark)
+}
+
+pub fn mark_listings(member: &Member, calls: &[Value]) -> Vec<Event> {
+    events(calls, vec![list_marks(member); calls.len()], Event::Marks)
 }
 
 pub fn reservations(member: &Member, calls: &[Value]) -> Vec<Event> {

@@ -59,11 +59,17 @@ pub fn change_marks<'a>(member: &Member, changes: impl Iterator<Item = (&'a str,
 }
 
 /// The marks of the folder, by the names of their files: no file tells its id. A file that cannot be used has no period.
-pub(super) fn list_marks(member: &Member) -> io::Result<Vec<Listed>> {
+///
+/// # Errors
+/// `Server` if the folder cannot be read.
+pub fn list_marks(member: &Member) -> Result<Vec<Listed>> {
     let folder = &member.files.folder.path;
+    let failed = |error: io::Error| {
+        Error::new(Kind::Server, format!("cannot list the marks in {}", folder.display())).because(error)
+    };
     let mut marks = Vec::new();
-    for entry in fs::read_dir(folder)? {
-        let name = entry?.file_name().to_string_lossy().into_owned();
+    for entry in fs::read_dir(folder).map_err(failed)? {
+        let name = entry.map_err(failed)?.file_name().to_string_lossy().into_owned();
         if name
             .strip_prefix(PREFIX)
             .is_some_and(|rest| Uuid::try_parse(rest).is_ok())

@@ -36,7 +36,7 @@ mod table;
 mod words;
 
 pub use looks::{Crowd, Seen};
-pub use mark::{MarkChange, change_marks};
+pub use mark::{MarkChange, change_marks, list_marks};
 pub use member::Member;
 pub use news::News;
 pub use places::Opened;

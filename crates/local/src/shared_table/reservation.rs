@@ -2,12 +2,10 @@
 //!
 //! Each read and swap holds the lock of one further file, the *counter*, which has the last version. So a file can be deleted without a race.
 
-use super::mark::list_marks;
 use super::member::Member;
 use super::system::{self, Folder};
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind, Result};
-use ipc_mutex_core::mark;
 use ipc_mutex_core::reservation::{Answer, Operation, Record, Swap, Terms, split_number};
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, Write};
@@ -33,11 +31,7 @@ pub fn perform_on_reservations(member: &Member, operations: Vec<Operation>) -> V
         Ok(counter) => Files { folder, counter },
         Err(error) => return vec![Err(failed(&error)); operations.len()],
     };
-    let perform = |operation: Operation| match mark::is_listing(&operation) {
-        true => list_marks(member).map(mark::page),
-        false => files.perform(operation),
-    };
-    let answers = Vec::from_iter(operations.into_iter().map(perform));
+    let answers = Vec::from_iter(operations.into_iter().map(|operation| files.perform(operation)));
     // After all writes, so that the flushes share a commit of the file system's journal.
     let flushed = |answer: io::Result<Answer>| files.flush(answer?);
     let results = answers.into_iter().map(flushed);
