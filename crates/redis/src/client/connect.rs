@@ -144,6 +144,7 @@ async fn handshake(
         () = &mut driver => return Err(peer.error(Kind::Connect, "the connection was cut").into()),
     };
     let hello = inspect(&hello, peer)?;
+    peer.note_handshake();
     Ok(Opened {
         connection,
         came,
@@ -194,19 +195,19 @@ async fn secure(peer: &Peer, stream: Socket, address: SocketAddr, deadline: Inst
 }
 
 async fn encrypt(peer: &Peer, stream: Socket, host: &str, deadline: Instant) -> Result<Transport> {
-    let late = |what| peer.error(Kind::Connect, what);
     let config = timeout_at(deadline, tls::client_config(&peer.server.options)).await;
-    let config = config.map_err(|_| late("the certificate files were not read in time"))??;
+    let config = config.map_err(|_| peer.error(Kind::Connect, "the certificate files were not read in time"))??;
     let (config, name) = (Arc::new(config), tls::server_name(host)?);
     let stream = timeout_at(
         deadline,
         TlsConnector::from(config.clone()).connect(name.clone(), stream),
     )
     .await;
-    let stream = stream.map_err(|_| late("no answer to TLS in time (does the server speak TLS there?)"))?;
+    let stream =
+        stream.map_err(|_| peer.unanswered_handshake("no answer to TLS in time (does the server speak TLS there?)"))?;
     let stream = stream.map_err(|error| {
         tls::describe(&error, &peer.name).unwrap_or_else(|| {
-            peer.error(Kind::Connect, "the connection was cut while TLS was set up")
+            peer.unanswered_handshake("the connection was cut while TLS was set up")
                 .because(&error)
         })
     })?;

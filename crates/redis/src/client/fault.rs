@@ -7,10 +7,13 @@ use ipc_mutex_backend::net::tls;
 use ipc_mutex_backend::url::{Address, Server};
 use ipc_mutex_core::error::{Error, Kind};
 use redis::{ErrorKind, RedisError};
+use std::cell::RefCell;
+use std::collections::HashSet;
 use std::rc::Rc;
 use std::time::Duration;
 
 const NO_HELLO: &str = "HELLO 3 was refused: a proxy must pass it on, and Redis must be 6.2 or newer";
+const STOPPED: &str = "the address accepts connections, but no longer answers (is Redis down behind a proxy?)";
 
 /// What may end a failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -95,6 +98,8 @@ pub struct Peer {
     pub server: Rc<Server>,
     /// Shared by all links to the server: where there is a choice, they choose the same address.
     pub endpoints: Rc<Endpoints>,
+    /// The names of the hosts that have completed a handshake. Shared by all peers of the server.
+    greeted: Rc<RefCell<HashSet<String>>>,
 }
 
 impl Peer {
@@ -107,6 +112,7 @@ impl Peer {
             role: Role::Named,
             server: Rc::new(server.clone()),
             endpoints: Rc::new(Endpoints::new(&server.addresses)),
+            greeted: Rc::default(),
         }
     }
 
@@ -116,6 +122,7 @@ impl Peer {
             name: host.to_string(),
             endpoints: Rc::new(Endpoints::new(std::slice::from_ref(&host))),
             server: self.server.clone(),
+            greeted: self.greeted.clone(),
             host,
             role,
         }
@@ -164,6 +171,18 @@ impl Peer {
     /// The server did not answer within the time limit: whether it did what it was asked is unknown.
     pub fn silent(&self) -> Error {
         self.error(Kind::Connect, "no answer in time")
+    }
+
+    /// Records that this host accepts the URL's TLS settings and `HELLO`.
+    pub fn note_handshake(&self) {
+        self.greeted.borrow_mut().insert(self.name.clone());
+    }
+
+    /// A handshake was cut or timed out. `what` suspects the settings, so it applies only to a host that has never completed one.
+    /// A proxy accepts connections even while its server is down.
+    pub fn unanswered_handshake(&self, what: &str) -> Error {
+        let has_worked = self.greeted.borrow().contains(&self.name);
+        self.error(Kind::Connect, if has_worked { STOPPED } else { what })
     }
 
     pub fn moving(&self) -> Fault {
@@ -230,9 +249,8 @@ impl Peer {
             Kind::Connect if cause.is_io_error() => Fault {
                 error: Error {
                     cause: error.cause,
-                    ..self.error(
-                        Kind::Connect,
-                        "the connection was cut before the first answer (TLS only, not Redis, or a proxy that refuses HELLO?)",
+                    ..self.unanswered_handshake(
+                        "the connection was cut before the first answer (TLS only, not Redis, or a proxy that refuses HELLO or has no server?)",
                     )
                 },
                 retry,
