@@ -1,5 +1,6 @@
 // The example service on the day that the test sets. Its scheduler ticks in real time.
 import { channel } from "node:diagnostics_channel"
+import "../examples/long-timeouts.mjs"
 
 let day = process.argv[2], calls = 0
 Date.now = () => Date.parse(`${day}T12:00Z`)

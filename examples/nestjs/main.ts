@@ -1,5 +1,5 @@
-// A NestJS service of which any number of copies may run. See docs/nestjs.md.
-//   npm install ipc-mutex @nestjs/common @nestjs/core @nestjs/platform-express @nestjs/schedule reflect-metadata rxjs typescript @types/node
+// A NestJS service of which any number of copies may run. See docs/nestjs.md. To install ipc-mutex, see docs/deploy.md#install.
+//   npm install @nestjs/common @nestjs/core @nestjs/platform-express @nestjs/schedule reflect-metadata rxjs typescript @types/node
 //   npx tsc && IPC_MUTEX_URL=redis://localhost node dist/main.js
 import { Module } from "@nestjs/common"
 import { NestFactory } from "@nestjs/core"

@@ -2,7 +2,8 @@
 //
 //     cp -r node_modules/ipc-mutex/examples/nextjs shop
 //     cp node_modules/ipc-mutex/examples/shutdown/shutdown.mjs shop
-//     cd shop && npm install ipc-mutex next react react-dom && npm run build
+//     cd shop      # and install ipc-mutex there: see docs/deploy.md#install
+//     npm install next react react-dom && npm run build
 //     NEXT_MANUAL_SIG_HANDLE=true REDIS_URL=redis://localhost node_modules/.bin/next start &
 //     curl -X POST localhost:3000/cart
 //

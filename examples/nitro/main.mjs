@@ -1,7 +1,8 @@
 // The plugin of a Nitro server with a route, an hourly job and a leader. At SIGTERM, all three finish. In Nuxt, put it into server/plugins/.
 //
 //     cp -r node_modules/ipc-mutex/examples/nitro shop
-//     cd shop && npm install ipc-mutex nitropack && npx nitro build
+//     cd shop      # and install ipc-mutex there: see docs/deploy.md#install
+//     npm install nitropack && npx nitro build
 //     REDIS_URL=redis://localhost node .output/server/index.mjs &
 //     curl -X POST localhost:3000/cart
 //

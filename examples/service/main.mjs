@@ -38,7 +38,7 @@ const scheduler = new Cron(SCHEDULE, { protect: true, catch: (error) => console.
 })
 
 // Two copies may get a payment of one account at the same time. Without the lock, one payment would overwrite the other.
-const pay = (account, amount) => locks.withLock(`account:${account}`, { timeout: 60_000 }, async () => {
+const pay = (account, amount) => locks.withLock(`account:${account}`, { timeout: 20_000 }, async () => {
     const total = await readPayments(account) + amount
     await writePayments(account, total)
     return total
