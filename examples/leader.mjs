@@ -1,5 +1,5 @@
 // A leader among several web processes. All of them serve requests, and one also sends the statistics every half hour.
-// If the leader ends or is cut off, another process takes over. Start it in two terminals, and stop the leader with Ctrl-C.
+// If the leader ends, throws or is cut off, another process takes over. Start it in two terminals, and stop the leader with Ctrl-C.
 //
 //     node examples/leader.mjs [the URL of any server] [seconds between two statistics]
 import { LockManager } from "ipc-mutex"
@@ -12,7 +12,7 @@ const period = Number(process.argv[3] ?? 30 * 60) // seconds
 onShutdown(() => locks.shutdown()) // a web server closes first
 
 console.log(`${process.pid} serves`) // here the web server would listen
-await locks.lead("statistics", async ({ signal }) => {
+await locks.lead("statistics", { retry: true }, async ({ signal }) => {
     console.log(`${process.pid} leads`)
     for (;;) {
         await sleep(period * 1000, undefined, { signal })

@@ -183,6 +183,21 @@ test("a process that loses its term in the table gives up the advisory one too",
     await Promise.all([ locks.shutdown(), leading, table.close(), advisory.close() ])
 })
 
+test("a leader that throws gives up both locks, and leads again", async (t) => {
+    const url = (await postgres(t, DATABASE)).url("", PATIENT), locks = createLocks(url, "both"), other = createLocks(url, "both"), failed = deferred()
+    let isDown = true
+    const leading = locks.lead("clock", () => {
+        if (!isDown)
+            return "led"
+        failed.resolve()
+        throw new Error("no database")
+    })
+    await failed.promise
+    await other.withLock("clock", () => { isDown = false })
+    assert.equal(await leading, "led")
+    await Promise.all([ locks.shutdown(), other.shutdown() ])
+})
+
 test("marks are copied whatever their names, and none is lowered", async (t) => {
     const server = await postgres(t, DATABASE), world = { url: () => server.url("", PATIENT) }
     const advisory = manager(t, world), table = manager(t, world, { table: true })

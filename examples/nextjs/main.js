@@ -21,7 +21,7 @@ const report = () => locks().once("report", { every: HOUR }, async () => {
     console.log("the job ends")
 }).catch(console.error)
 
-const lead = () => locks().lead("auditor", async ({ signal }) => {
+const lead = () => locks().lead("auditor", { retry: true }, async ({ signal }) => {
     console.log("the leader starts")
     await once(signal, "abort") // a real leader works until then
     console.log("the leader steps down")

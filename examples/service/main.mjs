@@ -68,7 +68,8 @@ onShutdown(async () => {
 })
 
 console.log(`started on port ${server.address().port}`)
-await locks.lead("statistics", async ({ signal }) => {
+// Without `retry`, one failed read would end this copy, and then each standby in turn.
+await locks.lead("statistics", { retry: true }, async ({ signal }) => {
     for (;;) {
         console.log(`leading: ${await countInvoices()} invoices so far`)
         await sleep(60_000, undefined, { signal })

@@ -13,7 +13,7 @@ export const pay = (account, amount) => locks.withLock(`account:${account}`, asy
     return { balance }
 })
 
-export const lead = () => locks.lead("auditor", async ({ signal }) => {
+export const lead = () => locks.lead("auditor", { retry: true }, async ({ signal }) => {
     console.log("leading")
     await once(signal, "abort") // a real leader works until then
     await database.incr("finished-terms")

@@ -26,7 +26,8 @@ export function createLocks (url, step) {
     return {
         withLock: (name, work) => nested((locks, fn, options = {}) => locks.withLock(name, options, fn), work),
         withPermit: (name, permits, work) => nested((locks, fn, options = {}) => locks.semaphore(name, { permits }).withLock(options, fn), work),
-        lead: (name, work) => nested((locks, fn, options = {}) => locks.lead(name, options, fn), work),
+        // Only the outer call has `retry`. The inner call would keep the outer lock through its pause.
+        lead: (name, work) => nested((locks, fn, options = { retry: true }) => locks.lead(name, options, fn), work),
         // Two nested calls would write two marks, and lose the job to a shutdown or a crash between them.
         once: async (name, options, work) => inner === undefined ? await outer.once(name, options, work) : { ran: false, reason: "switching" },
         open: () => Promise.all(managers.map((locks) => locks.open())),

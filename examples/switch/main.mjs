@@ -69,6 +69,7 @@ onShutdown(async () => {
     await locks.shutdown()
 })
 
+// locks.mjs adds { retry: true }.
 await locks.lead("clock", async (signal) => {
     for (;;)
         await work("term", DAY, signal)
