@@ -35,6 +35,7 @@ export interface TestServer extends AsyncDisposable {
     /**
      * Acquires the lock as another process would, and waits if it is held. Works while the server is disconnected.
      * With `options`, takes `weight` permits (default 1) of the semaphore instead.
+     * `name` includes the manager's `prefix`. If a hold has missed its manager for lack of it, `close()` warns with `IPC_MUTEX_HOLD_PREFIX`.
      *
      * @example
      * await server.hold("uploads", { permits: 5, weight: 5 })  // the semaphore is full

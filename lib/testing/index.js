@@ -14,6 +14,7 @@ const { Link } = require("../models/testing/link.js")
 const { Records } = require("../models/testing/records.js")
 const { checkNames, checkString, wrongType } = require("../settings.js")
 const { FakeClock } = require("./fake-clock.js")
+const { MissedHolds } = require("./missed-holds.js")
 const { publish } = require("./urls.js")
 
 /** @typedef {{ permits: number, weight?: number }} Permits */
@@ -46,12 +47,15 @@ class TestServer {
     #address
     /** Plays the other process. Its link is never cut. */
     #other
+    #missed
 
     /** @param {boolean} fakeTimers */
     constructor (fakeTimers) {
         const clock = fakeTimers ? new FakeClock() : undefined
         this.#store = { prefix: `test:${randomUUID()}:`, models: new Set(), records: new Records(clock) }
         this.#link = new Link(this.#store)
+        this.#missed = new MissedHolds(this.#store.models)
+        this.#link.onUse = (session) => this.#missed.noteUse(session)
         this.#address = publish(this.#link, clock)
         const { url, revoke } = publish(new Link(this.#store))
         this.#other = new LockManager(url, { label: "test server" })
@@ -69,6 +73,7 @@ class TestServer {
     async hold (name, options) {
         checkString(name)
         const wanted = permitOptions(options)
+        this.#missed.noteHold((wanted === undefined ? "" : SEMAPHORE) + idOf(name))
         return await (wanted === undefined ? this.#other.lock(name) : this.#other.semaphore(name, { permits: wanted.permits }).lock({ weight: wanted.weight }))
     }
 
@@ -114,6 +119,7 @@ class TestServer {
     }
 
     close () {
+        this.#missed.report()
         this.#address.revoke()
         this.#store.records.close()
         return this.#other.close()

@@ -17,6 +17,8 @@ class Link {
     #deferred
     /** @type {Set<import("../../core/session.js").Session>} one for each open mutex and manager */
     clients = new Set()
+    /** @type {((session: import("../../core/session.js").Session) => void) | undefined} called for each request and query of one lock */
+    onUse
 
     /** @param {Store} store */
     constructor (store) {

@@ -41,6 +41,7 @@ class TestModel extends SpmModel {
 
     /** @param {Request} request */
     ask (request) {
+        this.#link.onUse?.(this.session)
         if (!request.wait)
             this.#link.check()
         this.#link.whenConnected(() => request.isAsked && super.ask(request))
@@ -94,6 +95,7 @@ class TestModel extends SpmModel {
     }
 
     async query () {
+        this.#link.onUse?.(this.session)
         this.#link.check()
         return super.query()
     }

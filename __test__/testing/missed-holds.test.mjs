@@ -1,0 +1,57 @@
+// The warning of a hold() whose name lacks the manager's prefix.
+import assert from "node:assert/strict"
+import { spawnSync } from "node:child_process"
+import { test } from "node:test"
+import { setImmediate as turn } from "node:timers/promises"
+import { LockManager } from "ipc-mutex"
+import { createServer } from "ipc-mutex/testing"
+import { warningsOf } from "../support/warnings.mjs"
+
+const NAME = "order 7", ONE = { permits: 1 }
+const ADVICE = "hold(\"order 7\") kept nobody out: give hold() the name with the manager's prefix, \"shop:order 7\""
+
+/** Runs `steps` with a server, a manager with the prefix "shop:", and a function that makes further managers. */
+async function warningsAfter (t, steps) {
+    const seen = warningsOf(t, "IPC_MUTEX_HOLD_PREFIX"), server = createServer(), managers = []
+    const listeners = process.listenerCount("beforeExit")
+    const manager = (prefix) => managers[managers.push(new LockManager(server.url, { prefix })) - 1]
+    await steps(server, manager("shop:"), manager)
+    for (const each of [ ...managers, server, server ])
+        await each.close()
+    await turn()
+    assert.equal(process.listenerCount("beforeExit"), listeners)
+    return seen
+}
+
+const MISTAKES = {
+    "a try": (server, shop) => server.hold(NAME).then(() => shop.tryLock(NAME)),
+    "a query": (server, shop) => server.hold(NAME).then(() => shop.isLocked(NAME)),
+    "a job": (server, shop) => server.hold(NAME).then(() => shop.once(NAME, { every: 60_000 }, () => {})),
+    "a semaphore": (server, shop) => server.hold(NAME, ONE).then(() => shop.semaphore(NAME, ONE).lock()),
+    "an earlier holder": (server, shop) => shop.lock(NAME).then(() => server.hold(NAME))
+}
+
+for (const [ what, steps ] of Object.entries(MISTAKES))
+    test(`a hold() that misses ${what} names the prefix, once`, async (t) => assert.deepEqual(await warningsAfter(t, steps), [ ADVICE ]))
+
+const CORRECT = {
+    "has the prefix": (server, shop) => server.hold(`shop:${NAME}`).then(() => shop.tryLock(NAME)),
+    "is of another name": (server, shop) => server.hold("order 8").then(() => shop.tryLock(NAME)),
+    "is of another tenant": (server, shop) => server.hold(`blog:${NAME}`).then(() => shop.tryLock(NAME)),
+    "is of a semaphore beside the lock": (server, shop) => server.hold(NAME, ONE).then(() => shop.tryLock(NAME)),
+    "has ended": (server, shop) => server.hold(NAME).then((lock) => lock.release()).then(() => shop.tryLock(NAME)),
+    "is meant for a later manager": (server, shop, manager) => MISTAKES["a try"](server, shop).then(() => manager().tryLock(NAME)),
+    "is compared with one that has the prefix": (server, shop) => MISTAKES["a query"](server, shop).then(() => server.hold(`shop:${NAME}`))
+}
+
+for (const [ what, steps ] of Object.entries(CORRECT))
+    test(`a hold() that ${what} does not warn`, async (t) => assert.deepEqual(await warningsAfter(t, steps), []))
+
+test("a server that is never closed warns when the process ends", () => {
+    const program = `
+        const server = require("ipc-mutex/testing").createServer(), { LockManager } = require("ipc-mutex")
+        server.hold("${NAME}").then(() => new LockManager(server.url, { prefix: "shop:" }).withLock("${NAME}", () => {}))`
+    const { status, stderr } = spawnSync(process.execPath, [ "-e", program ], { cwd: new URL("../../", import.meta.url), encoding: "utf8", timeout: 120_000 })
+    assert.equal(status, 0, stderr)
+    assert.ok(stderr.includes(ADVICE), stderr)
+})
