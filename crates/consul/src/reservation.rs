@@ -1,6 +1,6 @@
 //! The record of a reservation: a key without a session. Consul dates no key, so the writer does, by the `Date` header of the agent.
 
-use super::client::kv;
+use super::client::kv::{self, RESERVED as FOLDER};
 use super::client::link::Link;
 use super::client::plain_keys::PlainKeys;
 use super::client::reply::Dated;
@@ -19,8 +19,6 @@ const TERMS: Terms = Terms {
 };
 /// Within this time, the clocks of process and agent drift apart by less than an exchange takes.
 const FRESH: Duration = Duration::from_secs(30);
-/// No lock has this id. The folder is inside the documented prefix.
-const FOLDER: &str = "IPC-Mutex-RPM/%reserved/";
 /// Ends a key. A read fetches all keys that begin like its own, and no id has this character.
 const END: char = '#';
 

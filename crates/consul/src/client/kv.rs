@@ -13,3 +13,5 @@ pub fn path(key: &str) -> String {
 
 /// Where the keys of all locks and processes are.
 pub const ALL: &str = "IPC-Mutex-RPM/";
+/// The folder of reservations. No lock has this id. The folder is inside the documented prefix.
+pub const RESERVED: &str = "IPC-Mutex-RPM/%reserved/";

@@ -4,7 +4,7 @@ use crate::client::fault::Fault;
 use crate::client::kv;
 use crate::client::link::Link;
 use crate::client::route::Priority;
-use crate::client::txn::{self, Op};
+use crate::client::txn::{self, Op, Outcome};
 use crate::options::Options;
 use futures_util::future::try_join_all;
 use ipc_mutex_backend::Identity;
@@ -15,7 +15,7 @@ use reqwest::{Method, StatusCode};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::json;
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -123,7 +123,7 @@ pub async fn free(link: &Rc<Link>, session: &str, lock_delay: Option<Duration>) 
         return destroy(link, session).await;
     }
     clock::sleep(NOTICE).await;
-    let pairs = link.read(Priority::Call, &kv::path(kv::ALL)).await?;
+    let pairs = read_without_reservations(link).await?;
     let locked = pairs.into_iter().filter(|pair| pair.session() == Some(session));
     // It is refused if somebody else was quicker.
     let unlock = |pair: txn::Pair| {
@@ -134,6 +134,32 @@ pub async fn free(link: &Rc<Link>, session: &str, lock_delay: Option<Duration>) 
     };
     try_join_all(locked.map(unlock)).await?;
     destroy(link, session).await
+}
+
+/// The keys of all locks, but not of one moment. Consul cannot leave a folder out of a read. So this lists the top folders, and reads the shortest
+/// prefixes that cover all of them but [`kv::RESERVED`]. Most prefixes add one character to [`kv::ALL`], so they are few.
+async fn read_without_reservations(link: &Rc<Link>) -> Result<Vec<txn::Pair>, Fault> {
+    let path = format!("/v1/kv/{}?consistent&keys&separator=/", kv::ALL);
+    let reply = link.request(Priority::Call, Method::GET, &path, Vec::new()).await?;
+    if reply.status == StatusCode::NOT_FOUND {
+        return Ok(Vec::new());
+    }
+    let folders: Vec<String> = serde_json::from_slice(&reply.body).map_err(|error| link.peer.nonsense(error))?;
+    let prefix = |folder: &String| {
+        let mut characters = folder.chars().zip(kv::RESERVED.chars());
+        let common = characters.position(|(own, reserved)| own != reserved)?;
+        Some(folder.chars().take(common + 1).collect())
+    };
+    let prefixes: BTreeSet<String> = folders.iter().filter_map(prefix).collect();
+    let reads: Vec<Op> = prefixes.into_iter().map(Op::Tree).collect();
+    let mut pairs = Vec::new();
+    for some in reads.chunks(txn::MOST) {
+        match link.txn(Priority::Call, some).await? {
+            Outcome::Done(found) => pairs.extend(Rc::unwrap_or_clone(found)),
+            Outcome::Refused(_) => return Err(link.peer.nonsense("a read was refused")),
+        }
+    }
+    Ok(pairs)
 }
 
 /// The names of all sessions at the server, or `None` if it does not say.

@@ -86,6 +86,11 @@ impl Server for Memory {
         let (path, query) = path.split_once('?').unwrap_or((path, ""));
         let path = path.strip_prefix("/v1/").unwrap();
         if let Some(key) = path.strip_prefix("kv/") {
+            if query.contains("&keys&separator=/") {
+                let below = self.keys.keys().filter_map(|one| one.strip_prefix(key));
+                let tops = below.filter_map(|rest| rest.split_inclusive('/').next());
+                return reply(200, index, tops.map(|top| format!("{key}{top}")).collect());
+            }
             let found = self.keys.iter().filter(|(one, _)| concerns(key, query, one));
             let found: Vec<Value> = found.map(|(key, entry)| entry.to_json(key, true)).collect();
             let status = if found.is_empty() { 404 } else { 200 };
