@@ -2,6 +2,7 @@
 import assert from "node:assert/strict"
 import { test } from "node:test"
 import { watchLeaks } from "../support/leaks.mjs"
+import { startProxy } from "../support/proxy.mjs"
 import { postgres, redis } from "../support/servers.mjs"
 import { shell } from "./machine.mjs"
 import { PATIENT, run, start } from "./programs.mjs"
@@ -27,6 +28,19 @@ for (const [ name, startServer ] of Object.entries({ redis, postgres }))
         const { code, stderr } = await exec(url.replace(server.password, "wrong")).end()
         assert.deepEqual([ code, stderr.includes(WAITS) ], [ 69, false ], stderr)
     })
+
+test("exec -w logs in less and less often to a full PostgreSQL", async (t) => {
+    const server = await postgres(t), proxy = await startProxy(server, t)
+    await server.admin.query("CREATE ROLE crowded LOGIN CONNECTION LIMIT 0")
+    let logins = 0
+    proxy.screen((bytes) => { logins += Number(bytes.includes("user\0crowded\0")) })
+    const url = server.url("job", PATIENT, { port: proxy.port, user: "crowded" })
+    const { code, stderr } = await run(t, "ipc-mutex", [ "exec", "-w", "6", url, ...shell("echo ran") ])
+    assert.equal(code, 69)
+    assert.match(stderr, /too many connections/)
+    // A slow machine makes fewer.
+    assert.ok(logins >= 1 && logins <= 8, `${logins} logins`)
+})
 
 test("a server that never comes gives 69, and only -w waits for it", async (t) => {
     const server = await redis(t)
