@@ -56,6 +56,23 @@ describe("--once-every", () => {
         }
     })
 
+    test("-E 0 prints nothing about a hung run, unless --verbose asks", async (t) => {
+        const { url } = place(t), quiet = [ "exec", "--once-every", "0.001", "-E", "0", url ]
+        await start(t, "ipc-mutex", [ ...ONCE, url, ...shell("echo in; exec sleep 1000") ]).says("in\n")
+        assert.deepEqual(await outcome(t, ...quiet), [ 0, "" ])
+        assert.match(String(await outcome(t, ...quiet, "-v")), /^0,.* is skipped: /)
+    })
+
+    test("warns of a number that is plainly milliseconds, and still runs the command", async (t) => {
+        const every = (seconds) => outcome(t, "exec", "--once-every", String(seconds), place(t).url)
+        for (const [ meant, days ] of [ [ 60, 0.7 ], [ 3600, 41.7 ], [ 86_400, 1000 ], [ 604_800, 7000 ] ])
+            assert.deepEqual(await every(meant * 1000),
+                [ 7, `ran\nipc-mutex: --once-every takes seconds, so ${meant}000 is ${days} days; if you meant milliseconds, write ${meant}\n` ])
+        // As milliseconds, 125 and 250 days are 3 and 6 hours.
+        for (const seconds of [ 18_000, 125 * 86_400, 250 * 86_400, 730 * 86_400 ])
+            assert.deepEqual(await every(seconds), [ 7, "ran\n" ], `${seconds}`)
+    })
+
     test("on advisory locks, the mark shows that a run has hung", async (t) => {
         const server = await postgres(t, { database: "postgres", marks: true }), url = server.url("job", PATIENT)
         const job = start(t, "ipc-mutex", [ ...ONCE, url, ...shell("echo in; exec sleep 1000") ])

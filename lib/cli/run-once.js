@@ -13,6 +13,9 @@ const { Signals } = require("./signals.js")
 /** @typedef {import("../../index.js").Lock} Lock */
 /** @typedef {import("./say.js").Speaker} Speaker */
 
+/** In seconds. */
+const MINUTE = 60, HOUR = 3600, DAY = 86_400
+
 /**
  * Runs a command under a lock, unless it has run in this period.
  * @param {import("./run-locked.js").Job & { every: number }} job `every` is in milliseconds
@@ -25,6 +28,7 @@ async function runOnce (job, speaker) {
     const { label, ttl } = prepare(job)
     const { url, name } = job.name === undefined ? split(job.url) : { url: job.url, name: job.name }
     const locks = new LockManager(url, { label })
+    warnOfMilliseconds(every / 1000, speaker)
     const restoreMark = retry ? undefined : saveMark({ url, name }, speaker)
     /** @type {{ lock: Lock, ended: Promise<Exit> } | undefined} */
     let run
@@ -57,6 +61,9 @@ async function runOnce (job, speaker) {
     await signals.orEnd(locks.close(), LAST).catch(() => {})
     if (error !== undefined)
         throw error
+    // Only a code of 0 that the user has given silences the line about a hung run.
+    if (job.conflict === EXIT.OK && !verbose)
+        return new Exit(conflict)
     // A look that fails does not change the exit code.
     const hung = reason === "running" ? await signals.orEnd(describeHungRun({ url, name }, { every, retry }).catch(() => undefined)) : undefined
     if (hung !== undefined)
@@ -64,6 +71,20 @@ async function runOnce (job, speaker) {
     else if (verbose || conflict !== EXIT.OK)
         speaker.say(reason === "done" ? `"${name}" has already ${retry ? "succeeded" : "started"} in this period` : `"${name}" is still running`)
     return new Exit(conflict)
+}
+
+/**
+ * Warns of a number that is a usual period only as milliseconds: whole hours, or whole minutes that divide a day.
+ * Cron mails each line, so whole days up to a year are taken as meant.
+ * @param {number} seconds as given to `--once-every`
+ * @param {Speaker} speaker
+ */
+function warnOfMilliseconds (seconds, speaker) {
+    const days = seconds / DAY, meant = seconds / 1000
+    if (Number.isInteger(days) && days <= 366)
+        return
+    if (meant % HOUR === 0 || (meant % MINUTE === 0 && DAY % meant === 0))
+        speaker.say(`--once-every takes seconds, so ${seconds} is ${Number(days.toFixed(1))} days; if you meant milliseconds, write ${meant}`)
 }
 
 /** @param {unknown} error of `once()` with `retry`, after the command's success */
