@@ -19,6 +19,8 @@ const ARRIVAL = 3300
  * The first few need 52 s, which matters only in a short queue.
  */
 const SETTLING = new Map([ [ 20, 52_000 ], [ 200, 12_000 ] ])
+/** Further numbers of standbys on advisory locks, whose waiters take turns from four on. They have one pace from the start. */
+const FEW = [ 4, 8, 16, 32 ], SETTLING_OF_FEW = 3000
 /** A whole number of renewals on each store. */
 const MEASURED = 10_000
 const MEASURED_FLOOR = 3000
@@ -28,7 +30,8 @@ const databaseUrl = (scheme) => ({ user, host, port, database }) => `${scheme}:/
 
 /** Large fleets run at the same time only if they have the same `company`. All together would saturate two processors. */
 const STORES = {
-    redis: { title: "Redis", company: 1, start: startRedis },
+    // The express lane closes its connection after 30 s of silence.
+    redis: { title: "Redis", company: 1, start: startRedis, restsAfter: 35_000 },
     // A wait begins anew every 20 s.
     pgsql: { title: "PostgreSQL, advisory locks", company: 2, start: startDatabase, urlOf: databaseUrl("postgres"), measured: 20_000 },
     table: { title: "PostgreSQL table", company: 2, start: startDatabase, urlOf: databaseUrl("postgres+table") },
@@ -64,21 +67,22 @@ async function idle (server, { quick }) {
     return { share: await shareOf(server, quick ? 1000 : MEASURED_FLOOR) }
 }
 
-async function assemble (leader, fleet, size) {
+async function assemble (leader, fleet, size, holds) {
     const name = `leader-${leader.pid}`
     await leader.call("lead", { name })
-    for (let count = STEP; count <= size; count += STEP) {
-        await fleet.call("addStandbys", { name, count, pause: ARRIVAL / size })
+    for (let count = 0; count < size;) {
+        count = Math.min(count + STEP, size)
+        await fleet.call("addStandbys", { name, count, holds, pause: ARRIVAL / size })
         await leader.call("awaitStandbys", { name, count })
     }
 }
 
 /** The leader has a process of its own. The standbys share another. */
-function election (contender, server, { url, count, measured }, { quick }) {
+function election (contender, server, { url, count, holds, settling, measured }, { quick }) {
     return withAgents(2, contender, { url }, async (leader, fleet) => {
-        await preparing(() => assemble(leader, fleet, count))
+        await preparing(() => assemble(leader, fleet, count, holds))
         await waitFor(() => unready === 0, { timeout: 600_000, every: 100, what: "the fleets of the other stores" })
-        await sleep(quick ? 2000 : SETTLING.get(count) + MEASURED - measured)
+        await sleep(quick ? 2000 : settling)
         const share = await shareOf(server, quick ? 4000 : measured), connections = await server.connections()
         await fleet.call("checkStandbys")
         if (connections <= count)
@@ -87,30 +91,37 @@ function election (contender, server, { url, count, measured }, { quick }) {
     })
 }
 
-function scenario (store, count) {
-    const { title, company, measured = MEASURED, urlOf = (server) => server.url("") } = STORES[store]
+function scenario (store, count, holds = false) {
+    const { title, company, restsAfter = 0, measured = MEASURED, urlOf = (server) => server.url("") } = STORES[store]
+    const name = `${store}${count}${holds ? "holding" : ""}`, isFew = FEW.includes(count)
+    const settling = isFew ? SETTLING_OF_FEW : Math.max(restsAfter, SETTLING.get(count) + MEASURED - measured)
+    // Scenarios of one batch run at the same time, so they cannot share a server.
+    const serverName = isFew ? `${store}/${name}` : store
     return {
-        name: `${store}${count}`, title: `${title}, ${count} standbys`, contenders: [ floor, ours ], rounds: 1,
-        batch: count === 20 ? "small" : `large${company}`,
+        name, title: `${title}, ${count} standbys${holds ? " that each hold a lock" : ""}`, contenders: [ floor, ours ], rounds: 1,
+        batch: count === 200 ? `large${company}` : `${isFew ? "few" : "small"}${holds ? " holding" : ""}`,
         metrics: [
             { key: "share", title: "server's processor", unit: "% of a core", better: "lower" },
             { key: "connections", title: "connections", unit: "", better: "lower" }
         ],
         async run (contender, serverOf, budget) {
             if (contender === floor)
-                return preparing(async () => idle(await serverOf(store), budget))
-            const server = await serverOf(store)
-            return election(contender, server, { url: urlOf(server), count, measured }, budget)
+                return preparing(async () => idle(await serverOf(serverName), budget))
+            const server = await serverOf(serverName)
+            return election(contender, server, { url: urlOf(server), count, holds, settling, measured }, budget)
         }
     }
 }
 
 export const group = {
     name: "standbys",
-    title: "Idle standbys of lead()",
+    title: "Standbys of lead()",
     start () {
         requireCounters("the group standbys")
-        return onDemandOf((store) => STORES[store].start())
+        return onDemandOf((serverName) => STORES[serverName.split("/")[0]].start())
     },
-    scenarios: [ ...SETTLING.keys() ].flatMap((count) => Object.keys(STORES).map((store) => scenario(store, count)))
+    scenarios: [
+        ...[ false, true ].flatMap((holds) => FEW.map((count) => scenario("pgsql", count, holds))),
+        ...[ [ 20 ], [ 20, true ], [ 200 ] ].flatMap(([ count, holds ]) => Object.keys(STORES).map((store) => scenario(store, count, holds)))
+    ]
 }
