@@ -23,6 +23,15 @@ export function fewNames (target) {
     return { under: (name, fn) => under(name === "proof" ? name : names[++last % names.length], fn), close }
 }
 
+/** Calls with options that the shortcut of `spm:` does not take. */
+const withOptions = (options) => ({ url }) => {
+    const { LockManager } = require("../../index.js")
+    const locks = new LockManager(url)
+    return { under: (name, fn) => locks.withLock(name, options, fn), close: () => locks.close() }
+}
+export const withSignal = withOptions({ signal: new AbortController().signal })
+export const withMaxHold = withOptions({ maxHold: 60_000 })
+
 /** It forgets a key by itself. */
 export function asyncLock () {
     const AsyncLock = require("async-lock")

@@ -27,14 +27,15 @@ const PLACES = {
             opened.push(pooler)
             const relay = await distant(pooler, opened), direct = await distant(server, opened)
             const address = ({ port }) => `${user}@${host}:${port}/${database}`, connection = { host, port: relay.port, user, database }
-            return { relay, target: { url: `postgres+table://${address(relay)}`, directUrl: `postgres://${address(direct)}`, dialect: "pg", connection } }
+            const urls = { url: `postgres+table://${address(relay)}`, directUrl: `postgres://${address(direct)}` }
+            return { relay, target: { ...urls, dialect: "pg", connection, pids: server.pids } }
         }
     },
     mysql: {
         title: "MariaDB",
         async reach (serverOf, opened) {
-            const server = await serverOf("mysql"), relay = await distant(server, opened), { host, user, database } = server
-            return { relay, target: { url: server.url("", {}, relay.port), dialect: "mysql2", connection: { host, port: relay.port, user, database } } }
+            const server = await serverOf("mysql"), relay = await distant(server, opened), { host, user, database, pids } = server
+            return { relay, target: { url: server.url("", {}, relay.port), dialect: "mysql2", connection: { host, port: relay.port, user, database }, pids } }
         }
     },
     logged: {
