@@ -15,30 +15,30 @@ export const NOISE = 0.05
 /** @type {Array<{ title: string, rows: Row[] }>} */
 export const SECTIONS = [
     { title: "Without a server", rows: [
-        { id: "names/hot", title: "`spm:`, a lock by name", peer: "async-lock", headline: "one process, a lock by name" },
+        { id: "names/hot", title: "`spm:`, a lock by name", peer: "async-lock", headline: "In one process" },
         { id: "calls/hundred", title: "`spm:`, 100 callers on one `Mutex`", peer: "async-mutex" },
         { id: "permits/full", title: "`spm:`, 100 callers on 5 permits", peer: "p-limit" },
         { id: "lpm/free", title: "`lpm:`, one call at a time", peer: "proper-lockfile" },
         { id: "lpm/handover", title: "`lpm:`, time of a [hand-over](#waiting)", peer: "fs-ext", token: false }
     ] },
     { title: "A server on the same machine", rows: [
-        { id: "calls/plain", title: "Redis, one call at a time", peer: "redis-semaphore", headline: "Redis, one call at a time" },
+        { id: "calls/plain", title: "Redis, one call at a time", peer: "redis-semaphore", headline: "Redis" },
         { id: "calls/plain64", title: "Redis, 64 at once", peer: "pipelined redis-semaphore", headline: "Redis, 64 calls at once" },
         { id: "calls/tls64", title: "Redis with TLS, 64 at once", peer: "pipelined redis-semaphore" },
         { id: "calls/cluster", title: "Redis Cluster, one at a time", peer: "redis-semaphore" },
         { id: "calls/pg", title: "PostgreSQL, one at a time, `async () => {}`", peer: "pg_advisory_lock", token: false,
-            headline: "PostgreSQL, one call at a time, token not read" },
+            headline: "PostgreSQL" },
         { id: "calls/pgtoken", title: "PostgreSQL, one at a time, `(lock) => lock.token`", peer: "pg_advisory_lock",
-            headline: "PostgreSQL, one call at a time" },
+            headline: "PostgreSQL, with a fencing token" },
         { id: "calls/pg64", title: "PostgreSQL, 64 at once, `async () => {}`", peer: "pg_advisory_lock", token: false,
-            headline: "PostgreSQL, 64 calls at once, token not read" }
+            headline: "PostgreSQL, 64 calls at once" }
     ] },
     { title: "A server 2 ms away", rows: [
         { id: "network/redisfree", title: "Redis, one call at a time", peer: "redis-semaphore" },
         { id: "network/redisbusy", title: "Redis, 20 callers on one name", peer: "redis-semaphore" },
         { id: "network/redispermits100", title: "Redis, 100 callers on 100 permits", peer: "redis-semaphore" },
         { id: "network/pgsqlbusy", title: "PostgreSQL, 20 callers on one name, `async () => {}`", peer: "pg_advisory_lock", token: false },
-        { id: "records/tablefree", title: "PostgreSQL table, one at a time", peer: "@verrou/core" },
+        { id: "records/tablefree", title: "PostgreSQL table, one at a time", peer: "@verrou/core", headline: "PostgreSQL table, 2 ms away" },
         { id: "records/mysqlfree", title: "MariaDB, one at a time", peer: "@verrou/core" }
     ] }
 ]

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { test } from "node:test"
 import { compare } from "../../benches/harness/compare.mjs"
-import { writePages } from "../../benches/harness/pages.mjs"
+import { verdict, writePages } from "../../benches/harness/pages.mjs"
 import { PUBLISHED } from "../../benches/published.mjs"
 
 const PAGES = [ "README.md", "docs/performance.md", "docs/hand-over.svg" ]
@@ -44,6 +44,11 @@ test("a ratio is the quotient of the two figures, lies in its range, and is abov
     assert.deepEqual([ ours.value, clone.ratio, peers.map(({ label, ratio }) => [ label, ratio ]) ], [ 4, 1, [ [ "small", 0.5 ], [ "large", 4 ] ] ])
 })
 
+test("the README says in words who is faster, unless the difference is noise", () => {
+    assert.deepEqual([ 0.43, 0.94, 0.96, 1.04, 1.06, 6.2 ].map(verdict),
+        [ "2.3× slower", "1.1× slower", "about the same", "about the same", "1.1× faster", "6.2× faster" ])
+})
+
 test("a run writes the tables, the headline and the picture, and leaves the other text", (t) => {
     const { root, read } = copyOfPages(t)
     const prose = () => read().slice(0, 2).map((text) => text.replace(/<!-- figures[^]*?end of figures -->/, ""))
@@ -53,7 +58,8 @@ test("a run writes the tables, the headline and the picture, and leaves the othe
     assert.match(performance, /\| Redis, one call at a time, with a token \| redis-semaphore, no token \| 20\/s \| 80\/s \| 0\.25 \| 0\.20–0\.27 \|\n/)
     assert.match(performance, /`async \(\) => \{\}` \| pg_advisory_lock \| 20\/s /)
     assert.match(performance, /`\(lock\) => lock\.token`, with a token \| pg_advisory_lock, no token \| 20\/s /)
-    assert.match(readme, /\| Redis, one call at a time, with a token \| redis-semaphore, no token \| 20\/s \| 80\/s \| 0\.25 \|\n/)
+    assert.match(readme, /\| Redis, 64 calls at once \| 20\/s \| 4\.0× slower \| redis-semaphore \|\n/)
+    assert.match(readme, /\| PostgreSQL table, 2 ms away \| 20\/s \| 4\.0× slower \| @verrou\/core \|\n/)
     assert.match(readme, /!\[.*0\.00002 ms for ipc-mutex, 0\.00008 ms for redis-semaphore.*80 % for redlock 5.*\]\(docs\/hand-over\.svg\)/)
     const widths = [ ...picture.matchAll(/<rect x=.* width="(\d+)"/g) ].map(([ , width ]) => Number(width))
     assert.deepEqual(widths.map((width) => width / widths[0]), [ 1, 4, 4, 1, 4, 4 ])

@@ -1,7 +1,7 @@
 // Writes the figures of a run into docs/performance.md and its picture. The README repeats a few.
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { PANELS, SECTIONS } from "../published.mjs"
+import { NOISE, PANELS, SECTIONS } from "../published.mjs"
 import { compare, display, displayRatio } from "./compare.mjs"
 import { description, picture } from "./picture.mjs"
 
@@ -25,13 +25,30 @@ function figuresOf (scenarios, id, labels, show = display) {
 /** The bars of a panel are compared at a glance, so all times are in milliseconds. */
 const inOneUnit = (value, unit) => unit === "ns" ? display(value / 1e6, "ms") : display(value, unit)
 
-function table (scenarios, rows, columns = HEAD.length) {
-    const line = (cells) => `| ${cells.slice(0, columns).join(" | ")} |`
+const line = (cells) => `| ${cells.join(" | ")} |`
+
+function table (scenarios, rows) {
     const lines = rows.map(({ id, title, peer: label, token = true }) => {
         const [ ours, peer ] = figuresOf(scenarios, id, [ label ])
         return [ token ? `${title}, with a token` : title, token ? `${label}, no token` : label, ours.shown, peer.shown, ...displayRatio(peer) ]
     })
     return [ HEAD, [ "---", "---", "--:", "--:", "--:", "--:" ], ...lines ].map(line).join("\n")
+}
+
+/** A ratio in words. A difference within the noise of the benchmark is none. */
+export function verdict (ratio) {
+    if (Math.abs(ratio - 1) <= NOISE)
+        return "about the same"
+    return ratio > 1 ? `${ratio.toFixed(1)}× faster` : `${(1 / ratio).toFixed(1)}× slower`
+}
+
+/** The README's table. It names a peer by its package, and leaves the setup to the page. */
+function headlineTable (scenarios) {
+    const lines = SECTIONS.flatMap(({ rows }) => rows).filter(({ headline }) => headline).map(({ id, headline, peer: label }) => {
+        const [ ours, peer ] = figuresOf(scenarios, id, [ label ])
+        return [ headline, ours.shown, verdict(peer.ratio), label.replace(/^pipelined /, "") ]
+    })
+    return [ [ "case", "calls", "ipc-mutex is", "compared with" ], [ "---", "--:", "---", "---" ], ...lines ].map(line).join("\n")
 }
 
 /** The text of `file` with these paragraphs between its markers. */
@@ -51,7 +68,6 @@ function withFigures (file, paragraphs) {
 export function writePages (root, { machine, rounds, scenarios }) {
     const panels = PANELS.map((panel) => ({ ...panel, bars: figuresOf(scenarios, panel.id, panel.peers, inOneUnit) }))
     const image = (folder) => `![${description(panels)}](${folder}${PICTURE})`
-    const headlines = SECTIONS.flatMap(({ rows }) => rows).filter(({ headline }) => headline).map((row) => ({ ...row, title: row.headline }))
     const page = join(root, "docs/performance.md"), readme = join(root, "README.md")
     const files = [
         [ page, withFigures(page, [
@@ -59,7 +75,7 @@ export function writePages (root, { machine, rounds, scenarios }) {
             ...SECTIONS.flatMap(({ title, rows }) => [ `### ${title}`, table(scenarios, rows) ]),
             "### Waiting", image("")
         ]) ],
-        [ readme, withFigures(readme, [ table(scenarios, headlines, HEAD.length - 1), image("docs/") ]) ],
+        [ readme, withFigures(readme, [ headlineTable(scenarios), image("docs/") ]) ],
         [ join(root, "docs", PICTURE), picture(panels) ]
     ]
     for (const [ file, text ] of files)
