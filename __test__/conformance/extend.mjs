@@ -53,6 +53,15 @@ export function extend (world) {
             }
         })
 
+        test(`overlapping calls of extend() of ${kind} all resolve`, async (t) => {
+            const lock = await taker(managerOf(t, world), freshId())({ maxHold: LONG })
+            await Promise.all([ LONG, LONG / 10, Infinity, LONG / 8 ].map(async (length) => {
+                for (let step = 0; step < 5; step++)
+                    await lock.extend(length)
+            }))
+            await lock.release()
+        })
+
         test(`extend() of ${kind} checks its argument, and rejects after release() and close()`, async (t) => {
             const locks = managerOf(t, world), take = taker(locks, freshId()), lock = await take()
             for (const bad of [ undefined, "5", { maxHold: 5 } ])

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict"
 import { connect } from "node:net"
 import { after, test } from "node:test"
+import { setTimeout as sleep } from "node:timers/promises"
 import { freshId, main, managerOf } from "../conformance/world.mjs"
 import { startChild } from "../support/children.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
@@ -152,5 +153,50 @@ test("an extension that does not reach the server rejects, and the hold ends as 
     proxy.freeze()
     await assert.rejects(lock.extend(MINUTE), { code: "ERR_LOCK_LOST", message: /maxHold/ })
     await proxy.pass()
+    await locks.close()
+})
+
+/** A manager behind a delaying relay. No regular renewal of a limit of some minutes is due before a stalled `extend()` rejects. */
+async function distant (t) {
+    const proxy = await startProxy(server, t)
+    proxy.delay(5)
+    return { proxy, locks: managerOf(t, { url: (id) => server.url(id, { ...PATIENT, connect_timeout: 25 }, proxy.port) }) }
+}
+
+test("extensions end although the answers to older renewals arrive meanwhile", async (t) => {
+    const { locks } = await distant(t)
+    await Promise.all(Array.from({ length: 8 }, () => locks.withLock(freshId(), { maxHold }, async (lock) => {
+        for (let round = 0; round < 5; round++) {
+            const calls = []
+            for (let call = 1; call <= 8; call++) {
+                calls.push(lock.extend(maxHold + 1000 * (8 * round + call)))
+                await sleep(1)
+            }
+            await Promise.all(calls)
+        }
+    })))
+    await locks.close()
+})
+
+for (const [ kind, lengthOf ] of Object.entries({ "keep a lower": () => maxHold, "keep lowering the": (call) => maxHold - 50 * call }))
+    test(`an extension ends while later calls ${kind} limit`, async (t) => {
+        const { proxy, locks } = await distant(t), lock = await locks.lock(freshId(), { maxHold }), later = []
+        proxy.delay(25)
+        const first = lock.extend(2 * maxHold), extend = () => later.push(lock.extend(lengthOf(later.length)).catch((error) => error))
+        extend()
+        const timer = setInterval(extend, 10)
+        const trips = await proxy.roundTrips(() => first).finally(() => clearInterval(timer))
+        assert.ifError((await Promise.all(later)).find(Boolean))
+        assert.ok(trips <= 20, `${trips} round trips`)
+        await locks.close()
+    })
+
+test("an extension that crosses a shortening takes effect", async (t) => {
+    const { proxy, locks } = await distant(t), name = freshId(), lock = await locks.lock(name)
+    let raised
+    proxy.screen(() => { raised ??= lock.extend(2 * maxHold) })
+    await lock.extend(maxHold)
+    await raised
+    await assertExpiresIn(name, 2 * maxHold)
     await locks.close()
 })

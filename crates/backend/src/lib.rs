@@ -45,7 +45,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 pub use descriptor::{Capabilities, Descriptor, OtherUrl};
-pub use limit::{Limit, MaxHold};
+pub use limit::{Extension, Limit, MaxHold};
 pub use request::{LockRequest, Owner, Stage};
 pub use task::background::{Background, SingleFlight};
 pub use task::batcher::{Batcher, Exchange, Part};

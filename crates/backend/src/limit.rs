@@ -4,7 +4,7 @@
 //! the limit is *stored*: a message asks for a *span* that ends with the limit, in place of the `ttl`, so a crash frees the lock by then.
 //!
 //! Messages overtake each other, so a short span must never replace a longer one at the server. The exception is a *shortening*, which follows a
-//! lowered limit. It may undo any message that is sent before its answer arrives, so no such message proves anything.
+//! lowered limit. It may undo any other message that is sent before its answer arrives, so no such message proves anything.
 //!
 //! If the answer to a shortening is lost, `extend()` fails, and the hold cannot be extended past the lowered limit.
 
@@ -44,6 +44,10 @@ pub struct Limit {
     renew_short_at: Cell<Option<Moment>>,
     /// Earlier messages prove nothing. [`NEVER`] while a shortening is unanswered.
     proofs_from: Cell<Moment>,
+    /// How many shortenings the server has answered.
+    shortenings: Cell<u64>,
+    /// How many answers have confirmed the lease.
+    proofs: Cell<u64>,
 }
 
 impl Limit {
@@ -62,6 +66,8 @@ impl Limit {
             promised: Cell::new(Moment(0)),
             renew_short_at: Cell::new(None),
             proofs_from: Cell::new(Moment(0)),
+            shortenings: Cell::new(0),
+            proofs: Cell::new(0),
         }
     }
 
@@ -165,8 +171,24 @@ impl Limit {
 
     /// Whether the server's expiry suits a limit that ends at `end`, or the present one if that ends sooner.
     pub fn is_in_force(&self, end: Option<Moment>) -> bool {
-        let is_covered = !self.is_short() || self.lasts_until(end) || self.lasts_until(self.end());
-        is_covered && !self.is_too_long() && self.proofs_from.get() != NEVER
+        self.covers(end) && !self.is_too_long() && self.proofs_from.get() != NEVER
+    }
+
+    /// Begins to follow the limit that was just [set](Self::set).
+    pub fn extension(&self) -> Extension {
+        Extension {
+            end: self.end(),
+            earlier_shortenings: self.shortenings.get() + u64::from(self.proofs_from.get() == NEVER),
+        }
+    }
+
+    /// Grows with each answer that confirms the lease or ends a shortening. A failure or a refused renewal leaves it unchanged.
+    pub fn progress(&self) -> u64 {
+        self.proofs.get() + self.shortenings.get()
+    }
+
+    fn covers(&self, end: Option<Moment>) -> bool {
+        !self.is_short() || self.lasts_until(end) || self.lasts_until(self.end())
     }
 
     fn lasts_until(&self, end: Option<Moment>) -> bool {
@@ -192,10 +214,18 @@ impl Limit {
 
     /// A renewal for `span` that left at `sent` has found the hold.
     pub fn confirm(&self, span: Duration, sent: Moment, now: Moment) {
+        if sent >= self.proofs_from.get() {
+            self.prove(span, sent, now);
+        }
+    }
+
+    /// As [`Self::confirm`], for a message that no shortening can undo, such as the last shortening itself.
+    pub fn prove(&self, span: Duration, sent: Moment, now: Moment) {
         let terms = self.terms(span);
         let until = terms.valid_until(sent.min(now));
         let within = self.within_limit(until);
-        if sent >= self.proofs_from.get() && self.lease.confirm_until(within, now) {
+        if self.lease.confirm_until(within, now) {
+            self.proofs.update(|count| count + 1);
             self.plan_renewal(terms, sent);
             if within < until {
                 self.renew_short_at.update(|due| due.or(Some(sent + terms.renew_every)));
@@ -213,6 +243,7 @@ impl Limit {
     /// The server has answered the shortening.
     pub fn shortened(&self, now: Moment) {
         self.proofs_from.set(now);
+        self.shortenings.update(|count| count + 1);
     }
 
     fn plan_renewal(&self, terms: LeaseConfig, sent: Moment) {
@@ -228,6 +259,24 @@ impl Limit {
 
     fn terms(&self, span: Duration) -> LeaseConfig {
         self.lease.terms.shortened(span)
+    }
+}
+
+/// One call of `extend()`. Later calls may replace its limit faster than the server answers, so it does not wait for the newest limit.
+#[derive(Debug)]
+pub struct Extension {
+    /// The earliest end that the limit was seen to have since the call.
+    end: Option<Moment>,
+    /// How many shortenings were sent before the call.
+    earlier_shortenings: u64,
+}
+
+impl Extension {
+    /// Whether the server has confirmed this call's limit, or one that has replaced it.
+    pub fn check(&mut self, limit: &Limit) -> bool {
+        self.end = self.end.into_iter().chain(limit.end()).min();
+        let is_shortened = limit.shortenings.get() > self.earlier_shortenings;
+        limit.is_in_force(self.end) || is_shortened && limit.covers(self.end)
     }
 }
 

@@ -25,17 +25,22 @@ pub fn set(server: &Rc<RemoteServer>, request: &Rc<Request>, length: Option<Dura
 
 /// Resolves when the server's expiry suits the limit that was just [set].
 pub fn confirmed(server: Rc<RemoteServer>, request: Rc<Request>) -> impl Future<Output = Result<()>> {
-    let end = request.spec().limit.end();
-    if !request.spec().limit.is_in_force(end) {
-        request.spec().limit.hurry(clock::now());
-        request.note_renewal(Renewal::None);
-        server.wake_renewer.notify_one();
+    let limit = &request.spec().limit;
+    let (mut extension, mut progress) = (limit.extension(), limit.progress());
+    if !extension.check(limit) {
+        renew_now(&server, &request);
     }
     async move {
+        let limit = &request.spec().limit;
         let wait = async {
             while request.phase() == Phase::Held {
-                if request.spec().limit.is_in_force(end) {
+                if extension.check(limit) {
                     return Ok(());
+                }
+                // The server has confirmed an older limit. Without such progress, the renewer pauses between its attempts.
+                if limit.progress() != progress && !matches!(request.renewal(), Renewal::UnderWay(_)) {
+                    progress = limit.progress();
+                    renew_now(&server, &request);
                 }
                 tokio::select! {
                     () = server.renewer_turned.notified() => {}
@@ -47,6 +52,12 @@ pub fn confirmed(server: Rc<RemoteServer>, request: Rc<Request>) -> impl Future<
         let answer = timeout(server.timeout(), wait).await;
         answer.unwrap_or_else(|_| Err(server.health.failure().unwrap_or_else(|| no_answer(&server.url))))
     }
+}
+
+fn renew_now(server: &RemoteServer, request: &Request) {
+    request.spec().limit.hurry(clock::now());
+    request.note_renewal(Renewal::None);
+    server.wake_renewer.notify_one();
 }
 
 /// JavaScript has released the hold, or has been told of its loss.

@@ -115,6 +115,7 @@ struct Due {
 }
 
 struct Answer {
+    begun: Moment,
     asked: Vec<Rc<Request>>,
     answer: Result<Vec<Owner>>,
 }
@@ -146,7 +147,7 @@ impl Renewals {
         for request in &asked {
             request.note_renewal(Renewal::UnderWay(now));
         }
-        self.under_way.spawn_local(renew(server.clone(), asked));
+        self.under_way.spawn_local(renew(server.clone(), asked, now));
     }
 
     fn begin_all(&mut self, server: &Rc<RemoteServer>, now: Moment) {
@@ -168,7 +169,7 @@ impl Renewals {
         if asked.is_empty() && !self.under_way.is_empty() {
             return;
         }
-        self.under_way.spawn_local(renew(server.clone(), asked));
+        self.under_way.spawn_local(renew(server.clone(), asked, now));
     }
 
     /// The connection was gone, and what the server had may be gone with it: everything is due now, whatever is under way.
@@ -197,18 +198,23 @@ impl Renewals {
     /// Resolves with the next answer, once it has been acted upon; never if nothing is under way.
     async fn answered(&mut self, server: &Rc<RemoteServer>) {
         match self.under_way.join_next().await {
-            Some(Ok(Answer { asked, answer })) => self.take(server, &asked, answer),
+            Some(Ok(answer)) => self.take(server, answer),
             // The runtime ends.
             Some(Err(_)) => {}
             None => std::future::pending().await,
         }
     }
 
-    fn take(&mut self, server: &Rc<RemoteServer>, asked: &[Rc<Request>], answer: Result<Vec<Owner>>) {
+    fn take(&mut self, server: &Rc<RemoteServer>, Answer { begun, asked, answer }: Answer) {
         let now = clock::now();
-        // A request that has become due again meanwhile does not pause.
-        for request in asked.iter().filter(|request| request.renewal() != Renewal::None) {
-            request.note_renewal(Renewal::Answered(now));
+        for request in &asked {
+            match request.renewal() {
+                // A request that has become due again meanwhile does not pause.
+                Renewal::None => {}
+                // A newer renewal is still unanswered.
+                Renewal::UnderWay(since) if since > begun && answer.is_ok() => {}
+                Renewal::UnderWay(_) | Renewal::Answered(_) => request.note_renewal(Renewal::Answered(now)),
+            }
         }
         match answer {
             Ok(gone) => {
@@ -233,7 +239,7 @@ impl Renewals {
     }
 }
 
-async fn renew(server: Rc<RemoteServer>, asked: Vec<Rc<Request>>) -> Answer {
+async fn renew(server: Rc<RemoteServer>, asked: Vec<Rc<Request>>, begun: Moment) -> Answer {
     let limit = server.terms.ttl;
     let asks = asked.iter().map(|request| request.spec().clone()).collect();
     let answer = timeout(limit, catch_panic(server.backend.renew(asks)))
@@ -242,5 +248,5 @@ async fn renew(server: Rc<RemoteServer>, asked: Vec<Rc<Request>>) -> Answer {
             let message = format!("{} did not answer a renewal in {limit:?}", server.url);
             Err(Error::new(Kind::Connect, message))
         });
-    Answer { asked, answer }
+    Answer { begun, asked, answer }
 }

@@ -147,13 +147,17 @@ async fn shorten(locks: &Locks, node: &Rc<Node>, holds: &[Rc<LockRequest>], gone
     if holds.is_empty() {
         return Ok(());
     }
-    let call = |hold: &&Rc<LockRequest>| locks.calls.shorten(hold, hold.limit.begin_shortening(clock::now()));
-    let calls = Vec::from_iter(holds.iter().map(call));
-    let (_, values) = link.call_all(&live, &calls, limit(locks)).await?;
-    for (hold, value) in holds.into_iter().zip(values) {
+    let now = clock::now();
+    let spans = Vec::from_iter(holds.into_iter().map(|hold| (hold, hold.limit.begin_shortening(now))));
+    let calls = Vec::from_iter(spans.iter().map(|(hold, span)| locks.calls.shorten(hold, *span)));
+    let (sent, values) = link.call_all(&live, &calls, limit(locks)).await?;
+    for ((hold, span), value) in spans.into_iter().zip(values) {
         hold.limit.shortened(clock::now());
-        if answer::renewed(&value).is_some_and(|standings| standings == [Standing::Gone]) {
-            gone.push(hold.clone());
+        let is_primary = Rc::ptr_eq(node, &locks.node_for(&hold.id));
+        match answer::renewed(&value).as_deref() {
+            Some([Standing::Gone]) => gone.push(hold.clone()),
+            Some([Standing::Held { .. }]) if is_primary => hold.limit.prove(span, sent, clock::now()),
+            _ => {}
         }
     }
     Ok(())
