@@ -15,6 +15,7 @@ const detached = (method) =>
 /** One hold of one mutex, as users see it. See index.d.ts. */
 class Lock {
     #hold
+    #wasSignalRead = false
 
     constructor (key, hold) {
         if (key !== KEY)
@@ -39,6 +40,7 @@ class Lock {
     }
 
     get signal () {
+        this.#wasSignalRead = true
         return this.#hold.signal
     }
 
@@ -73,15 +75,22 @@ class Lock {
         return #hold in lock ? lock.#hold : undefined
     }
 
+    /** @returns {() => boolean} whether `signal` or `aborted` of the lock has been read since this call */
+    static watchReads (lock) {
+        lock.#wasSignalRead = false
+        return () => lock.#wasSignalRead
+    }
+
     [inspect.custom] (depth, options) {
         const { state } = this.#hold
         return `Lock ${inspect({ id: this.id, mode: this.mode, token: this.token, state }, options)}`
     }
 }
 
-const { holdOf } = Lock
-// Users see the class only for `instanceof`-like checks in debuggers; this one is the package's alone.
+const { holdOf, watchReads } = Lock
+// Users see the class only for `instanceof`-like checks in debuggers; these are the package's alone.
 delete Lock.holdOf
+delete Lock.watchReads
 
 /** @throws {Error} why the holder must not begin with its work, if the hold is over */
 function check (lock) {
@@ -96,4 +105,4 @@ function check (lock) {
 /** @param {import("./core/hold.js").Hold} hold */
 const lockOf = (hold) => new Lock(KEY, hold)
 
-module.exports = { asyncDispose, check, detached, holdOf, lockOf }
+module.exports = { asyncDispose, check, detached, holdOf, lockOf, watchReads }

@@ -134,6 +134,18 @@ describe("ipc-mutex/nestjs", { skip }, async () => {
         assert.deepEqual([ await reports.write("first"), await reports.write("second") ], [ "first", undefined ])
     })
 
+    it("@Once with retry repeats a method that has stopped at the loss of its lock", async (t) => {
+        const Reports = decorate(class {
+            async write (meanwhile) {
+                await meanwhile?.()
+                return currentLock().aborted ? "half" : "all"
+            }
+        }, { write: [ Once("report", { every: 36_500 * DAY, retry: true }) ] })
+        const { app, server } = await start(t, [ Reports ]), reports = app.get(Reports)
+        await assert.rejects(reports.write(() => server.lose("report")), { code: "ERR_LOCK_LOST" })
+        assert.deepEqual([ await reports.write(), await reports.write() ], [ "all", undefined ])
+    })
+
     it("@Leader campaigns from the start, after a loss, and after an error that it logs", async (t) => {
         const terms = [], logged = []
         const Clock = decorate(class {

@@ -20,7 +20,7 @@ const { withLock } = require("../core/with-lock.js")
 const { MutexError, codeOf } = require("../errors.js")
 const { startLimit } = require("../core/hold-limit.js")
 const { warnIfLazy } = require("../core/lazy-result.js")
-const { check, holdOf } = require("../lock.js")
+const { check, holdOf, watchReads } = require("../lock.js")
 const { clockOf } = require("../host/clock.js")
 const { onceOptions, warnOnce } = require("../settings.js")
 const { Attempts, isOutage } = require("./attempts.js")
@@ -143,6 +143,7 @@ class Job {
         if (maxHold !== undefined)
             startLimit([ /** @type {any} */ (holdOf(lock)) ], maxHold)
         const stopWatching = retry ? undefined : this.#host.warnAtExit()
+        const hasReadSignal = watchReads(lock)
         let value
         try {
             value = await fn(lock)
@@ -151,8 +152,12 @@ class Job {
             stopWatching?.()
         }
         warnIfLazy(value, lock)
-        if (retry)
+        if (retry) {
+            // A function that heeds its signal may have returned with half of its work done.
+            if (hasReadSignal())
+                /** @type {{ signal: AbortSignal }} */ (lock).signal.throwIfAborted()
             await this.#markSuccess()
+        }
         return { ran: true, value }
     }
 
