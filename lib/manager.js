@@ -27,6 +27,9 @@ const asyncDispose = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose")
 /** Names the method by which the module for NestJS waits for the present holds. */
 const presentHolds = Symbol("ipc-mutex: wait for the present holds")
 
+/** Names the method by which that module tells the holds of the application's start from later ones. */
+const namesInUse = Symbol("ipc-mutex: the names that are held or requested")
+
 const debug = debuglog("ipc-mutex")
 
 /** @param {unknown} name */
@@ -309,6 +312,13 @@ class LockManager extends ObservedEmitter {
         return this.#setup.shutdown.presentHolds(this.#builtParts?.connection)
     }
 
+    /** @returns {Promise<string[]>} without the names that `withLock()` has taken by the shortcut of `spm:` */
+    async [namesInUse] () {
+        const connection = this.#builtParts?.connection
+        await connection?.earlyCallsGone()
+        return connection?.sessions.all().filter(({ isIdle }) => !isIdle).map(({ name }) => name) ?? []
+    }
+
     [beforeListener] () {
         this.#isObserved = true
         this.#builtParts?.connection.sessions.observe()
@@ -317,4 +327,4 @@ class LockManager extends ObservedEmitter {
 
 const plainLock = LockManager.prototype.lock
 
-module.exports = { LockManager: /** @satisfies {typeof import("../index.js").LockManager} */ (LockManager), presentHolds }
+module.exports = { LockManager: /** @satisfies {typeof import("../index.js").LockManager} */ (LockManager), namesInUse, presentHolds }

@@ -139,3 +139,80 @@ for (const version of [ 11, 12 ])
         await Promise.all([ closing, long ])
         assert.deepEqual(events, [ "written", "database closed" ])
     })
+
+const HOLDERS = {
+    "withLock()": (user, work) => user.locks.withLock("work", () => work),
+    "withLock() of several names": (user, work) => user.locks.withLock([ "work", "more" ], () => work),
+    "@Locked": (user, work) => user.run(work),
+    "lock()": (user, work) => user.locks.lock("work").then((lock) => work.then(() => lock.release()))
+}
+
+/** Starts and closes an application whose global module has a user of locks and its source. Gives the second at which each of their hooks runs. */
+async function hookTimes (t, version, { atStart, later, seconds }) {
+    const { Inject, LockManager, Locked, LocksModule, Module, NestFactory } = await load(version)
+    const work = deferred(), times = {}, warnings = [], calls = []
+    let second = 0
+    class Source {
+        onApplicationShutdown () {
+            times.source = second
+        }
+    }
+    class User {
+        async run (promise) {
+            await promise
+        }
+
+        async onModuleInit () {
+            await this.locks.withLock("migration", () => {})
+            calls.push(atStart?.(this, work.promise))
+        }
+
+        onApplicationShutdown () {
+            times.user = second
+        }
+    }
+    const { prototype } = User
+    Object.defineProperty(prototype, "run", Reflect.decorate([ Locked("work") ], prototype, "run", Object.getOwnPropertyDescriptor(prototype, "run")))
+    Inject(LockManager)(prototype, "locks")
+    Inject(Source)(User, undefined, 0)
+    class App {}
+    Module({ imports: [ { module: class Core {}, global: true, providers: [ Source, User ] }, LocksModule.forRoot({ url: "spm:" }) ] })(App)
+    const logger = { log () {}, error () {}, warn: (text) => warnings.push(text) }
+    const app = await NestFactory.createApplicationContext(App, { logger, abortOnError: false })
+    await turn()
+    t.mock.method(process, "emitWarning", () => {})
+    t.mock.timers.enable({ apis: [ "setTimeout" ] })
+    calls.push(later?.(app.get(User), work.promise))
+    const closing = app.close()
+    await turn()
+    await passTime(t, () => ++second > seconds)
+    const early = { ...times }
+    work.resolve()
+    await Promise.all([ closing, ...calls ])
+    return { early, warnings }
+}
+
+/** Each step of the shutdown may take a tick of the mocked timers. */
+const inTens = (times) => Object.fromEntries(Object.entries(times).map(([ hook, second ]) => [ hook, second - second % 10 ]))
+
+for (const version of [ 11, 12 ]) {
+    for (const [ how, hold ] of Object.entries(HOLDERS)) {
+        test(`NestJS ${version}: a later ${how} keeps a database that uses locks for a minute`, { skip }, async (t) => {
+            const { early, warnings } = await hookTimes(t, version, { later: hold, seconds: 90 })
+            assert.deepEqual(inTens(early), { user: 60 })
+            if (how !== "lock()")
+                assert.match(warnings[0], /has waited 10 s .*; stop loops in onModuleDestroy$/)
+        })
+
+        test(`NestJS ${version}: ${how} from the start is told to stop after 10 s, and keeps its module's database for a minute`, { skip }, async (t) => {
+            const { early } = await hookTimes(t, version, { atStart: hold, seconds: 90 })
+            assert.deepEqual(inTens(early), how === "lock()" ? { user: 10 } : { user: 10, source: 60 })
+        })
+    }
+
+    test(`NestJS ${version}: a loop from the start is told to stop when the later calls have ended`, { skip }, async (t) => {
+        const later = ({ locks }) => locks.withLock("report", () => new Promise((resolve) => setTimeout(resolve, 30_000)))
+        const { early } = await hookTimes(t, version, { atStart: HOLDERS["withLock()"], later, seconds: 50 })
+        assert.deepEqual(inTens(early), { user: 30 })
+    })
+}

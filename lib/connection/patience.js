@@ -9,7 +9,8 @@ const { nameTimeout } = require("../full-name.js")
 /** The calls that came while their manager opens. They go on in their order, and before whoever comes behind the opening. */
 class Patience {
     #waiting = new Set()
-    #onEmpty
+    /** @type {Array<() => void>} */
+    #onEmpty = []
 
     /** @param {import("../place.js").Place} place of the names */
     constructor (place, clock = REAL_TIME) {
@@ -23,7 +24,7 @@ class Patience {
 
     /** @returns {Promise<void>} when the last call has gone on or failed */
     emptied () {
-        return new Promise((resolve) => { this.#onEmpty = resolve })
+        return new Promise((resolve) => { this.#onEmpty.push(resolve) })
     }
 
     /**
@@ -44,7 +45,7 @@ class Patience {
                 isOver = true
                 this.#waiting.delete(call)
                 if (!this.hasCalls)
-                    this.#onEmpty?.()
+                    this.#onEmpty.splice(0).forEach((resolve) => resolve())
                 if (timer !== undefined)
                     this.clock.clearTimeout(timer)
                 const stop = unlisten

@@ -12,6 +12,9 @@ const { SLOW_STOP } = require("./running.js")
 /** The token of the provider that shuts down after the modules that are not global: before the global ones, but last of all on NestJS 10. */
 const BARRIER = Symbol("LocksModule: barrier")
 
+/** After how many milliseconds of waiting any call counts as a loop, and how often the remaining calls are polled until then. */
+const LONGEST_CALL = 60_000, POLL_INTERVAL = 250
+
 /**
  * What a provider asks to have injected. NestJS resolves the tokens of a request-scoped provider only at a request, so this reads the declarations.
  * @param {{ inject?: unknown[] | null, metatype: unknown }} provider
@@ -59,6 +62,8 @@ class Application {
     #laterHooks = new LaterHooks([])
     /** @type {string | undefined} the signal that has begun the shutdown */
     #signal
+    /** @type {Set<unknown>} the names that were held or requested at the application's start */
+    #residentNames = new Set()
 
     /**
      * @param {import("@nestjs/core").ModulesContainer} modules
@@ -158,6 +163,18 @@ class Application {
     /** The global modules have started, and with them their loops. */
     markResidents () {
         this.#running().forEach((each) => each.markResidents())
+        // Not awaited, because the managers may be waiting for their server.
+        for (const { names } of this.#bindings())
+            names().then((present) => present.forEach((name) => this.#residentNames.add(name)))
+    }
+
+    /** Whether all remaining calls began with the application. The holds of `lock()` are known only by name. */
+    async #hasOnlyResidents () {
+        const bindings = this.#bindings(), names = await Promise.all(bindings.map(({ names }) => names()))
+        if (this.#running().some(({ hasOthers }) => hasOthers))
+            return false
+        const residents = new Set([ ...this.#residentNames, ...bindings.flatMap(({ sections }) => sections.names) ])
+        return names.flat().every((name) => residents.has(name))
     }
 
     async onModuleInit () {
@@ -192,9 +209,22 @@ class Application {
      * @param {Promise<unknown>} wait
      */
     async outlast (wait) {
-        const isOverdue = this.#bindings().some(({ calls }) => calls.isOverdue)
-        const timer = setTimeout(() => this.#runLaterHooks(wait), isOverdue ? 0 : SLOW_STOP)
-        await wait.finally(() => clearTimeout(timer))
+        const waited = this.#bindings().some(({ calls }) => calls.isOverdue) ? SLOW_STOP : 0
+        let isWaiting = true
+        const poll = async () => {
+            const hasOnlyResidents = await this.#hasOnlyResidents()
+            if (isWaiting && hasOnlyResidents)
+                await this.#laterHooks.runDuring(wait, { signal: this.#signal, withSources: false })
+            else if (isWaiting)
+                nextPoll = setTimeout(poll, POLL_INTERVAL).unref()
+        }
+        let nextPoll = setTimeout(poll, SLOW_STOP - waited)
+        const deadline = setTimeout(() => this.#runLaterHooks(wait), LONGEST_CALL - waited)
+        await wait.finally(() => {
+            isWaiting = false
+            clearTimeout(nextPoll)
+            clearTimeout(deadline)
+        })
     }
 
     /** @param {Promise<unknown>} wait */

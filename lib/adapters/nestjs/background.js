@@ -3,7 +3,7 @@
 
 const { LockManager, MutexError } = require("../../../index.js")
 const { isObject } = require("./arguments.js")
-const { Running } = require("./running.js")
+const { Running, STOP_LOOPS } = require("./running.js")
 const { nextPause } = require("../../pause.js")
 const { escaped, escapedStack } = require("../../messages.js")
 
@@ -28,7 +28,7 @@ class Background {
     constructor (locks, log) {
         this.#log     = log
         this.#running = new Running("jobs and leaders", log)
-        this.sections = new Running("calls of withLock()", log)
+        this.sections = new Running("calls of withLock()", log, STOP_LOOPS)
         // A test's mock stays as it is.
         if (!(locks instanceof LockManager))
             return

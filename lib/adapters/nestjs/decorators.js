@@ -19,11 +19,13 @@ class Binding {
      * @param {LockManager} locks
      * @param {import("./running.js").Running} calls of decorated methods
      * @param {import("./running.js").Running} sections functions that the manager runs under a lock
+     * @param {() => Promise<string[]>} names that the manager holds or requests, also for `lock()`
      */
-    constructor (locks, calls, sections) {
+    constructor (locks, calls, sections, names) {
         this.locks    = locks
         this.calls    = calls
         this.sections = sections
+        this.names    = names
     }
 }
 

@@ -5,9 +5,10 @@
  * A provider may run a loop under a lock, and stop it in an `onApplicationShutdown` that NestJS calls only after our wait for that loop.
  * A call does not show who made it, and to stop waiting would close the database under every other long call. So a wait that lasts too long calls the
  * hooks of the providers that use locks ahead of their turn, and goes on. NestJS later gets the result of that one call.
+ * Such a hook may close a database too. So it runs after 10 s only if all remaining calls began with the application, and otherwise after a minute.
  *
  * A loop may also end when its source closes, such as a broker. Nothing tells a source from a database, so the hooks of sources run ahead only for
- * calls that began with the application, and only after all other calls.
+ * calls that began with the application, after a minute, and after all other calls.
  */
 
 const { isObject } = require("./arguments.js")

@@ -2,12 +2,12 @@
 "use strict"
 
 const { LockManager } = require("../../../index.js")
-const { presentHolds } = require("../../manager.js")
+const { namesInUse, presentHolds } = require("../../manager.js")
 const { Application, BARRIER } = require("./application.js")
 const { wrongType } = require("./arguments.js")
 const { Background } = require("./background.js")
 const { Binding, MANAGER } = require("./decorators.js")
-const { Running } = require("./running.js")
+const { Running, STOP_LOOPS } = require("./running.js")
 
 /** The hooks of one LocksModule, which run at its place among the global modules. */
 class Lifecycle {
@@ -44,6 +44,12 @@ class Lifecycle {
     }
 }
 
+/**
+ * @param {unknown} locks
+ * @returns {Promise<string[]>} empty for a test's mock, on which the method rejects
+ */
+const namesOf = (locks) => /** @type {any} */ (LockManager.prototype)[namesInUse].call(locks).catch(() => [])
+
 /** @param {{ Logger: typeof import("@nestjs/common").Logger, ModulesContainer: typeof import("@nestjs/core").ModulesContainer }} nest */
 function moduleFor ({ Logger, ModulesContainer }) {
     /** @type {WeakMap<object, Background>} */
@@ -61,7 +67,7 @@ function moduleFor ({ Logger, ModulesContainer }) {
     const lifecycleOf = (binding, application) => new Lifecycle(binding, watch(binding.locks).background, application)
 
     /** @param {Binding["locks"]} locks */
-    const bindingOf = (locks) => new Binding(locks, new Running("methods", log), watch(locks).background.sections)
+    const bindingOf = (locks) => new Binding(locks, new Running("methods", log, STOP_LOOPS), watch(locks).background.sections, () => namesOf(locks))
 
     /** One object, so NestJS makes one module of it in each application. */
     const core = {

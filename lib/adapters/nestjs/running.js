@@ -8,10 +8,13 @@ const { escaped } = require("../../messages.js")
 /** How long a shutdown waits before it says for what, in milliseconds. */
 const SLOW_STOP = 10_000
 
+const STOP_LOOPS = "; stop loops in onModuleDestroy"
+
 /** Calls for which a shutdown waits. */
 class Running {
     #kind
     #log
+    #advice
     /** @type {Map<unknown, unknown>} the calls' promises, with their names */
     #calls = new Map()
     /** @type {unknown[]} those of a wait that has given up */
@@ -22,10 +25,12 @@ class Running {
     /**
      * @param {string} kind what a warning calls them
      * @param {Log} log
+     * @param {string} [advice] ends the warning
      */
-    constructor (kind, log) {
-        this.#kind = kind
-        this.#log  = log
+    constructor (kind, log, advice = "") {
+        this.#kind   = kind
+        this.#log    = log
+        this.#advice = advice
     }
 
     /** Whether a call still runs for which a wait has given up. */
@@ -36,6 +41,16 @@ class Running {
     /** Whether a call still runs that began with the application. */
     get hasResident () {
         return this.#residents.size > 0
+    }
+
+    /** Whether a call runs that began after the application's start. */
+    get hasOthers () {
+        return this.#calls.size > this.#residents.size
+    }
+
+    /** The names of the present calls. */
+    get names () {
+        return [ ...this.#calls.values() ].flat()
     }
 
     /** Notes that the present calls have begun with the application. */
@@ -75,7 +90,7 @@ class Running {
             const timer = setTimeout(() => {
                 const names = new Set(present.flatMap((call) => this.#calls.get(call) ?? []))
                 const shown = [ ...names ].slice(0, 10).map((name) => escaped(JSON.stringify(name))).join(", ")
-                this.#log.warn(`the shutdown has waited ${SLOW_STOP / 1000} s for the ${this.#kind} ${shown}${givesUp ? ", and goes on" : ""}`)
+                this.#log.warn(`the shutdown has waited ${SLOW_STOP / 1000} s for the ${this.#kind} ${shown}${givesUp ? ", and goes on" : ""}${this.#advice}`)
                 if (givesUp) {
                     this.#givenUp = present
                     resolve()
@@ -86,4 +101,4 @@ class Running {
     }
 }
 
-module.exports = { Running, SLOW_STOP }
+module.exports = { Running, SLOW_STOP, STOP_LOOPS }
