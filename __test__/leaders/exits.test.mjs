@@ -29,6 +29,11 @@ test("so does a crash", (t) => {
     assert.equal(said(t, crashes, { code: 1 }).filter((line) => LINE.test(line)).length, 1)
 })
 
+test("while shutdown() waits for the job, the line advises only retry", (t) => {
+    const lines = said(t, "await locks.once('report', daily, () => { locks.shutdown(); process.exit(0) })")
+    assert.match(lines.join("\n"), /nobody will repeat it in this period: set "retry" for a job that may outlast the shutdown$/)
+})
+
 test("on spm:, whose marks end with the process, the line does not say that the period is used up", (t) => {
     assert.match(said(t, EXITS, { url: "spm:" }).join("\n"), /"shop:report" runs, and only a later call will repeat it/)
 })

@@ -37,14 +37,15 @@ class Jobs {
     once (name, options, fn) {
         const { place, shutdown } = this.#setup, connection = this.#connection
         const ofCall = withWarning({ shared: false }, this.#setup.options.warnAfter)
+        const isShutDown = () => shutdown.isRequested, isMarkKept = place.model !== "spm"
         const job = new Job({
             name,
             id: place.lockOf(name).id,
             coordinator: this.#coordinator,
-            isShutDown: () => shutdown.isRequested,
+            isShutDown,
             isLeading: () => [ ...this.#terms ].some((term) => term.name === name),
             // A test may well end with a job that hangs.
-            warnAtExit: () => "createModel" in place.target ? undefined : warnAtExit({ name: place.fullName(name), isMarkKept: place.model !== "spm" }),
+            warnAtExit: () => "createModel" in place.target ? undefined : warnAtExit({ name: place.fullName(name), isMarkKept, isShutDown }),
             open: this.#open,
             tryLock: (given) => connection.request(name, "TRY_LOCK", { ...ofCall, ...given }),
             withModel: (use) => connection.withModel(use)

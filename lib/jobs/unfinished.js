@@ -6,16 +6,17 @@
 const { process } = require("../host/realm.js")
 const { escaped } = require("../messages.js")
 
-/** @typedef {{ name: string, isMarkKept: boolean }} RunningJob `isMarkKept`: whether the job's mark outlasts the process */
+/** @typedef {{ name: string, isMarkKept: boolean, isShutDown: () => boolean }} RunningJob `isMarkKept`: whether the job's mark outlasts the process */
 
 /** @type {Set<RunningJob>} */
 const running = new Set()
 
 /** `emitWarning()` waits for a tick that never comes at an exit. The event reaches the same listeners, so `--no-warnings` and its relatives apply. */
 function warn () {
-    for (const { name, isMarkKept } of running) {
+    for (const { name, isMarkKept, isShutDown } of running) {
         const consequence = isMarkKept ? "nobody will repeat it in this period" : "only a later call will repeat it"
-        const message = `the process exits while job ${JSON.stringify(name)} runs, and ${consequence}: await shutdown() before the exit, or set "retry"`
+        const advice = isShutDown() ? "set \"retry\" for a job that may outlast the shutdown" : "await shutdown() before the exit, or set \"retry\""
+        const message = `the process exits while job ${JSON.stringify(name)} runs, and ${consequence}: ${advice}`
         process.emit("warning", Object.assign(new Error(escaped(message)), { name: "MutexWarning", code: "IPC_MUTEX_ONCE_EXIT" }))
     }
 }
