@@ -10,6 +10,7 @@ const errors = require("../errors.js")
 const notify = require("./notify.js")
 const { holdLength } = require("../settings.js")
 const { REAL_TIME } = require("../host/clock.js")
+const { withFirstCallers } = require("./stacks.js")
 
 /** @typedef {import("./hold.js").Hold} Hold */
 
@@ -125,7 +126,7 @@ async function extendHolds (holds, given) {
                 // The timer ends the hold even if the server does not answer.
                 tellModel(hold, left).catch(() => {})
         }
-        throw error
+        throw withFirstCallers(error)
     }
 }
 
@@ -155,7 +156,7 @@ function removeLimit (hold) {
 function checkLosses (holds) {
     for (const { reason } of holds)
         if (reason !== undefined)
-            throw reason
+            throw withFirstCallers(reason)
 }
 
 module.exports = { HoldLimit, extendHolds, startLimit }

@@ -5,6 +5,7 @@ const { extendHolds } = require("./hold-limit.js")
 const { lockOf } = require("../lock.js")
 const { Member } = require("../host/members.js")
 const { nameLoss } = require("../full-name.js")
+const { withFirstCallers } = require("./stacks.js")
 
 const HELD = "held", RELEASED = "released", LOST = "lost", CLOSED = "closed"
 
@@ -113,7 +114,7 @@ class Hold extends Member {
         if (this.#releasing !== undefined)
             return this.#releasing
         if (this.#state === LOST)
-            return this.#releasing = Promise.reject(this.#reason)
+            return this.#releasing = Promise.reject(withFirstCallers(this.#reason))
         if (this.#state !== HELD)
             return this.#releasing = DONE
         // Whoever comes back here from within finds the release under way.
@@ -127,7 +128,7 @@ class Hold extends Member {
             this.#releasing = released.then(() => { this.released() }, (error) => {
                 this.end(error.code === "ERR_LOCK_LOST" ? LOST : RELEASED, error)
                 // It may have been told before, with its reason.
-                throw this.#reason ?? error
+                throw withFirstCallers(this.#reason ?? error)
             })
         return this.#releasing
     }

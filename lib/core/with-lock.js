@@ -5,6 +5,7 @@ const port = require("../addon/port.js")
 const settings = require("../settings.js")
 const { DONE } = require("./hold.js")
 const { warnIfLazy } = require("./lazy-result.js")
+const { withCallers } = require("./stacks.js")
 
 /** Whether it may be a promise, or like one. */
 const isObject = (value) => typeof value === "object" && value !== null || typeof value === "function"
@@ -26,8 +27,15 @@ async function withLock (acquire, fn, rejectOnLoss, check, work) {
     else
         // The function never runs within the call.
         await DONE
-    if (rejectOnLoss)
-        return untilLost(handle, fn)
+    if (rejectOnLoss) {
+        const { signal } = handle
+        try {
+            return await untilLost(handle, fn)
+        }
+        catch (error) {
+            throw error === signal.reason ? withCallers(error) : error
+        }
+    }
     check ??= lock.check
     let result, leave
     let isPending = false

@@ -5,6 +5,7 @@ const aborts = require("../core/aborts.js")
 const { MutexError } = require("../errors.js")
 const { clearTimeout, now, setImmediate, setTimeout } = require("../host/timing.js")
 const { nextPause } = require("../pause.js")
+const { withCallers } = require("../core/stacks.js")
 
 /** The pause before a repetition, in milliseconds. It doubles from the first to the longest. */
 const FIRST_PAUSE = 10, LONGEST_PAUSE = 250
@@ -112,7 +113,7 @@ class Attempts {
      */
     async pauseAfter (failure) {
         if (!this.mayRepeat)
-            throw this.#limits.timeout === undefined ? failure : this.#timedOut(failure)
+            throw withCallers(this.#limits.timeout === undefined ? failure : this.#timedOut(failure))
         this.#lastFailure = failure
         const paused = await this.pause(Math.max(0, this.#left))
         this.#left -= paused

@@ -20,6 +20,7 @@ const { withLock } = require("../core/with-lock.js")
 const { MutexError, codeOf } = require("../errors.js")
 const { startLimit } = require("../core/hold-limit.js")
 const { warnIfLazy } = require("../core/lazy-result.js")
+const { withCallers } = require("../core/stacks.js")
 const { check, holdOf, watchReads } = require("../lock.js")
 const { clockOf } = require("../host/clock.js")
 const { onceOptions, warnOnce } = require("../settings.js")
@@ -172,7 +173,7 @@ class Job {
         catch (error) {
             if (codeOf(error) === "ERR_CLOSED" && this.#host.isShutDown() && !this.#hasWritten)
                 return "closing"
-            throw error
+            throw error === this.#options.signal?.reason ? error : withCallers(error)
         }
     }
 
