@@ -3,6 +3,7 @@
 use super::abandoned::Attempt;
 use super::fault;
 use super::key_data::pid_told_to;
+use super::lockstep::{Below, Lockstep, Switch};
 use super::login::Login;
 use super::pooler;
 use super::wire::{self, Wire};
@@ -68,6 +69,8 @@ pub struct Link {
     pub socket: SocketHandle,
     /// `host:port`, for messages.
     pub peer: String,
+    /// On until the connection has proved to be direct.
+    pub(super) lockstep: Switch,
 }
 
 impl Link {
@@ -175,6 +178,7 @@ async fn meet(login: &Login, address: &Address, deadline: Instant, link: &mut Li
         return Err(fault::read_only(login, &link.peer));
     }
     if pid_told_to(&link.client).await == Some(introduction.id.pid) {
+        link.lockstep.set(false);
         return Ok(introduction);
     }
     if !login.is_pooled.get() {
@@ -284,6 +288,8 @@ async fn log_in(
     let limit = deadline - Instant::now();
     let came = wire.came.clone();
     let notifications = login.notifications.clone();
+    let lockstep = Switch::default();
+    let wire = Lockstep::new(wire, lockstep.clone());
     let handshake = async move {
         let Some(tls) = tls else {
             config.ssl_mode(SslMode::Disable);
@@ -293,7 +299,7 @@ async fn log_in(
                 Box::pin(notifications.pump(pump).inspect(|_| drop(permit))) as Pump,
             ));
         };
-        let (client, pump) = config.connect_raw(wire, tls).await?;
+        let (client, pump) = config.connect_raw(wire, Below(tls)).await?;
         Ok((
             client,
             Box::pin(notifications.pump(pump).inspect(|_| drop(permit))) as Pump,
@@ -305,6 +311,7 @@ async fn log_in(
         None => timeout_at(deadline, handshake).await,
     };
     let stranger = came.first().is_some_and(|byte| !wire::is_postgresql(byte));
+    lockstep.set(true);
     match outcome {
         Ok(Ok((client, pump))) => Ok(Link {
             client,
@@ -312,6 +319,7 @@ async fn log_in(
             came,
             socket: SocketHandle::default(),
             peer,
+            lockstep,
         }),
         Ok(Err(failure)) if stranger => Err(fault::not_postgresql(&peer).because(failure)),
         Err(_) if stranger => Err(fault::not_postgresql(&peer)),

@@ -116,11 +116,6 @@ pub fn has_state(error: &Error, state: &SqlState) -> bool {
     error.cause.as_ref().is_some_and(|cause| cause.contains(&text))
 }
 
-/// Whether PgBouncer in statement mode has ended the connection because a failed statement left its transaction open.
-pub fn hides_its_cause(error: &Error) -> bool {
-    has_state(error, &SqlState::PROTOCOL_VIOLATION) && error.kind == Kind::Server
-}
-
 /// Nothing has come from the server for so long.
 pub fn silent(peer: impl Display, limit: Duration) -> Error {
     Error::new(

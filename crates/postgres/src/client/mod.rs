@@ -7,6 +7,7 @@ pub mod connection;
 pub mod definition;
 pub mod fault;
 mod key_data;
+mod lockstep;
 pub mod login;
 pub mod notifications;
 mod password_file;

@@ -14,6 +14,7 @@ use crate::options::Options;
 use ipc_mutex_backend::SingleFlight;
 use ipc_mutex_core::error::{Error, Kind, Result};
 use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 use tokio::sync::RwLock;
@@ -25,6 +26,8 @@ use tokio_postgres::types::Type;
 pub const STANDING: usize = 3;
 /// How long the server gets to end one of our former sessions before somebody hears of it.
 const END: Duration = Duration::from_secs(1);
+/// How long a pooler gets to reset a session whose connection was cut.
+const RESET: Duration = Duration::from_millis(200);
 /// How often a token is asked for again when the session was cut meanwhile, perhaps unnoticed.
 const RETRIES: u32 = 2;
 
@@ -143,13 +146,16 @@ impl Control {
     /// Ends only when the list is empty, so it also serves whoever has added to the list meanwhile.
     async fn end_all(&self) -> Result<()> {
         let deadline = Instant::now() + END;
+        let mut first_seen = HashMap::new();
         loop {
             let former = self.group.left_behind.borrow().clone();
             if former.is_empty() {
                 return Ok(());
             }
+            let mut just_cut = Vec::from_iter(former.iter().filter_map(|id| id.marker));
+            just_cut.retain(|marker| first_seen.entry(*marker).or_insert_with(Instant::now).elapsed() < RESET);
             let left = self
-                .among(&sql::terminate(self.group.login.is_shared.get()), &former)
+                .among(&sql::terminate(self.group.login.is_shared.get(), &just_cut), &former)
                 .await?;
             let over = |id: &SessionId| former.contains(id) && !left.contains(id);
             self.group.left_behind.borrow_mut().retain(|id| !over(id));

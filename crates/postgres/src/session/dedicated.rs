@@ -279,9 +279,16 @@ impl Session {
     /// Updates [`has_synchronous_standby`](Self::has_synchronous_standby). The first poll sends the question.
     pub async fn ask_for_standby(&self) -> Result<(), Fault> {
         let question = format!("SELECT 1 WHERE {}", sql::HAS_SYNCHRONOUS_STANDBY);
-        let rows = self.simple_rows(&question).await?;
-        self.has_synchronous_standby.set(!rows.is_empty());
+        self.has_synchronous_standby.set(self.execute_one(&question).await? > 0);
         Ok(())
+    }
+
+    /// Executes one statement without parameters, and counts its rows. Behind a pooler, only the extended protocol can share a round trip.
+    pub async fn execute_one(&self, sql: &str) -> Result<usize, Fault> {
+        Ok(match self.id.marker {
+            Some(_) => Box::pin(self.rows(sql, &[])).await?.len(),
+            None => self.simple_rows(sql).await?.len(),
+        })
     }
 
     /// Executes statements without parameters and ignores what they give.
@@ -327,9 +334,9 @@ impl Session {
     /// The smallest question there is; any answer of this session is good news.
     pub async fn ping(&self) -> Result<(), Fault> {
         let question = self.id.marker.map(|_| format!("SELECT{}", sql::guard(self.id.marker)));
-        match self.execute(&question.unwrap_or_default()).await {
-            Ok(()) | Err(Fault::Cancelled(_) | Fault::Refused(_)) => Ok(()),
-            gone => gone,
+        match self.execute_one(&question.unwrap_or_default()).await {
+            Ok(_) | Err(Fault::Cancelled(_) | Fault::Refused(_)) => Ok(()),
+            Err(gone) => Err(gone),
         }
     }
 

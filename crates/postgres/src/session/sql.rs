@@ -68,14 +68,21 @@ pub fn guard(marker: Option<i32>) -> String {
 /// A pooler may have seen the same cut and lend the session out any moment, so whether it [is ours](is_ours) is asked again right before the
 /// signal. One of another user is not ours to end, nor can it be told from a later one without a marker:
 /// while it has to do with a lock, it passes for the one it was. Where sessions `are_shared`, a busy one may be at work for another client, and is spared.
-pub fn terminate(are_shared: bool) -> String {
+///
+/// A reset could still end between that question and the signal. So a session with one of the markers `just_cut` is ended only while it waits
+/// for a lock: a pooler does not reuse a session whose client has left before the answer.
+pub fn terminate(are_shared: bool, just_cut: &[i32]) -> String {
     let may_end = format!(
         "a.backend_start IS NOT NULL AND (pg_catalog.pg_has_role(a.usesysid, 'USAGE') OR pg_catalog.pg_has_role('pg_signal_backend', 'USAGE')) \
          AND (NOT {are_shared} OR a.state = 'idle' OR pg_catalog.starts_with(a.query, '{WAIT}'))"
     );
+    let is_due = format!(
+        "(s.marker IS NULL OR s.marker <> ALL ('{{{}}}'::int[]) OR a.state = 'active' AND pg_catalog.starts_with(a.query, '{WAIT}'))",
+        Vec::from_iter(just_cut.iter().map(i32::to_string)).join(",")
+    );
     let is_ours = is_ours();
     format!(
-        "SELECT s.place, CASE WHEN {may_end} AND {is_ours} THEN pg_catalog.pg_terminate_backend(s.pid) END FROM {SESSIONS} \
+        "SELECT s.place, CASE WHEN {may_end} AND {is_due} AND {is_ours} THEN pg_catalog.pg_terminate_backend(s.pid) END FROM {SESSIONS} \
          WHERE {is_ours} AND ({may_end} OR s.pid IN (SELECT l.pid FROM pg_catalog.pg_locks l \
          WHERE l.locktype = 'advisory' AND (l.classid::bigint, l.objsubid) <> ({MARKERS}, 2)))"
     )

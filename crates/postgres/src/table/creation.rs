@@ -1,9 +1,7 @@
 //! Creates the table of locks, or tells the operator how to.
-//!
-//! No message here has a `BEGIN`, so a failure leaves no transaction open. PgBouncer in statement mode would hide that failure behind its own error.
 
 use super::line::Line;
-use super::sql::DURABLE;
+use super::sql::{BEGIN, DURABLE};
 use crate::client::connection::Rows;
 use crate::client::definition::{create_schema, quoted, with_grants};
 use crate::client::fault::has_state;
@@ -136,10 +134,7 @@ async fn publication(login: &Login, line: &Rc<Line>) -> Result<Option<String>> {
 async fn run(login: &Login, line: &Rc<Line>, sql: &str) -> Result<Rows> {
     let limit = login.options.connect_timeout.as_millis();
     let settings = format!("SET LOCAL statement_timeout = {limit}; SET LOCAL lock_timeout = 0");
-    line.run(format!(
-        "SET TRANSACTION ISOLATION LEVEL READ COMMITTED READ WRITE; {settings}; {sql}"
-    ))
-    .await
+    line.run(format!("{BEGIN} {settings}; {sql}")).await
 }
 
 /// The schema and the table, unquoted.

@@ -99,11 +99,7 @@ impl Driver {
             let found = creation::find(&self.login, line).await;
             found.map_err(|error| self.with_advice(error))?;
         }
-        let mut outcome = line.run(sql.clone()).await;
-        if outcome.as_ref().is_err_and(fault::hides_its_cause) {
-            outcome = creation::check(&self.login, line).await.and(outcome);
-        }
-        let outcome = match outcome {
+        let outcome = match line.run(sql.clone()).await {
             Err(error) if is_missing(&error) => {
                 creation::create(&self.login, line, error).await?;
                 line.run(sql).await

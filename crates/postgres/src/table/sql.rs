@@ -20,7 +20,10 @@ const MILLISECONDS: &str = "(pg_catalog.date_part('epoch', pg_catalog.statement_
 const MICROSECONDS: &str = "(pg_catalog.date_part('epoch', pg_catalog.clock_timestamp()) * 1000000)::bigint";
 
 /// A stricter level would turn conflicts into errors. A standby refuses `READ WRITE`, so no read is stale.
-const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE;";
+pub const BEGIN: &str = "SET TRANSACTION ISOLATION LEVEL READ COMMITTED READ WRITE;";
+/// A transaction is implicit until its end, so the server rolls it back after an error. PgBouncer in statement mode would answer a failed transaction
+/// block by closing the connection, and hide the error. Without `BEGIN`, the server would log a warning.
+const COMMIT: &str = "BEGIN; COMMIT;";
 /// Only a warning tells that the wait for a synchronous standby was cancelled.
 pub const DURABLE: &str = "SET LOCAL synchronous_commit = on; SET LOCAL client_min_messages = warning;";
 /// The statistics of this table are always out of date. Without these, the planner may choose to read every tombstone.
@@ -49,7 +52,7 @@ pub struct Write<'a> {
 
 /// Succeeds only on a primary.
 pub fn probe() -> String {
-    format!("{BEGIN} COMMIT;")
+    format!("{BEGIN} {COMMIT}")
 }
 
 /// Makes one row of the answer to `swap`: the time of all its writes, and a list with an item for each of the `keys`.
@@ -84,7 +87,7 @@ impl Statements {
     }
 
     fn durably(&self, statement: &str) -> String {
-        format!("{} {DURABLE} {statement}; COMMIT;", self.begin)
+        format!("{} {DURABLE} {statement}; {COMMIT}", self.begin)
     }
 
     /// Answers key, version and time of each swap that took place. If those rows could be too large, the answer is [`packed`].
@@ -155,7 +158,7 @@ impl Statements {
         let rows = format!("SELECT key FROM {table} WHERE key = ANY({keys}::text[])");
         format!(
             "{begin} SELECT pg_catalog.string_agg((k.n - 1)::text, ',' ORDER BY k.n) FROM unnest({keys}::text[]) WITH ORDINALITY k(name, n) \
-             WHERE k.name = ANY(ARRAY({rows} AND key <> ALL(ARRAY({rows} FOR NO KEY UPDATE SKIP LOCKED)))); ROLLBACK;"
+             WHERE k.name = ANY(ARRAY({rows} AND key <> ALL(ARRAY({rows} FOR NO KEY UPDATE SKIP LOCKED)))); BEGIN; ROLLBACK;"
         )
     }
 
@@ -174,7 +177,7 @@ impl Statements {
         };
         format!(
             "{begin} SELECT key, version, written_at, {body} FROM {table} WHERE key = ANY({keys}::text[]) AND body IS NOT NULL; \
-             SELECT {MILLISECONDS}; COMMIT;"
+             SELECT {MILLISECONDS}; {COMMIT}"
         )
     }
 
@@ -185,7 +188,7 @@ impl Statements {
         format!(
             "{begin} {BY_INDEX} SELECT key, version, written_at, body, id FROM {table} \
              WHERE deleted_at IS NULL AND key > {after} AND key < '{space}0' AND body IS NOT NULL ORDER BY deleted_at, key LIMIT {PAGE}; \
-             SELECT {MILLISECONDS}; COMMIT;"
+             SELECT {MILLISECONDS}; {COMMIT}"
         )
     }
 
@@ -201,7 +204,7 @@ impl Statements {
              SELECT pg_catalog.count(*) FROM (SELECT * FROM sample WHERE written_at = (SELECT pg_catalog.min(written_at) FROM sample) LIMIT 1) oldest \
              WHERE written_at < {MILLISECONDS} - {age} \
              AND NOT EXISTS (SELECT 1 FROM {records} AND key > 'beat' AND key < 'beat0' AND written_at >= {MILLISECONDS} - {age} \
-             AND pg_catalog.strpos(oldest.body, id) > 0); COMMIT;"
+             AND pg_catalog.strpos(oldest.body, id) > 0); {COMMIT}"
         )
     }
 
@@ -212,7 +215,7 @@ impl Statements {
         format!(
             "{begin} {BY_INDEX} SET LOCAL synchronous_commit = off; WITH purged AS (DELETE FROM {table} WHERE key = ANY(ARRAY(\
              SELECT key FROM {table} WHERE deleted_at < {limit} AND version < {limit} * 1000 AND body IS NULL \
-             ORDER BY deleted_at LIMIT {PURGE} FOR UPDATE SKIP LOCKED)) RETURNING written_at) SELECT pg_catalog.count(*) FROM purged; COMMIT;"
+             ORDER BY deleted_at LIMIT {PURGE} FOR UPDATE SKIP LOCKED)) RETURNING written_at) SELECT pg_catalog.count(*) FROM purged; {COMMIT}"
         )
     }
 }

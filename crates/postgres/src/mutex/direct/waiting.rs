@@ -327,7 +327,7 @@ impl Waiting {
                         false => Ok(()),
                     }
                 };
-                try_join(session.execute(&wait), standby).await
+                try_join(session.execute_one(&wait), standby).await
             })
             .await?;
             // The server counts the lease from when it sent the grant, which may be any time since it was asked.

@@ -188,7 +188,7 @@ impl Exchange for Releases {
             let _ = self
                 .locks
                 .control
-                .commit(async |session| session.execute(&sql).await, || None)
+                .commit(async |session| session.execute_one(&sql).await, || None)
                 .await;
         }
     }
