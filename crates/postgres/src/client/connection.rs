@@ -4,8 +4,11 @@
 
 use super::connect::{self, Link};
 use super::fault::{self, Fault, uncancelled};
+use super::key_data::pid_told_to;
+use super::lockstep::Switch;
 use super::login::Login;
 use crate::options::Options;
+use futures_util::FutureExt;
 use ipc_mutex_backend::Event;
 use ipc_mutex_backend::net::bounded::BytesRead;
 use ipc_mutex_backend::url::Address;
@@ -34,6 +37,7 @@ pub struct Connection {
     login: Rc<Login>,
     host: Address,
     client: Client,
+    lockstep: Switch,
     bytes_read: BytesRead,
     pump: AbortHandle,
     /// Why the connection has ended.
@@ -61,6 +65,7 @@ impl Connection {
             pump,
             came,
             peer,
+            lockstep,
             ..
         } = connect::dial(login, host, deadline, None).await?;
         let end = watch::Sender::new(None);
@@ -79,6 +84,7 @@ impl Connection {
             login: login.clone(),
             host: host.clone(),
             client,
+            lockstep,
             bytes_read: came,
             pump: pump.abort_handle(),
             end,
@@ -126,6 +132,15 @@ impl Connection {
         let limit = self.login.options.connect_timeout;
         let outcome = uncancelled(async |_| self.exchange(sql, limit).await).await;
         outcome.map(drop).map_err(|fault| self.cut(fault.into()))
+    }
+
+    /// Sends `settings` if `backend_pid` proves that the connection is direct. Waits for no answer, and ignores a refusal.
+    pub async fn set_if_direct(&self, backend_pid: i32, settings: &str) {
+        if pid_told_to(&self.client).await == Some(backend_pid) {
+            self.lockstep.set(false);
+            // The first poll hands the message to the driver.
+            let _ = self.client.batch_execute(settings).now_or_never();
+        }
     }
 
     async fn exchange(&self, sql: &str, limit: Duration) -> Result<Rows, Fault> {

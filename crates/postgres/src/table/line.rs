@@ -122,7 +122,10 @@ impl Line {
             true => options.connect_timeout + options.ttl.min(LINGER),
             false => self.silence,
         };
-        let outcome = connection.execute_once(sql, limit).await;
+        let outcome = match is_new {
+            true => send_first(connection, sql, limit).await,
+            false => connection.execute_once(sql, limit).await,
+        };
         if outcome.is_ok() {
             self.answered.set(Some(clock::now()));
             if !self.has_rested.take() && is_new && self.login.was_in.get() {
@@ -194,4 +197,17 @@ impl Line {
             }
         }
     }
+}
+
+/// Sends the first message of a connection, and sets the server's keepalive if no pooler is in between. That adds no round trip.
+/// A pooler would refuse the settings at the login, and may pin a session that gets them later.
+async fn send_first(connection: &Connection, sql: &str, limit: Duration) -> Result<Rows> {
+    let mut rows = connection
+        .execute_once(&(sql::backend_pid() + sql), limit)
+        .await?
+        .into_iter();
+    if let Some(pid) = rows.next().and_then(|row| row.try_get(0).ok()??.parse().ok()) {
+        connection.set_if_direct(pid, sql::KEEPALIVE).await;
+    }
+    Ok(rows.collect())
 }

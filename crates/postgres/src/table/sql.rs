@@ -31,6 +31,11 @@ pub const DURABLE: &str = "SET LOCAL synchronous_commit = on; SET LOCAL client_m
 const BY_INDEX: &str = "SET LOCAL enable_seqscan = off; SELECT 1 WHERE CASE WHEN pg_catalog.version() LIKE 'CockroachDB%' THEN false \
      ELSE pg_catalog.set_config('enable_sort', 'off', true) IS NULL END;";
 
+/// The only settings that outlast a transaction, and only for a direct connection. If an outage swallows our reset, the server's next keepalive probe
+/// gets another. Without any answer, the server ends the session after 50 s. A pooler that was not recognized just answers the probes.
+pub const KEEPALIVE: &str =
+    "SET tcp_keepalives_idle = 10; SET tcp_keepalives_interval = 5; SET tcp_keepalives_count = 8";
+
 /// How long a swap waits for a locked row. All other names of its batch wait too.
 const ROW_WAIT: Duration = Duration::from_millis(500);
 
@@ -53,6 +58,11 @@ pub struct Write<'a> {
 /// Succeeds only on a primary.
 pub fn probe() -> String {
     format!("{BEGIN} {COMMIT}")
+}
+
+/// Answers the process id of the session.
+pub fn backend_pid() -> String {
+    format!("{BEGIN} SET LOCAL statement_timeout = 0; SELECT pg_catalog.pg_backend_pid(); {COMMIT}")
 }
 
 /// Makes one row of the answer to `swap`: the time of all its writes, and a list with an item for each of the `keys`.
