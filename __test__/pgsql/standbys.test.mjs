@@ -119,6 +119,16 @@ test("standbys that hold another lock take turns, and restart their waits for an
     assert.ok(await count("standby", RESTART) > 0)
 })
 
+test("a holder's heartbeat reads the server's locks only if somebody steals", async (t) => {
+    const server = await loggingServer(t), sinceStart = await counter(server)
+    await manager(t, server, { application_name: "holder" }).lock("own")
+    // A new session looks once, to fill its caches.
+    await waitFor(async () => await sinceStart("holder", "pg_locks") > 0 && await sinceStart("holder", LOOK) > 1, { what: "a heartbeat" })
+    const count = await counter(server)
+    await waitFor(async () => await count("holder", LOOK) > 0, { what: "another heartbeat" })
+    assert.equal(await count("holder", "pg_locks"), 0)
+})
+
 test("a holder and a thief in a crowd look without a turn", async (t) => {
     const server = await loggingServer(t)
     await manager(t, server).lock("leader")

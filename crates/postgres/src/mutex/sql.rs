@@ -234,6 +234,14 @@ pub fn look_around(version: i32, seconds: u64) -> String {
     )
 }
 
+/// Has a row if a session may wait to steal. Unlike [`look_around`], it reads no locks and is quick to plan.
+pub fn any_thief() -> String {
+    format!(
+        "WITH w AS (SELECT query FROM pg_catalog.pg_stat_get_activity(NULL::int)) \
+         SELECT true FROM w WHERE pg_catalog.starts_with(query, '{WAIT}{STEALS}')"
+    )
+}
+
 /// The length of a period of the server's clock, in milliseconds: no more than the pause between two ticks of a process.
 const PERIOD: u32 = 250;
 

@@ -407,6 +407,9 @@ impl Waiting {
 
     /// Looks whether anybody wants to steal what is held here, at a session that holds something.
     pub async fn look_for_thieves(&self, session: &Session) -> Result<()> {
+        if session.rows(&sql::any_thief(), &[]).await?.is_empty() {
+            return Ok(());
+        }
         let look = sql::look_around(session.server.version, OLDEST);
         let look = async { Ok(session.rows(&look, &[]).await?) };
         self.make_way(look).await.map(|_| ())
