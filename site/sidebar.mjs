@@ -9,6 +9,7 @@ export const sidebar = [
         page("Web servers", "/docs/web-servers"),
         page("Jobs and leaders", "/docs/jobs"),
         page("NestJS", "/docs/nestjs"),
+        page("Recipes", "/docs/recipes"),
         page("Examples", "/examples/"),
         page("Questions and terms", "/docs/")
     ] },

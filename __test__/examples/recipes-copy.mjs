@@ -1,0 +1,13 @@
+// A copy of examples/recipes at the time that the test sets, which prints its calls of withLock(). Its scheduler ticks in real time.
+import { LockManager } from "ipc-mutex"
+import "./long-timeouts.mjs"
+
+Date.now = () => Date.parse(process.env.NOW)
+
+const { withLock } = LockManager.prototype
+LockManager.prototype.withLock = function (name, ...rest) {
+    console.log(`asks for ${name}`)
+    return withLock.call(this, name, ...rest)
+}
+
+await import("../../examples/recipes/main.mjs")

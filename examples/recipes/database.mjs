@@ -1,0 +1,22 @@
+// The service's own data. It stays in its place when the locks move.
+import Redis from "ioredis"
+
+export const database = new Redis(process.env.REDIS_URL ?? "redis://localhost")
+export const SEATS = [ "seat:1", "seat:2", "seat:3", "seat:4" ]
+
+export const journal = {
+    has: (version) => database.sismember("releases", version),
+    add: (version) => database.sadd("releases", version)
+}
+
+// Tokens are compared as padded text, because they can exceed a Lua number.
+const APPEND = `
+    if ARGV[1] < (redis.call("GET", KEYS[1]) or "") then return redis.error_reply("the fencing token is stale") end
+    redis.call("SET", KEYS[1], ARGV[1])
+    return redis.call("RPUSH", KEYS[2], ARGV[2])`
+
+/** Appends to the ledger, and rejects if an earlier writer had a larger token. */
+export const append = (entry, token) => database.eval(APPEND, 2, "fence", "ledger", String(token).padStart(20, "0"), entry)
+
+/** In SQL: UPDATE account SET fence = 0 */
+export const resetFence = () => database.del("fence")

@@ -1,0 +1,66 @@
+// A box office with the recipes of docs/recipes.md: health routes, a task once per release, and seats that are reserved together.
+// move.mjs takes its locks to another store.
+//
+//     npm install express@5 croner ioredis
+//     VERSION=1.0.0 IPC_MUTEX_URL=redis://localhost REDIS_URL=redis://localhost node main.mjs
+//     curl localhost:3000/health/server      # also /health/billing and /health/report
+//     curl --json '{ "owner": "ada", "seats": [ "seat:1", "seat:2" ] }' localhost:3000/bookings
+import { Cron } from "croner"
+import express from "express"
+import { LockManager } from "ipc-mutex"
+import { createServer } from "node:http"
+import { onShutdown, serverCloser } from "../shutdown/shutdown.mjs"
+import { SEATS, append, database, journal } from "./database.mjs"
+import { healthOf } from "./health.mjs"
+import { oncePerRelease } from "./release.mjs"
+import { reserveAll } from "./seats.mjs"
+
+const { IPC_MUTEX_URL = "redis://localhost", VERSION = "1.0.0", SCHEDULE = "*/5 3-23 * * *", PORT = 3000 } = process.env
+const DAY = 24 * 3_600_000, BOOKING = 30 * 60_000
+
+const locks = new LockManager(IPC_MUTEX_URL), health = healthOf(locks)
+
+/** Stands in for the work of a job or a task. */
+const record = (entry) => locks.withLock("ledger", { timeout: 20_000 }, ({ token }) => append(entry, token))
+
+const scheduler = new Cron(SCHEDULE, { timezone: "UTC", paused: true, protect: true }, () => Promise.all([
+    locks.once("billing", { every: DAY, retry: true }, () => record("billing")).catch(console.error),
+    locks.once("report", { every: DAY }, async () => {
+        await record("report")
+        health.reportSucceeded()
+    }).catch(console.error)
+]))
+
+const app = express()
+
+for (const check of [ "server", "billing", "report" ])
+    app.get(`/health/${check}`, async (_request, response) => {
+        response.sendStatus(await health[check]().catch(console.error) ? 200 : 503)
+    })
+
+app.post("/bookings", express.json(), async ({ body }, response) => {
+    const { owner, seats } = body ?? {}
+    if (typeof owner !== "string" || owner === "" || !Array.isArray(seats) || seats.length === 0 || !seats.every((seat) => SEATS.includes(seat)))
+        return response.status(400).json({ error: "give an owner and a list of seats" })
+    response.sendStatus(await reserveAll(locks, seats, BOOKING, owner) ? 201 : 409)
+})
+
+const server = createServer(app), closeServer = serverCloser(server)
+let isStopping = false
+
+// Before the release's task, so that a signal lets the task finish.
+onShutdown(async () => {
+    console.log("stopping")
+    isStopping = true
+    scheduler.stop()
+    await closeServer()
+    await locks.shutdown()
+    await database.quit()
+})
+
+await oncePerRelease(locks, journal, VERSION, () => record(`release ${VERSION}`))
+
+if (!isStopping) {
+    scheduler.resume()
+    server.listen(Number(PORT), "127.0.0.1", () => console.log(`listening on port ${server.address().port}`))
+}
