@@ -48,6 +48,29 @@ fn the_extension_of_a_stored_limit_renews_that_hold_alone() {
 }
 
 #[test]
+fn an_extension_pauses_only_after_an_answer_without_progress() {
+    run("connect_timeout=60", |world| async move {
+        world.server.expires_holds.set(true);
+        let hold = world.held(Mode::Shared).await;
+        world.extend(hold, SECOND);
+        until("the shortening", || world.server.renew.count() == 1).await;
+        let held = world.server.asked(0);
+        held.limit.begin_shortening(clock::now());
+        let raised = world.extend(hold, 2 * SECOND);
+        until("a renewal beside it", || world.server.renew.count() == 2).await;
+        held.limit.shortened(clock::now());
+        for _ in 0..2 {
+            world.server.renew.says(Box::new(|_| Ok(Vec::new())));
+        }
+        until("a renewal without a pause", || world.server.renew.count() == 3).await;
+
+        world.server.renew.says(Box::new(|_| Ok(Vec::new())));
+        rest().await;
+        assert_eq!((world.server.renew.count(), world.told(raised).len()), (3, 0));
+    });
+}
+
+#[test]
 fn a_hold_is_judged_by_the_moment_at_which_its_release_was_called() {
     const LATE: Duration = Duration::from_secs(2);
     // How late the runtime hears of the call, how late the server answers, and whether it tells of a thief.
