@@ -467,7 +467,7 @@ declare namespace Mutex {
          * The start of the latest period that {@link LockManager.once} has marked for this job in any process, or `null`. With `retry`, that is the
          * period of the last success. Without it, the run may have failed, or may still be going on.
          *
-         * It opens the manager like any call, and then only reads, with the permissions of `once()`. Rejects with `ERR_CONNECT` during an outage.
+         * It creates nothing, and needs only the permissions of `once()`. Rejects with `ERR_CONNECT` during an outage.
          */
         lastPeriod (name: string): Promise<Date | null>
 

@@ -218,3 +218,8 @@ test("a recorded table counts, and new tables and rows have its form", async (t)
     const form = async (table) => (await admin.query(`SHOW CREATE TABLE ${table}`))[0][1].replace(table, "")
     assert.equal(await form("fresh"), await form("recorded"))
 })
+
+test("lastPeriod() creates no table", async (t) => {
+    assert.equal(await managerAt(t, server.url("", { table: "monitored", connect_timeout: 60 })).lastPeriod("report"), null)
+    assert.deepEqual(await admin.query("SHOW TABLES LIKE 'monitored'"), [])
+})

@@ -58,3 +58,10 @@ test("behind a pooler in statement mode, a missing right is named", async (t) =>
     await admin.query(message.split("run: ")[1])
     assert.ok(await locks.withLock("a", tokenOf))
 })
+
+test("lastPeriod() creates no table, and finds the one that a job creates later", async (t) => {
+    const [ monitor, worker ] = await many(2, () => manager(t, server, { table: "monitored.locks" })), at = new Date("2020-01-01")
+    assert.deepEqual([ await many(2, () => monitor.lastPeriod("report")), await exists("monitored") ], [ [ null, null ], false ])
+    await worker.once("report", { at }, () => {})
+    assert.deepEqual(await monitor.lastPeriod("report"), at)
+})

@@ -3,25 +3,30 @@
 
 const errors = require("../errors.js")
 const { readMark } = require("../models/marks.js")
+const { lacksTable } = require("./table-probe.js")
 const { snapshot } = require("./web-locks.js")
 
 /** @typedef {import("../../index.js").Snapshot} Snapshot */
 
 /** Asks the coordinator who holds, who waits, and when a job last ran. `shutdown()` waits for a query under way. */
 class Queries {
+    #setup
     #place
     #work
     #connection
     #open
+    /** @type {Promise<boolean> | undefined} shared by concurrent first calls */
+    #probe
 
     /**
      * @param {import("./setup.js").Setup} setup
      * @param {import("../connection/connection.js").Connection} connection
      * @param {() => Promise<void>} open the manager's
      */
-    constructor ({ place, shutdown }, connection, open) {
-        this.#place      = place
-        this.#work       = shutdown.work
+    constructor (setup, connection, open) {
+        this.#setup      = setup
+        this.#place      = setup.place
+        this.#work       = setup.shutdown.work
         this.#connection = connection
         this.#open       = open
     }
@@ -53,8 +58,11 @@ class Queries {
     lastPeriod (name) {
         const { id } = this.#place.lockOf(name)
         return this.#work.during(async () => {
-            await this.#open()
             try {
+                const mustOpen = !this.#connection.isOpen && !this.#setup.shutdown.isClosed
+                if (mustOpen && await (this.#probe ??= lacksTable(this.#setup).finally(() => { this.#probe = undefined })))
+                    return null
+                await this.#open()
                 // The manager may have been closed meanwhile.
                 this.#connection.connect()
                 const mark = await this.#connection.withModel((model) => readMark(model, id)).catch(errors.withoutTable(0))
