@@ -83,6 +83,14 @@ test("lead() with retry warns of whatever was thrown, and shutdown() ends its pa
     assert.equal(await leading, undefined)
 })
 
+test("the warning of lead() with retry has the stack of the error, and its code in place of an empty message", async (t) => {
+    const { locks } = served(t)
+    const leading = locks.lead("clock", { retry: true }, function relay () { throw Object.assign(new AggregateError([]), { code: "ECONNREFUSED" }) })
+    const [ { message } ] = await once(process, "warning")
+    assert.match(message, /tries again in 1 s: ECONNREFUSED\n.*\n +at relay /)
+    await Promise.all([ locks.shutdown(), leading ])
+})
+
 test("lead() with retry reports a real error after a stop, but not the abort", async (t) => {
     const { locks } = served(t), reports = []
     for (const thrown of [ "stopped", "cleanup failed" ]) {

@@ -59,6 +59,11 @@ for (const [ title, call ] of Object.entries(CALLS)) {
     })
 }
 
+test("the stack of a stolen lock shows the caller of request()", async (t) => {
+    const locks = managerOf(t, local), name = freshId()
+    await assertShowsCaller(DOMException.ABORT_ERR, () => locks.request(name, () => locks.request(name, { steal: true }, () => {})))
+})
+
 for (const fault of [ "freeze", "refuse" ])
     test(`the stack of a timeout of once() shows its caller when connections ${fault}`, async (t) => {
         const proxy = await startProxy(server, t), locks = managerOf(t, { url: (id) => server.url(id, PATIENT, proxy.port) })

@@ -6,7 +6,7 @@ const notify = require("../core/notify.js")
 const port = require("../addon/port.js")
 const realm = require("../host/realm.js")
 const trace = require("../core/trace.js")
-const { MutexError, messageOf } = require("../errors.js")
+const { MutexError, codeOf, messageOf } = require("../errors.js")
 const { warnIfLazy } = require("../core/lazy-result.js")
 const { holdOf } = require("../lock.js")
 const { serializable } = require("../core/json.js")
@@ -245,7 +245,9 @@ class Candidate {
         const onError = this.#onError
         if (onError !== undefined)
             return onError(error)
-        warn(`lead(${JSON.stringify(this.#election.name)}) ${consequence}: ${messageOf(error)}`, "IPC_MUTEX_LEAD")
+        // An error of the application can lack a message, as when all addresses of a host refuse a connection.
+        const stack = codeOf(error) === undefined && typeof error?.stack === "string" ? error.stack : undefined
+        warn(`lead(${JSON.stringify(this.#election.name)}) ${consequence}: ${messageOf(error) || messageOf(error.code ?? "")}`, "IPC_MUTEX_LEAD", { stack })
     }
 }
 

@@ -86,7 +86,16 @@ async function request (send, args) {
     // Nothing comes between the look and the callback.
     if (aborted !== undefined)
         await aborted
-    return untilLost(held, callback, translated)
+    let loss
+    try {
+        return await untilLost(held, callback, (error) => loss = translated(error))
+    }
+    catch (error) {
+        // As in core/stacks.js: only here does V8 know who awaits the call.
+        if (error === loss && error instanceof DOMException)
+            Error.captureStackTrace(error)
+        throw error
+    }
 }
 
 /** Gives back what was granted if the signal has aborted between the grant and now. @throws its reason */
