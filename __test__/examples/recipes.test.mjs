@@ -178,6 +178,7 @@ test("move: to PostgreSQL and back, no job repeats, no seat is booked twice, and
     await first.waitsFor(locks, "seat:1")
     await first.stop(lock)
     assert.equal(await inFlight, 201)
+    await assert.rejects(move(nextUrl, url), /give the URL used so far first/)
     await move(url, nextUrl)
     await move(url, nextUrl)
     await skipsJobs(next, "2020-05-01")

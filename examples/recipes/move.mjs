@@ -12,6 +12,10 @@ const timeLeft = ({ expires }) => expires >= 8.64e15 ? Infinity : Math.max(expir
 
 const from = new LockManager(process.argv[2]), to = new LockManager(process.argv[3])
 
+for (const name of JOBS)
+    if (await to.lastPeriod(name) > await from.lastPeriod(name))
+        throw new Error(`"${name}" ran later in the next store: give the URL used so far first`)
+
 for (const name of JOBS) {
     const at = await from.lastPeriod(name)
     // An empty run marks the period, and lowers no mark.
