@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::{Instant, Sleep, sleep};
 
 /// The delay is the round trip divided by this.
-const FRACTION: u32 = 8;
+const FRACTION: u32 = 4;
 /// With a shorter round trip, the resolution of the timer costs more than the delay saves.
 const NEAR: Duration = Duration::from_micros(1500);
 
