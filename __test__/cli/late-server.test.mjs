@@ -39,7 +39,7 @@ test("exec -w logs in less and less often to a full PostgreSQL", async (t) => {
     assert.equal(code, 69)
     assert.match(stderr, /too many connections/)
     // A slow machine makes fewer.
-    assert.ok(logins >= 1 && logins <= 8, `${logins} logins`)
+    assert.ok(logins >= 1 && logins <= 10, `${logins} logins`)
 })
 
 test("a server that never comes gives 69, and only -w waits for it", async (t) => {

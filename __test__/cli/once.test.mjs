@@ -63,6 +63,13 @@ describe("--once-every", () => {
         assert.match(String(await outcome(t, ...quiet, "-v")), /^0,.* is skipped: /)
     })
 
+    test("a skipped run warns of milliseconds, but not with -E 0", async (t) => {
+        const { url } = place(t), daily = [ "exec", "--once-every", "86400000", url ]
+        await start(t, "ipc-mutex", [ ...daily, ...shell("echo in; exec sleep 1000") ]).says("in\n")
+        assert.match(String(await outcome(t, ...daily)), /^0,.* takes seconds/)
+        assert.deepEqual(await outcome(t, ...daily, "-E", "0"), [ 0, "" ])
+    })
+
     test("warns of a number that is plainly milliseconds, and still runs the command", async (t) => {
         const every = (seconds) => outcome(t, "exec", "--once-every", String(seconds), place(t).url)
         for (const [ meant, days ] of [ [ 60, 0.7 ], [ 3600, 41.7 ], [ 86_400, 1000 ], [ 604_800, 7000 ] ])

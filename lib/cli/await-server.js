@@ -6,8 +6,6 @@ const { verdict } = require("./exit.js")
 
 /** The pause between two attempts doubles from the first to the longest, in milliseconds. Each refused login costs PostgreSQL a process. */
 const FIRST_PAUSE = 250, LONGEST_PAUSE = 2000
-/** A pause ends so many milliseconds before the deadline, to find a server that has come back late. */
-const LAST_CHANCE = 500
 /** The longest time that a timer can count, in milliseconds. */
 const LONGEST_TIMER = 2 ** 31 - 1
 
@@ -32,7 +30,8 @@ async function awaitServer (mutex, timeout, speaker) {
         speaker.say(`waiting for the server: ${verdict(failure).message}`)
     const timeIsOver = sleep(Math.min(left(), LONGEST_TIMER), true, { ref: false })
     for (let backoff = FIRST_PAUSE; isOutage(failure); backoff = Math.min(2 * backoff, LONGEST_PAUSE)) {
-        const pause = Math.max(FIRST_PAUSE, Math.min(backoff, left() - LAST_CHANCE))
+        // A distant server that comes back late needs time for the login.
+        const pause = Math.max(FIRST_PAUSE, Math.min(backoff, left() / 2))
         const outcome = await Promise.race([ timeIsOver, sleep(pause).then(attempt) ])
         if (outcome === true)
             break

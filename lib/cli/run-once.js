@@ -28,12 +28,14 @@ async function runOnce (job, speaker) {
     const { label, ttl } = prepare(job)
     const { url, name } = job.name === undefined ? split(job.url) : { url: job.url, name: job.name }
     const locks = new LockManager(url, { label })
-    warnOfMilliseconds(every / 1000, speaker)
+    // Only a code of 0 that the user has given silences a skipped run.
+    const isQuiet = job.conflict === EXIT.OK && !verbose
     const restoreMark = retry ? undefined : saveMark({ url, name }, speaker)
     /** @type {{ lock: Lock, ended: Promise<Exit> } | undefined} */
     let run
     /** @param {Lock} lock */
     const execute = async (lock) => {
+        warnOfMilliseconds(every / 1000, speaker)
         if (verbose)
             speaker.say(`running "${name}" for this period, token ${lock.token}`)
         try {
@@ -61,9 +63,9 @@ async function runOnce (job, speaker) {
     await signals.orEnd(locks.close(), LAST).catch(() => {})
     if (error !== undefined)
         throw error
-    // Only a code of 0 that the user has given silences the line about a hung run.
-    if (job.conflict === EXIT.OK && !verbose)
+    if (isQuiet)
         return new Exit(conflict)
+    warnOfMilliseconds(every / 1000, speaker)
     // A look that fails does not change the exit code.
     const hung = reason === "running" ? await signals.orEnd(describeHungRun({ url, name }, { every, retry }).catch(() => undefined)) : undefined
     if (hung !== undefined)
