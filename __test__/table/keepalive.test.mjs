@@ -43,3 +43,20 @@ test("only a direct connection gets settings that outlast a transaction", async 
         assert.equal(/keepalive|(?<!UPDATE )SET (?!LOCAL|TRANSACTION)/.test(sent), isDirect)
     }
 })
+
+test("reads succeed after the server has ended the sessions unseen", async (t) => {
+    const server = await postgresTable(t), proxy = await startProxy(server.behind, t)
+    for (const read of [ (locks) => locks.query().then(({ held }) => held.length), (locks) => locks.isLocked("any").then(Number) ]) {
+        const locks = manager(t, server, { idle_timeout: 0 }, { port: proxy.port })
+        await read(locks)
+        proxy.cutUnseen()
+        assert.equal(await read(locks), 0)
+        await locks.close()
+    }
+})
+
+test("a role needs no right to pg_backend_pid()", async (t) => {
+    const server = await postgresTable(t)
+    await server.admin.query("REVOKE EXECUTE ON FUNCTION pg_backend_pid() FROM PUBLIC")
+    assert.equal(await manager(t, server).withLock("any", () => "ran"), "ran")
+})

@@ -21,7 +21,7 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 use tokio_postgres::SimpleQueryRow as Row;
 use tokio_postgres::error::SqlState;
 
@@ -92,6 +92,18 @@ impl Driver {
         .await;
         let carrier = carrier.map_err(|_| fault::timed_out(&self.login))?;
         self.run_on(self.lines.of(carrier), sql).await
+    }
+
+    /// Runs a message that only reads, and again if it finds its connection ended. The server's keepalive ends that of a suspended machine unseen.
+    async fn read(&self, channel: Channel, sql: String) -> Result<Rows> {
+        let (line, deadline) = (self.lines.of(channel), Instant::now() + self.login.options.patience());
+        let was_open = line.has_answered();
+        match self.run(channel, sql.clone()).await {
+            Err(error) if was_open && !line.is_open() && Instant::now() < deadline => {
+                timeout_at(deadline, self.run(channel, sql)).await.unwrap_or(Err(error))
+            }
+            outcome => outcome,
+        }
     }
 
     async fn run_on(&self, line: &Rc<Line>, sql: String) -> Result<Rows> {
@@ -184,7 +196,7 @@ impl Store for Driver {
         let known = keyed().filter_map(|(operation, key)| Some(fingerprint(key, &encode(operation.likely_body()?))));
         let read = self.statements.read(&keys, &Vec::from_iter(known));
         let rows = if writes.is_empty() {
-            self.run(channel, read).await?
+            self.read(channel, read).await?
         } else {
             let purge = self.due_purge(&writes).unwrap_or_default();
             match self
@@ -209,7 +221,7 @@ impl Store for Driver {
 
     async fn list(&self, space: Space, cursor: Option<String>) -> Result<Page> {
         let sql = self.statements.list(space.name(), cursor.as_deref());
-        self.understood(page(&self.run(Channel::Work, sql).await?))
+        self.understood(page(&self.read(Channel::Work, sql).await?))
     }
 
     async fn purge(&self) -> Result<bool> {

@@ -202,10 +202,18 @@ impl Line {
 /// Sends the first message of a connection, and sets the server's keepalive if no pooler is in between. That adds no round trip.
 /// A pooler would refuse the settings at the login, and may pin a session that gets them later.
 async fn send_first(connection: &Connection, sql: &str, limit: Duration) -> Result<Rows> {
-    let mut rows = connection
-        .execute_once(&(sql::backend_pid() + sql), limit)
-        .await?
-        .into_iter();
+    let mut rows = match connection.execute_once(&(sql::backend_pid() + sql), limit).await {
+        // The server names the function that the role may not call. It has skipped `sql` then.
+        Err(error)
+            if error
+                .cause
+                .as_ref()
+                .is_some_and(|cause| cause.contains("pg_backend_pid")) =>
+        {
+            return connection.execute_once(sql, limit).await;
+        }
+        outcome => outcome?.into_iter(),
+    };
     if let Some(pid) = rows.next().and_then(|row| row.try_get(0).ok()??.parse().ok()) {
         connection.set_if_direct(pid, sql::KEEPALIVE).await;
     }
