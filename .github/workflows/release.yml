@@ -62,9 +62,11 @@ jobs:
               run: npm run test:upgrade -- d8f5137
             - name: 2.1.0
               run: npm run test:upgrade -- f95cfb60
+            - name: 2.2.0
+              run: npm run test:upgrade -- eee9e292
             - name: The latest release since then
               run: |
-                  previous=$(git tag --list 'v*' --contains f95cfb60 --merged HEAD^ --sort=-creatordate | head -n 1)
+                  previous=$(git tag --list 'v*' --contains eee9e292 --merged HEAD^ --sort=-creatordate | head -n 1)
                   if [ -n "$previous" ]; then npm run test:upgrade -- "$previous"; fi
 
     # The first publication, by hand, takes this job's artifact too.

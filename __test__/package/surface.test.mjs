@@ -390,3 +390,14 @@ test("status --jobs keeps its JSON", async (t) => {
     assertHas(jobs("--name", "a/b"), { id: "a/b", storedId: "a%2Fb", lastPeriod: "2020-01-01T00:00:00.000Z" })
     assertHas(jobs(), { id: undefined, lastPeriod: "2020-01-01T00:00:00.000Z" })
 })
+
+test("lastPeriod() and the option retry of lead() keep their results", async (t) => {
+    const locks = new LockManager(`lpm:?dir=${encodeURIComponent(lockFolder(t))}`), at = new Date("2020-01-01")
+    t.after(() => locks.close())
+    assert.equal(await locks.lastPeriod("a/b"), null)
+    await locks.once("a/b", { at }, () => {})
+    assert.deepEqual(await locks.lastPeriod("a/b"), at)
+    const failure = new Error("down"), errors = []
+    await locks.lead("outbox", { retry: true, onError: (error) => errors.push(error) }, () => errors.length > 0 || Promise.reject(failure))
+    assert.deepEqual(errors, [ failure ])
+})
