@@ -212,7 +212,17 @@ for (const version of [ 11, 12 ]) {
 
     test(`NestJS ${version}: a loop from the start is told to stop when the later calls have ended`, { skip }, async (t) => {
         const later = ({ locks }) => locks.withLock("report", () => new Promise((resolve) => setTimeout(resolve, 30_000)))
-        const { early } = await hookTimes(t, version, { atStart: HOLDERS["withLock()"], later, seconds: 50 })
-        assert.deepEqual(inTens(early), { user: 30 })
+        const { early } = await hookTimes(t, version, { atStart: HOLDERS["withLock()"], later, seconds: 100 })
+        assert.deepEqual(inTens(early), { user: 30, source: 80 })
+    })
+
+    test(`NestJS ${version}: a loop from the start that locks each item is told to stop after 10 s`, { skip }, async (t) => {
+        const items = async ({ locks }, work) => {
+            const item = () => Promise.race([ work.then(() => false), new Promise((resolve) => setTimeout(resolve, 1000, true)) ])
+            while (await locks.withLock("item", item))
+                continue
+        }
+        const { early } = await hookTimes(t, version, { atStart: HOLDERS["withLock()"], later: items, seconds: 50 })
+        assert.deepEqual(inTens(early), { user: 10 })
     })
 }

@@ -12,8 +12,10 @@ const { SLOW_STOP } = require("./running.js")
 /** The token of the provider that shuts down after the modules that are not global: before the global ones, but last of all on NestJS 10. */
 const BARRIER = Symbol("LocksModule: barrier")
 
-/** After how many milliseconds of waiting any call counts as a loop, and how often the remaining calls are polled until then. */
-const LONGEST_CALL = 60_000, POLL_INTERVAL = 250
+/** In milliseconds. After a minute of waiting, any call counts as a loop. */
+const REST_OF_MINUTE = 60_000 - SLOW_STOP, POLL_INTERVAL = 250
+
+/** @typedef {(milliseconds: number) => Promise<void>} Sleep never resolves once the shutdown's wait has ended */
 
 /**
  * What a provider asks to have injected. NestJS resolves the tokens of a request-scoped provider only at a request, so this reads the declarations.
@@ -64,6 +66,8 @@ class Application {
     #signal
     /** @type {Set<unknown>} the names that were held or requested at the application's start */
     #residentNames = new Set()
+    /** Whether a wait of the shutdown has lasted for `SLOW_STOP`, which the next one need not repeat. */
+    #hasWaitedLong = false
 
     /**
      * @param {import("@nestjs/core").ModulesContainer} modules
@@ -164,17 +168,25 @@ class Application {
     markResidents () {
         this.#running().forEach((each) => each.markResidents())
         // Not awaited, because the managers may be waiting for their server.
-        for (const { names } of this.#bindings())
-            names().then((present) => present.forEach((name) => this.#residentNames.add(name)))
+        this.#namesInUse().then((names) => names.forEach((name) => this.#residentNames.add(name)))
     }
 
-    /** Whether all remaining calls began with the application. The holds of `lock()` are known only by name. */
-    async #hasOnlyResidents () {
-        const bindings = this.#bindings(), names = await Promise.all(bindings.map(({ names }) => names()))
-        if (this.#running().some(({ hasOthers }) => hasOthers))
-            return false
-        const residents = new Set([ ...this.#residentNames, ...bindings.flatMap(({ sections }) => sections.names) ])
-        return names.flat().every((name) => residents.has(name))
+    async #namesInUse () {
+        return new Set((await Promise.all(this.#bindings().map(({ names }) => names()))).flat())
+    }
+
+    /**
+     * Resolves when the present holds of `lock()` have ended that began after the application's start. They are known only by name.
+     * @param {Sleep} sleep
+     */
+    async #laterHoldsEnded (sleep) {
+        let names = [ ...await this.#namesInUse() ]
+        const exempt = new Set([ ...this.#residentNames, ...this.#bindings().flatMap(({ sections }) => sections.names) ])
+        for (names = names.filter((name) => !exempt.has(name)); names.length > 0;) {
+            await sleep(POLL_INTERVAL)
+            const inUse = await this.#namesInUse()
+            names = names.filter((name) => inUse.has(name))
+        }
     }
 
     async onModuleInit () {
@@ -209,28 +221,30 @@ class Application {
      * @param {Promise<unknown>} wait
      */
     async outlast (wait) {
-        const waited = this.#bindings().some(({ calls }) => calls.isOverdue) ? SLOW_STOP : 0
-        let isWaiting = true
-        const poll = async () => {
-            const hasOnlyResidents = await this.#hasOnlyResidents()
-            if (isWaiting && hasOnlyResidents)
-                await this.#laterHooks.runDuring(wait, { signal: this.#signal, withSources: false })
-            else if (isWaiting)
-                nextPoll = setTimeout(poll, POLL_INTERVAL).unref()
-        }
-        let nextPoll = setTimeout(poll, SLOW_STOP - waited)
-        const deadline = setTimeout(() => this.#runLaterHooks(wait), LONGEST_CALL - waited)
-        await wait.finally(() => {
-            isWaiting = false
-            clearTimeout(nextPoll)
-            clearTimeout(deadline)
+        const isOverdue = this.#hasWaitedLong || this.#bindings().some(({ calls }) => calls.isOverdue)
+        /** @type {Sleep} */
+        const sleep = (milliseconds) => new Promise((resolve) => {
+            const timer = setTimeout(resolve, milliseconds), cancel = () => clearTimeout(timer)
+            wait.then(cancel, cancel)
         })
+        sleep(isOverdue ? 0 : SLOW_STOP).then(() => this.#runLaterHooks(wait, sleep))
+        await wait
     }
 
-    /** @param {Promise<unknown>} wait */
-    async #runLaterHooks (wait) {
-        const signal = this.#signal, running = this.#running()
-        this.#laterHooks.runDuring(wait, { signal, withSources: false })
+    /**
+     * The hooks of the users of locks wait for no call that begins from now on, because a loop may take a lock for each of its items.
+     * @param {Promise<unknown>} wait
+     * @param {Sleep} sleep
+     */
+    async #runLaterHooks (wait, sleep) {
+        this.#hasWaitedLong = true
+        const signal = this.#signal, running = this.#running(), others = Promise.all(running.map((each) => each.waitForOthers()))
+        // The last sleep lets `wait` end with those calls.
+        const onlyResidents = Promise.all([ others, this.#laterHoldsEnded(sleep) ]).then(() => sleep(POLL_INTERVAL))
+        Promise.race([ onlyResidents, sleep(REST_OF_MINUTE) ]).then(() => this.#laterHooks.runDuring(wait, { signal, withSources: false }))
+        await others
+        // A loop that was just told to stop needs its database for the last batch.
+        await sleep(REST_OF_MINUTE)
         await Promise.all(running.map((each) => each.waitForOthers()))
         if (running.some(({ hasResident }) => hasResident))
             await this.#laterHooks.runDuring(wait, { signal, withSources: true })

@@ -43,11 +43,6 @@ class Running {
         return this.#residents.size > 0
     }
 
-    /** Whether a call runs that began after the application's start. */
-    get hasOthers () {
-        return this.#calls.size > this.#residents.size
-    }
-
     /** The names of the present calls. */
     get names () {
         return [ ...this.#calls.values() ].flat()
