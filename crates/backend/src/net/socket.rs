@@ -8,11 +8,12 @@
 
 mod system;
 
+pub use system::give_up_socket_of;
+
 use parking_lot::Mutex;
 use socket2::SockRef;
-use std::fmt::Debug;
 use std::io::{self, ErrorKind};
-use std::net::{Shutdown, SocketAddr};
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker};
@@ -59,16 +60,6 @@ impl SocketHandle {
             waker.wake();
         }
     }
-}
-
-/// Gives up the connection to `peer` of a `client` that dials by itself and shows its socket only in its `Debug` text. The caller then drops the client.
-pub fn give_up_socket_of(client: &dyn Debug, peer: SocketAddr) {
-    system::with_socket_of(client, |socket| {
-        if socket.peer_addr().is_ok_and(|found| found.as_socket() == Some(peer)) && prepare_reset(socket) {
-            // A dropped client may wait for the rest of an answer before it closes the socket.
-            let _ = socket.shutdown(Shutdown::Both);
-        }
-    });
 }
 
 /// Makes the close of `socket` a reset if it has bytes to discard, and says whether it has.
@@ -218,11 +209,14 @@ mod tests {
     }
 
     #[tokio::test]
+    #[allow(unsafe_code, reason = "the function under test is unsafe")]
     async fn the_socket_of_a_client_is_given_up_only_if_it_leads_to_the_peer() {
         let (ours, theirs) = congested().await;
-        give_up_socket_of(&Some(&ours), ours.local_addr().unwrap());
+        // SAFETY: the text shows only `ours`, which is borrowed.
+        let give_up = |peer| unsafe { give_up_socket_of(&Some(&ours), peer) };
+        assert!(!give_up(ours.local_addr().unwrap()));
         assert_eq!(SockRef::from(&ours).linger().unwrap(), None);
-        give_up_socket_of(&Some(&ours), ours.peer_addr().unwrap());
+        assert!(give_up(ours.peer_addr().unwrap()));
         drop(ours);
         assert_eq!(ending(theirs).await, Err(ErrorKind::ConnectionReset));
     }

@@ -22,8 +22,20 @@ struct Running<'a> {
 
 impl Drop for Running<'_> {
     fn drop(&mut self) {
-        if let Some(peer) = self.session.address.filter(|_| !self.has_ended) {
-            give_up_socket_of(&self.session.connection, peer);
+        if !self.has_ended {
+            give_up(self.session);
         }
     }
 }
+
+/// Returns whether the session's TCP socket was found.
+#[allow(unsafe_code, reason = "mysql_async shows its socket only in its `Debug` text")]
+fn give_up(session: &Session) -> bool {
+    // SAFETY: a `Conn` shows its own stream first, and cannot close it while it is borrowed.
+    session
+        .address
+        .is_some_and(|peer| unsafe { give_up_socket_of(&session.connection, peer) })
+}
+
+#[cfg(test)]
+mod tests;

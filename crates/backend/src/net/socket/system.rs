@@ -3,6 +3,7 @@
 
 use socket2::SockRef;
 use std::fmt::Debug;
+use std::net::{Shutdown, SocketAddr};
 #[cfg(unix)]
 use std::os::fd::BorrowedFd as Borrowed;
 #[cfg(windows)]
@@ -11,20 +12,29 @@ use std::os::windows::io::BorrowedSocket as Borrowed;
 /// What precedes the descriptor in the `Debug` text of a `TcpStream`.
 const LABEL: &str = if cfg!(windows) { ", socket: " } else { ", fd: " };
 
-/// Calls `visit` with the first `TcpStream` that the `Debug` text of `owner` shows, if there is one.
-pub fn with_socket_of(owner: &dyn Debug, visit: impl FnOnce(&SockRef<'_>)) {
-    let text = format!("{owner:?}");
+/// Gives up the connection to `peer` of a `client` that dials by itself and shows its socket only in its `Debug` text. The caller then drops the client.
+/// Returns whether the socket was found.
+///
+/// # Safety
+/// The first `TcpStream` that the text shows, if any, must stay open while `client` is borrowed.
+pub unsafe fn give_up_socket_of(client: &dyn Debug, peer: SocketAddr) -> bool {
+    let text = format!("{client:?}");
     let descriptor = || {
         let (_, rest) = text.split_once("TcpStream { ")?;
         let (fields, _) = rest.split_once(" }")?;
         let number: usize = fields.split_once(LABEL)?.1.parse().ok()?;
         number.try_into().ok()
     };
-    if let Some(descriptor) = descriptor() {
-        // SAFETY: `owner` has the stream and is borrowed throughout this call, so the descriptor stays open.
-        let socket = unsafe { Borrowed::borrow_raw(descriptor) };
-        visit(&SockRef::from(&socket));
+    let Some(descriptor) = descriptor() else { return false };
+    // SAFETY: the caller guarantees that the descriptor stays open.
+    let borrowed = unsafe { Borrowed::borrow_raw(descriptor) };
+    let socket = SockRef::from(&borrowed);
+    let is_found = socket.peer_addr().is_ok_and(|found| found.as_socket() == Some(peer));
+    if is_found && super::prepare_reset(&socket) {
+        // A dropped client may wait for the rest of an answer before it closes the socket.
+        let _ = socket.shutdown(Shutdown::Both);
     }
+    is_found
 }
 
 /// Whether bytes were written that the peer has not acknowledged. True if the system does not tell.
