@@ -57,7 +57,8 @@ const closed      = (id) => new MutexError("ERR_CLOSED", `mutex "${id}" was clos
 const managerClosed = () => new MutexError("ERR_CLOSED", "the lock manager was closed")
 const shutDown    = () => new MutexError("ERR_CLOSED", "the lock manager was closed by shutdown(): close your server first, so that its requests end before")
 const released    = (what) => new MutexError("ERR_NOT_ACQUIRED", `${what} cannot be extended: it was released`)
-const stolen      = (id) => new MutexError("ERR_LOCK_LOST", `lock "${id}" was lost: another request has stolen it`)
+const lost        = (name, why) => withCondition(new MutexError("ERR_LOCK_LOST", `lock "${name}" was lost: ${why}`), "shows-name")
+const stolen      = (name) => lost(name, "another request has stolen it")
 const queueFull   = (name, pending) => new MutexError("ERR_QUEUE_FULL", `lock "${name}" has as many pending calls as maxPending allows: ${pending}`)
 const timedOut    = (id, ms, isHeldHere = false) =>
     new MutexError("ERR_TIMEOUT", `lock "${id}" was not acquired within ${ms} ms${isHeldHere ? ": this process holds it itself" : ""}`)
@@ -95,8 +96,9 @@ const withoutTable = (nothing) => (error) => error.code === "ERR_SERVER" && erro
  * Names a case within an error's code that the package itself acts upon. The field is not public, and so not enumerable.
  * @template {Error} T
  * @param {T} error
- * @param {"pool-exhausted" | "table-missing" | "held" | "named" | undefined} condition see `Condition` in crates/core/src/error.rs; "held" is that of a
- *     timeout's cause which only names the holders, and "named" that of a cause which only names the lock
+ * @param {"pool-exhausted" | "table-missing" | "certificate-refused" | "shows-id" | "shows-name" | "held" | "named" | undefined} condition
+ *     see `Condition` in crates/core/src/error.rs. "shows-name" marks a loss whose message has the session's name, "held" a timeout's cause
+ *     that only names the holders, and "named" a cause that only names the lock.
  */
 const withCondition = (error, condition) => condition === undefined ? error : Object.defineProperty(error, "condition", { value: condition })
 
@@ -106,5 +108,5 @@ const copy = (error) =>
 
 module.exports = {
     MutexError, codeOf, messageOf, retraced, copy, withCondition, notOpen, alreadyOpen, notAcquired, closed, managerClosed, stolen, queueFull, timedOut,
-    shutDown, released, quoted, withoutTable
+    shutDown, released, quoted, withoutTable, lost
 }

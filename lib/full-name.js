@@ -12,6 +12,9 @@ const { attach } = require("./settings.js")
 
 /** @typedef {{ fullName: string, isSemaphore: boolean }} Subject the name has its prefix */
 
+/** The causes that name their subject already. Several holds of a session may share one error. */
+const completeCauses = new WeakSet()
+
 /**
  * @param {string} id of a lock or a semaphore
  * @returns {Subject}
@@ -27,16 +30,14 @@ function subjectOf (id) {
  * @param {Subject} subject
  */
 function addSubject (error, { fullName, isSemaphore }) {
-    const note = errors.quoted(isSemaphore ? `the lock is a permit of semaphore "${fullName}"` : `the lock's full name is "${fullName}"`)
+    const note = isSemaphore ? `the lock is a permit of semaphore "${fullName}"` : `the lock's full name is "${fullName}"`
     const cause = /** @type {any} */ (error.cause), code = errors.codeOf(cause)
-    if (cause === undefined)
-        return attach(error, "cause", errors.withCondition(note, "named"))
-    // Several holds may share one error.
-    if (errors.messageOf(cause).endsWith(note.message))
+    if (completeCauses.has(cause))
         return
-    const message = `${errors.messageOf(cause)}; ${note.message}`
-    const longer = code === undefined ? errors.quoted(message) : new errors.MutexError(code, message, cause.cause)
-    attach(error, "cause", errors.withCondition(longer, cause.condition))
+    const message = cause === undefined ? note : `${errors.messageOf(cause)}; ${note}`
+    const complete = code === undefined ? errors.quoted(message) : new errors.MutexError(code, message, cause.cause)
+    completeCauses.add(complete)
+    attach(error, "cause", errors.withCondition(complete, cause === undefined ? "named" : cause.condition))
 }
 
 /**
@@ -53,13 +54,14 @@ function nameTimeout (error, shown, subject) {
 
 /**
  * @param {any} error why a hold or a request has ended; only a loss that shows an encoded id changes
- * @param {string} id
+ * @param {{ id: string, name: string }} session
  */
-function nameLoss (error, id) {
+function nameLoss (error, { id, name }) {
     if (errors.codeOf(error) !== "ERR_LOCK_LOST")
         return
     const subject = subjectOf(id), shown = subject.isSemaphore ? id.slice(SEMAPHORE.length) : id
-    if (shown !== subject.fullName && error.message.includes(`"${shown}"`))
+    const showsId = error.condition === "shows-id" || error.condition === "shows-name" && name === shown
+    if (showsId && shown !== subject.fullName)
         addSubject(error, subject)
 }
 

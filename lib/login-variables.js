@@ -14,11 +14,11 @@ const ENCODED_SIGN = /%(?:24|28|29|7B|7D)/gi
 
 /**
  * Whether a warning of the addon is about a variable that stands only in the login.
- * @param {{ code: string, message: string }} warning
+ * @param {{ code: string, isAboutVariable?: boolean }} warning an addon before 2.3.0 gives only the code
  * @param {string} text the URL as it was given
  */
-const isAboutLogin = ({ code, message }, text) =>
-    code === "IPC_MUTEX_URL_LEFTOVER" && message.includes("variable") && !VARIABLE.test(text.replace(LOGIN, "").split(/[ \t]#/)[0])
+const isAboutLogin = ({ code, isAboutVariable }, text) =>
+    (isAboutVariable ?? (code === "IPC_MUTEX_URL_LEFTOVER" && VARIABLE.test(text))) && !VARIABLE.test(text.replace(LOGIN, "").split(/[ \t]#/)[0])
 
 /**
  * @param {any} error of a connection

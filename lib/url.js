@@ -18,6 +18,15 @@ const ESCAPES_CARET = new URL("rpm://h/^").pathname !== "/^"
 const TEST_SERVERS = Symbol.for("ipc-mutex: test servers")
 const TEST_URL = /^rpm\+test:\/\/(\d+)(\/[^?]*|)(?:\?|$)/
 
+/** @type {WeakMap<Error, { part?: string, reason?: string }>} */
+const faults = new WeakMap()
+
+/**
+ * What an error of `inspectUrl()` says, as data: see `UrlFault` in crates/core/src/error.rs. Empty with an addon before 2.3.0.
+ * @param {Error} error
+ */
+const faultOf = (error) => faults.get(error) ?? {}
+
 /**
  * @param {any} url text, or a `URL` of any realm
  * @returns {string}
@@ -66,8 +75,11 @@ function inspectUrl (url, role) {
     if (test && readTest)
         return readTest(test[2], role)
     const result = native.parseUrl(text, role, ESCAPES_CARET, variables(native.urlVariables(text, role)))
-    if ("error" in result)
-        throw new MutexError(result.error.code, withVersionAdvice(result.error.message, text, role), result.error.cause)
+    if ("error" in result) {
+        const error = new MutexError(result.error.code, withVersionAdvice(result.error.message, text, role), result.error.cause)
+        faults.set(error, result)
+        throw error
+    }
     result.warnings = result.warnings.filter((warning) => !isAboutLogin(warning, text))
     return result
 }
@@ -87,4 +99,4 @@ function readUrl (url, role) {
     return result
 }
 
-module.exports = { TEST_SERVERS, inspectUrl, readUrl, variables }
+module.exports = { TEST_SERVERS, faultOf, inspectUrl, readUrl, variables }

@@ -5,10 +5,15 @@ export interface Failure {
     code: string
     message: string
     cause?: string
+    condition?: string
 }
 
 export interface InvalidUrl {
     error: Failure
+    /** The component or parameter whose value is invalid. */
+    part?: string
+    /** What is wrong, without a mention of the URL or of `part`. */
+    reason?: string
 }
 
 export interface LaneAddress {
@@ -81,6 +86,7 @@ export interface UrlTarget {
 export interface UrlWarning {
     code: string
     message: string
+    isAboutVariable: boolean
 }
 
 /** Returns the number of this environment, or 0 if it cannot have an inbox. `listener` receives its events. */

@@ -78,7 +78,7 @@ function answer (kind, number, a, b, c, d) {
         case DONE:     return listener.done?.()
         case SNAPSHOT: return listener.done?.(a)
         case FAILED:   return listener.failed?.(withCondition(new MutexError(a, b, c), d))
-        case LOST:     return listener.lose?.(new MutexError(a, b, c))
+        case LOST:     return listener.lose?.(withCondition(new MutexError(a, b, c), d))
     }
 }
 

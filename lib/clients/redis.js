@@ -5,7 +5,7 @@
 
 const { MutexError } = require("../errors.js")
 const { wrongValue } = require("../settings.js")
-const { inspectUrl } = require("../url.js")
+const { faultOf, inspectUrl } = require("../url.js")
 const { checkProtection, checkRouting, isObject, queryOf, readArguments, refusal, text } = require("./fields.js")
 const { ROUTING, UNEXPANDED, VARIABLE, readNode } = require("./redis-node.js")
 
@@ -144,9 +144,9 @@ function checkUrl (url, fields, parameters) {
     catch (/** @type {any} */ error) {
         if (error.code !== "ERR_INVALID_URL")
             throw error
-        const [ , name, reason ] = /^invalid (?:parameter )?(\w+) in URL: (.*)/.exec(error.message) ?? []
+        const { part: name, reason = error.message } = faultOf(error)
         if (name === undefined)
-            throw new MutexError(error.code, `invalid settings: ${error.message.replace(/ in URL|^URL /, "")}`, error.cause)
+            throw new MutexError(error.code, `invalid settings: ${reason}`, error.cause)
         const field = name === "db" && fields.database !== undefined ? "database" : name
         if (name in parameters)
             throw new MutexError(error.code, `invalid option "parameters.${name}": ${reason}`)

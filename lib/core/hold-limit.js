@@ -70,7 +70,7 @@ class HoldLimit {
 
     /** @param {string} name */
     errorFor (name) {
-        return new errors.MutexError("ERR_LOCK_LOST", `lock "${name}" was lost: it was held longer than maxHold (${this.#length} ms)`)
+        return errors.lost(name, `it was held longer than maxHold (${this.#length} ms)`)
     }
 
     #expire () {

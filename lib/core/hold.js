@@ -171,7 +171,7 @@ class Hold extends Member {
         this.#state = state
         this.limit?.leave()
         if (state !== RELEASED) {
-            nameLoss(reason, this.id)
+            nameLoss(reason, this.session)
             this.#reason = reason
             this.onLoss?.(reason)
             if (this.#controller !== undefined)

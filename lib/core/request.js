@@ -262,7 +262,7 @@ class Request extends Member {
     failed (error) {
         if (!this.#end(FAILED))
             return false
-        nameLoss(error, this.session.id)
+        nameLoss(error, this.session)
         this.session.refused(this, error)
         this.#reject(error)
         return true

@@ -10,6 +10,7 @@ pub struct Failure {
     pub code: String,
     pub message: String,
     pub cause: Option<String>,
+    pub condition: Option<String>,
 }
 
 impl From<&Error> for Failure {
@@ -18,6 +19,7 @@ impl From<&Error> for Failure {
             code: error.kind.code().to_owned(),
             message: error.message.to_string(),
             cause: error.cause.as_deref().map(str::to_owned),
+            condition: error.condition.map(|condition| condition.name().to_owned()),
         }
     }
 }

@@ -22,12 +22,17 @@ pub struct ParsedUrl {
 #[napi(object, object_from_js = false)]
 pub struct InvalidUrl {
     pub error: Failure,
+    /// The component or parameter whose value is invalid.
+    pub part: Option<String>,
+    /// What is wrong, without a mention of the URL or of `part`.
+    pub reason: Option<String>,
 }
 
 #[napi(object, object_from_js = false)]
 pub struct UrlWarning {
     pub code: String,
     pub message: String,
+    pub is_about_variable: bool,
 }
 
 /// What a URL names. The optional members are those of a server; times are in milliseconds.
@@ -78,6 +83,8 @@ pub fn parse_url(
             Ok(resolved) => Either::A(described(&resolved)),
             Err(error) => Either::B(InvalidUrl {
                 error: Failure::from(&error),
+                part: error.url_fault.as_ref().and_then(|fault| fault.part.clone()),
+                reason: error.url_fault.map(|fault| fault.reason),
             }),
         }
     })
@@ -117,6 +124,7 @@ fn described(resolved: &Resolved) -> ParsedUrl {
     let warnings = resolved.warnings.iter().map(|warning| UrlWarning {
         code: warning.code.to_owned(),
         message: warning.message.to_string(),
+        is_about_variable: warning.is_about_variable,
     });
     let (url, before, after) = match &resolved.url {
         Url::Lock(url) => (Some(url.clone()), None, None),

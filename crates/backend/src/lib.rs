@@ -30,7 +30,7 @@ pub mod url;
 
 use async_trait::async_trait;
 pub use ipc_mutex_core::attempt::Attempt;
-use ipc_mutex_core::error::{Error, Kind, Result};
+use ipc_mutex_core::error::{Condition, Error, Kind, Result};
 use ipc_mutex_core::lease::LeaseConfig;
 use ipc_mutex_core::mark::Listed;
 use ipc_mutex_core::mode::Mode;
@@ -232,7 +232,7 @@ impl Context {
     /// Tells that the hold of `ask` is gone from the server.
     pub fn lose(&self, ask: &LockRequest, why: &str, cause: Option<String>) {
         let message = format!("lock \"{}\" was lost: {why}", ask.name());
-        let error = Error::new(Kind::LockLost, message);
+        let error = Error::new(Kind::LockLost, message).with_condition(Condition::ShowsId);
         self.tell(Event::Lost {
             owner: ask.owner.clone(),
             error: Error { cause, ..error },

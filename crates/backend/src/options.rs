@@ -53,6 +53,8 @@ pub struct RemoteOptions {
     pub is_tls_chosen: bool,
     /// PEM file with the certificates that the server's certificate is verified against.
     pub ca: Option<PathBuf>,
+    /// What messages call `ca` where it does not come from the URL. No URL sets this.
+    pub ca_alias: Option<&'static str>,
     /// PEM file with the client's certificate chain. Given together with `key` or not at all.
     pub crt: Option<PathBuf>,
     /// PEM file with the client's private key.
@@ -87,6 +89,7 @@ impl Default for RemoteOptions {
             tls: Tls::Off,
             is_tls_chosen: false,
             ca: None,
+            ca_alias: None,
             crt: None,
             key: None,
             ttl: Duration::from_secs(10),

@@ -13,6 +13,7 @@ mod mask;
 pub mod parts;
 pub mod protection;
 pub mod query;
+pub mod refusal;
 mod resolve;
 pub mod scheme;
 pub mod standard;
@@ -243,11 +244,9 @@ fn database_name(raw: &str) -> Result<String> {
 pub fn decode(raw: &str, what: &str) -> Result<String> {
     let decoded = percent_decode_str(raw)
         .decode_utf8()
-        .map_err(|_| invalid(format!("invalid {what} in URL: not UTF-8 after percent-decoding")))?;
+        .map_err(|_| refusal::of_part(what, "not UTF-8 after percent-decoding"))?;
     if decoded.contains('\0') {
-        return Err(invalid(format!(
-            "invalid {what} in URL: must not contain a NUL character"
-        )));
+        return Err(refusal::of_part(what, "must not contain a NUL character"));
     }
     Ok(decoded.into_owned())
 }
@@ -257,7 +256,7 @@ pub fn invalid(message: impl Into<String>) -> Error {
 }
 
 fn url_too_long(length: usize) -> Error {
-    invalid(format!("URL too long: {}", too_long(length)))
+    refusal::of_whole(&format!("too long: {}", too_long(length)))
 }
 
 fn too_long(length: usize) -> String {

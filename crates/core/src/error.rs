@@ -64,6 +64,10 @@ pub enum Condition {
     PoolExhausted,
     /// The table of locks or marks does not exist, or the server hides it.
     TableMissing,
+    /// The server's certificate has failed verification.
+    CertificateRefused,
+    /// The message of a loss shows the lock's id, which may be an encoded name.
+    ShowsId,
 }
 
 impl Condition {
@@ -72,8 +76,19 @@ impl Condition {
         match self {
             Condition::PoolExhausted => "pool-exhausted",
             Condition::TableMissing => "table-missing",
+            Condition::CertificateRefused => "certificate-refused",
+            Condition::ShowsId => "shows-id",
         }
     }
+}
+
+/// What is wrong with a URL, for a caller that has built the URL from a client's settings.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UrlFault {
+    /// The component or parameter whose value is invalid.
+    pub part: Option<String>,
+    /// Mentions neither the URL nor `part`.
+    pub reason: String,
 }
 
 /// An error with a [`Kind`], a message for people and, where there is one, the foreign message that caused it.
@@ -85,6 +100,9 @@ pub struct Error {
     /// The server's (or the operating system's) own message, without secrets.
     pub cause: Option<String>,
     pub condition: Option<Condition>,
+    /// The SQLSTATE of an error that PostgreSQL has reported.
+    pub sql_state: Option<[u8; 5]>,
+    pub url_fault: Option<Box<UrlFault>>,
 }
 
 impl Error {
@@ -94,6 +112,8 @@ impl Error {
             message: message.into(),
             cause: None,
             condition: None,
+            sql_state: None,
+            url_fault: None,
         }
     }
 

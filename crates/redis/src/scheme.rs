@@ -7,9 +7,9 @@ use super::options::{Options, Sentinel};
 use ipc_mutex_backend::net::tls;
 use ipc_mutex_backend::options::{RemoteOptions, Span};
 use ipc_mutex_backend::secret::Secret;
-use ipc_mutex_backend::url::invalid;
 use ipc_mutex_backend::url::query::{Query, span};
 use ipc_mutex_backend::url::scheme::{Advice, Scheme, Socket, Standard, User};
+use ipc_mutex_backend::url::{invalid, refusal};
 use ipc_mutex_core::error::Result;
 
 /// Redis counts in milliseconds; below a tenth of a second a single slow round trip would lose the lock.
@@ -92,7 +92,7 @@ fn read_parameter(query: &mut Query, name: &str, value: String) -> Result<()> {
 fn check_parameters(options: &RemoteOptions) -> Result<()> {
     match &Options::of(options).sentinel {
         Some(login) if login.user.is_some() && login.password.is_none() => {
-            Err(invalid("parameter sentinel_user in URL needs sentinel_password"))
+            Err(refusal::in_url("parameter sentinel_user", " needs sentinel_password"))
         }
         _ => Ok(()),
     }
@@ -109,9 +109,7 @@ fn sentinel<'a>(name: &str, options: &'a mut Options) -> Result<&'a mut Sentinel
 
 fn user(value: String) -> Result<String> {
     if value.is_empty() {
-        return Err(invalid(
-            "invalid parameter user in URL: expected the name of a Redis ACL user",
-        ));
+        return Err(refusal::of_parameter("user", "expected the name of a Redis ACL user"));
     }
     Ok(value)
 }
@@ -119,8 +117,9 @@ fn user(value: String) -> Result<String> {
 fn server_name(value: String) -> Result<String> {
     match tls::server_name(&value) {
         Ok(_) => Ok(value),
-        Err(_) => Err(invalid(
-            "invalid parameter servername in URL: expected the host name in the server's certificate",
+        Err(_) => Err(refusal::of_parameter(
+            "servername",
+            "expected the host name in the server's certificate",
         )),
     }
 }
@@ -131,5 +130,5 @@ fn database(value: &str) -> Result<u32> {
         .parse()
         .ok()
         .filter(|&number: &u32| digits && number <= i32::MAX as u32);
-    number.ok_or_else(|| invalid("invalid parameter db in URL: expected the number of a Redis database, such as 0"))
+    number.ok_or_else(|| refusal::of_parameter("db", "expected the number of a Redis database, such as 0"))
 }

@@ -9,7 +9,7 @@ use super::lock_queue::{LockQueue, LockQueues};
 use super::request::{Phase, Request};
 use ipc_mutex_backend::url::Server;
 use ipc_mutex_backend::{Backend, Batcher, Identity, Owner, Warning};
-use ipc_mutex_core::error::{Error, Kind};
+use ipc_mutex_core::error::{Condition, Error, Kind};
 use ipc_mutex_core::lease::LeaseConfig;
 use ipc_mutex_core::spread::BuildSpread;
 use ipc_mutex_core::time::Moment;
@@ -159,6 +159,7 @@ impl RemoteServer {
             Kind::LockLost,
             format!("lock \"{}\" was lost: {why} ({})", request.spec().name(), self.url),
         )
+        .with_condition(Condition::ShowsId)
     }
 
     pub fn stolen(&self, request: &Request) -> Error {

@@ -107,7 +107,7 @@ class LpmModel extends MachineLock {
     }
 
     #lost (why) {
-        return new errors.MutexError("ERR_LOCK_LOST", `lock "${this.session.name}" was lost: ${why.message}`)
+        return errors.lost(this.session.name, why.message)
     }
 
     async query () {

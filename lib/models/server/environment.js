@@ -20,7 +20,7 @@ function checkService ({ variables }) {
  * @returns {unknown} for a refused certificate, an error that also says why the switch of Node.js has not helped
  */
 function withIgnoredSwitch (error) {
-    if (error?.code !== "ERR_TLS" || !error.message.includes("server's certificate") || process.env.NODE_TLS_REJECT_UNAUTHORIZED !== "0")
+    if (error?.condition !== "certificate-refused" || process.env.NODE_TLS_REJECT_UNAUTHORIZED !== "0")
         return error
     return new MutexError(error.code, `${error.message}; NODE_TLS_REJECT_UNAUTHORIZED=0 is not obeyed`, error.cause)
 }

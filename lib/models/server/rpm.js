@@ -4,7 +4,7 @@ const native = require("../../addon/native.js")
 const { encodeRequest } = require("../../addon/codes.js")
 const port = require("../../addon/port.js")
 const credentials = require("./credentials.js")
-const { MutexError } = require("../../errors.js")
+const { MutexError, lost, withCondition } = require("../../errors.js")
 const { now } = require("../../host/timing.js")
 const { withLoginVariable } = require("../../login-variables.js")
 const { variables } = require("../../url.js")
@@ -151,7 +151,9 @@ class RpmModel {
         if (hold.limit?.isOver)
             return void hold.lose(hold.limit.errorFor(hold.name))
         const loss = native.remoteLoss?.(port.attach(), hold.key)
-        hold.lose(new MutexError("ERR_LOCK_LOST", loss?.message ?? `lock "${this.session.name}" was lost: ${this.#unexplained(hold)}`, loss?.cause))
+        if (!loss)
+            return void hold.lose(lost(this.session.name, this.#unexplained(hold)))
+        hold.lose(withCondition(new MutexError("ERR_LOCK_LOST", loss.message, loss.cause), loss.condition))
     }
 
     /** What can be said of a loss without the addon's reason. */

@@ -2,7 +2,7 @@
 "use strict"
 
 const { decodePermits } = require("../../addon/codes.js")
-const { MutexError } = require("../../errors.js")
+const { lost } = require("../../errors.js")
 const { RELEASED } = require("../../core/hold.js")
 const { SpmModel } = require("../process/spm.js")
 
@@ -90,7 +90,7 @@ class TestModel extends SpmModel {
 
     /** @param {Hold} hold */
     lose (hold) {
-        hold.lose(new MutexError("ERR_LOCK_LOST", `lock "${hold.name}" was lost: the test server has ended the hold`))
+        hold.lose(lost(hold.name, "the test server has ended the hold"))
         return super.release(hold)
     }
 

@@ -12,8 +12,8 @@ pub mod system;
 
 use crate::options::{RemoteOptions, Tls};
 pub use detached::DetachedTls;
-use files::{identity, roots, unusable};
-use ipc_mutex_core::error::{Error, Kind, Result};
+use files::{Setting, identity, roots, unusable};
+use ipc_mutex_core::error::{Condition, Error, Kind, Result};
 pub use material::{Material, material};
 pub use reloading::ReloadingConfig;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -62,7 +62,7 @@ fn load(options: &RemoteOptions) -> Result<Loaded> {
     let builder = builder(verifier.clone())?;
     let config = match (options.crt.as_deref(), options.key.as_deref()) {
         (None, None) => builder.with_no_client_auth(),
-        (None, Some(key)) => return Err(unusable("key", key, "was given without a certificate (`crt`)")),
+        (None, Some(key)) => return Err(unusable(Setting::Key, key, "was given without a certificate (`crt`)")),
         (Some(crt), key) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(certified(crt, key)?))),
     };
     Ok(Loaded { config, verifier })
@@ -70,7 +70,7 @@ fn load(options: &RemoteOptions) -> Result<Loaded> {
 
 /// A client's certificate with its key. The certificate may be of X.509 version 1: the server decides whether that will do.
 fn certified(crt: &Path, key: Option<&Path>) -> Result<CertifiedKey> {
-    let mismatch = |error| unusable("crt", crt, "does not match the private key").because(error);
+    let mismatch = |error| unusable(Setting::Crt, crt, "does not match the private key").because(error);
     let (chain, key) = identity(crt, key)?;
     let pair = CertifiedKey::new(chain, provider().key_provider.load_private_key(key).map_err(mismatch)?);
     // rustls cannot parse version 1, but every certificate contains its public key byte for byte.
@@ -94,7 +94,11 @@ fn verifier(options: &RemoteOptions) -> Result<Arc<dyn ServerCertVerifier>> {
     let chain = chain.build().map_err(no_setup)?;
     let checks_name = options.tls != Tls::Chain;
     Ok(match options.ca {
-        Some(_) => Arc::new(Verifier::new(Rule::GivenCa { chain, checks_name })),
+        Some(_) => Arc::new(Verifier::new(Rule::GivenCa {
+            chain,
+            checks_name,
+            advice: CaAdvice::of(options),
+        })),
         None => chain,
     })
 }
@@ -106,45 +110,74 @@ fn no_setup(error: impl Display) -> Error {
 /// If a TLS failure is anywhere in the chain of causes of `error`, an error of `Kind::Tls` that says in plain words what is
 /// wrong with the connection to `peer` (`host:port`).
 pub fn describe(error: &(dyn StdError + 'static), peer: &str) -> Option<Error> {
+    describe_with(error, peer, CaAdvice::Add)
+}
+
+/// As [`describe`], with the `advice` for a certificate of an unknown issuer.
+pub fn describe_with(error: &(dyn StdError + 'static), peer: &str, advice: CaAdvice) -> Option<Error> {
     let cause = find(error)?;
     let what = match cause {
         rustls::Error::Other(other) if other.0.is::<Error>() => return other.0.downcast_ref().cloned(),
-        rustls::Error::InvalidCertificate(CertificateError::Other(other)) if other.0.is::<OtherCa>() => {
-            return describe(&rustls::Error::from(CertificateError::UnknownIssuer), peer).map(despite_ca);
-        }
-        rustls::Error::InvalidCertificate(reason) => reject(reason),
+        rustls::Error::InvalidCertificate(reason) => return Some(refused(reason, peer, advice)),
         rustls::Error::InvalidMessage(_) => "the server does not speak TLS there".to_owned(),
         rustls::Error::AlertReceived(alert) => format!("the server ended the handshake (alert {alert:?})"),
         rustls::Error::NoCertificatesPresented => "the server shows no certificate".to_owned(),
         rustls::Error::PeerIncompatible(_) => "the server offers no common version or cipher of TLS".to_owned(),
         _ => "the encrypted connection failed".to_owned(),
     };
-    Some(Error::new(Kind::Tls, format!("TLS to {peer} failed: {what}")).because(cause))
+    Some(failed(peer, &what).because(cause))
 }
 
-/// The advice in each error about a missing CA.
-pub const ADD_CA: &str = "add ?ca=<file> to the URL";
-
-/// What stands in the place of [`ADD_CA`] if a CA was given.
-pub const WRONG_CA: &str = "the given CA does not match it";
-
-/// Corrects the advice of an error from [`describe`], for a client that was given a CA and has a verifier of its own.
-pub fn despite_ca(mut error: Error) -> Error {
-    error.message = error.message.replace(ADD_CA, WRONG_CA);
-    error
+fn failed(peer: &str, what: &str) -> Error {
+    Error::new(Kind::Tls, format!("TLS to {peer} failed: {what}"))
 }
 
-/// Tells [`describe`] that an issuer is unknown although a CA was given.
-#[derive(Debug)]
-struct OtherCa;
+fn refused(reason: &CertificateError, peer: &str, advice: CaAdvice) -> Error {
+    let from_verifier = match reason {
+        CertificateError::Other(other) => other.0.downcast_ref::<CaAdvice>(),
+        _ => None,
+    };
+    let (reason, advice) = match from_verifier {
+        Some(advice) => (CertificateError::UnknownIssuer, *advice),
+        None => (reason.clone(), advice),
+    };
+    failed(peer, &reject(&reason, advice))
+        .because(rustls::Error::from(reason))
+        .with_condition(Condition::CertificateRefused)
+}
 
-impl Display for OtherCa {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str(WRONG_CA)
+/// The advice in an error about a missing CA.
+#[derive(Debug, Clone, Copy)]
+pub enum CaAdvice {
+    Add,
+    /// The URL has a CA already.
+    Mismatch,
+    /// The URL takes no CA: see [`RemoteOptions::ca_alias`].
+    Check(&'static str),
+}
+
+impl CaAdvice {
+    pub fn of(options: &RemoteOptions) -> Self {
+        match (options.ca_alias, &options.ca) {
+            (Some(alias), _) => Self::Check(alias),
+            (None, Some(_)) => Self::Mismatch,
+            (None, None) => Self::Add,
+        }
     }
 }
 
-impl StdError for OtherCa {}
+impl Display for CaAdvice {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Add => out.write_str("add ?ca=<file> to the URL"),
+            Self::Mismatch => out.write_str("the given CA does not match it"),
+            Self::Check(alias) => write!(out, "check {alias}"),
+        }
+    }
+}
+
+/// Our verifier reports an unknown issuer by its advice, which reaches [`describe`] through any client library.
+impl StdError for CaAdvice {}
 
 /// The name that the server's certificate must carry.
 pub fn server_name(host: &str) -> Result<ServerName<'static>> {
@@ -152,10 +185,10 @@ pub fn server_name(host: &str) -> Result<ServerName<'static>> {
         .map_err(|error| Error::new(Kind::Tls, format!("TLS cannot verify the host name {host:?}")).because(error))
 }
 
-fn reject(reason: &CertificateError) -> String {
+fn reject(reason: &CertificateError, advice: CaAdvice) -> String {
     use CertificateError as C;
     match reason {
-        C::UnknownIssuer => format!("the server's certificate was issued by an unknown CA: {ADD_CA}"),
+        C::UnknownIssuer => format!("the server's certificate was issued by an unknown CA: {advice}"),
         C::Expired | C::ExpiredContext { .. } => "the server's certificate has expired".to_owned(),
         C::NotValidYet | C::NotValidYetContext { .. } => "the server's certificate is not valid yet".to_owned(),
         C::NotValidForName | C::NotValidForNameContext { .. } => {
@@ -218,6 +251,7 @@ enum Rule {
     GivenCa {
         chain: Arc<WebPkiServerVerifier>,
         checks_name: bool,
+        advice: CaAdvice,
     },
     /// What the options ask for, with what was in the files last.
     Files(Arc<ReloadingConfig>),
@@ -259,13 +293,17 @@ impl ServerCertVerifier for Verifier {
         };
         match &self.rule {
             Rule::Anything => Ok(ServerCertVerified::assertion()),
-            Rule::GivenCa { chain, checks_name } => match verify(&**chain) {
+            Rule::GivenCa {
+                chain,
+                checks_name,
+                advice,
+            } => match verify(&**chain) {
                 // The name is what is looked at last, when all else is in order.
                 Err(rustls::Error::InvalidCertificate(
                     CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
                 )) if !*checks_name => Ok(ServerCertVerified::assertion()),
                 Err(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
-                    Err(CertificateError::Other(rustls::OtherError(Arc::new(OtherCa))).into())
+                    Err(CertificateError::Other(rustls::OtherError(Arc::new(*advice))).into())
                 }
                 verdict => verdict,
             },

@@ -1,7 +1,7 @@
 //! `[<user>[:<password>]@]<host>[:<port>][,<host>[:<port>]...]`
 
 use super::scheme::{Socket, User};
-use super::{Address, Scheme, decode, invalid};
+use super::{Address, Scheme, decode, refusal};
 use crate::options::Credentials;
 use crate::secret::Secret;
 use ipc_mutex_core::error::Result;
@@ -71,13 +71,16 @@ fn addresses(scheme: &Scheme, hosts: &str, default_port: u16) -> Result<Vec<Addr
         .example
         .map_or_else(|| format!("{}://localhost/foo", scheme.prefix), str::to_owned);
     if hosts.is_empty() {
-        return Err(invalid(format!("missing host in URL: expected for example {example}")));
+        return Err(refusal::in_url(
+            "missing host",
+            &format!(": expected for example {example}"),
+        ));
     }
     if hosts.contains(',') && !scheme.takes_host_list {
-        return Err(invalid(format!(
-            "invalid host in URL: {} takes one host, not a list",
-            scheme.prefix
-        )));
+        return Err(refusal::of_part(
+            "host",
+            &format!("{} takes one host, not a list", scheme.prefix),
+        ));
     }
     hosts
         .split(',')
@@ -111,18 +114,20 @@ fn address(scheme: &Scheme, text: &str, default_port: u16, example: &str) -> Res
         }
     };
     let Some(host) = host else {
-        return Err(invalid(format!(
-            "invalid host in URL: expected a name, an IPv4 address or an IPv6 address in brackets, for example {example}"
-        )));
+        return Err(refusal::of_part(
+            "host",
+            &format!("expected a name, an IPv4 address or an IPv6 address in brackets, for example {example}"),
+        ));
     };
     let is_socket = host.starts_with('/') && scheme.socket == Socket::File;
     let port = match port {
         Some("") if is_socket => 0,
-        Some(_) if is_socket => return Err(invalid("invalid port in URL: the Unix socket of this server has none")),
+        Some(_) if is_socket => return Err(refusal::of_part("port", "the Unix socket of this server has none")),
         Some("") => default_port,
         port => port.and_then(number).ok_or_else(|| {
-            invalid(
-                "invalid port in URL: expected a number from 1 to 65535 \
+            refusal::of_part(
+                "port",
+                "expected a number from 1 to 65535 \
                  (in user and password, write \"@\", \":\", \"/\", \"?\" and \"#\" percent-encoded)",
             )
         })?,

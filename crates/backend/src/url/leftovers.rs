@@ -14,24 +14,26 @@ pub(super) fn explained(text: &str, role: Role, read: impl Fn(&str) -> Result<Re
         None if has_variable(text) || has_bare_variable(text) => blamed(error, role, VARIABLE),
         None => error,
     })?;
-    let leftover = match uncommented {
-        Some(bare) if bare.target != resolved.target => Some(format!("{COMMENT}, as it changes what the URL means")),
-        _ => has_variable(before_comment(text).unwrap_or(text)).then(|| VARIABLE.to_owned()),
-    };
-    resolved.warnings.extend(leftover.map(|message| Warning {
+    let warning = |message, is_about_variable| Warning {
         code: "IPC_MUTEX_URL_LEFTOVER",
         message,
-    }));
+        is_about_variable,
+    };
+    resolved.warnings.extend(match uncommented {
+        Some(bare) if bare.target != resolved.target => {
+            Some(warning(format!("{COMMENT}, as it changes what the URL means"), false))
+        }
+        _ => has_variable(before_comment(text).unwrap_or(text)).then(|| warning(VARIABLE.to_owned(), true)),
+    });
     Ok(resolved)
 }
 
 /// A `Mutex` keeps the messages of 1.x, so there the leftover is the cause.
-fn blamed(mut error: Error, role: Role, leftover: &str) -> Error {
+fn blamed(error: Error, role: Role, leftover: &str) -> Error {
     if role == Role::Lock {
         return error.because(leftover);
     }
-    let symptom = std::mem::replace(&mut error.message, leftover.to_owned());
-    error.because(symptom)
+    Error::new(error.kind, leftover).because(error)
 }
 
 fn before_comment(text: &str) -> Option<&str> {

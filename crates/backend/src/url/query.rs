@@ -1,7 +1,7 @@
 //! `?<name>=<value>&...`: the options of a remote mutex, and the other way to name a lock.
 
 use super::protection::{self, SSL_MODES, Verdict};
-use super::{Scheme, invalid, mask::shorten};
+use super::{Scheme, mask::shorten, refusal};
 use crate::options::{IdleTimeout, RemoteOptions, Span, Tls};
 use ipc_mutex_core::error::Result;
 use percent_encoding::percent_decode_str;
@@ -55,7 +55,7 @@ pub(super) fn read(scheme: &Scheme, text: &str, options: RemoteOptions) -> Resul
             continue;
         }
         if !is_first {
-            return Err(invalid(format!("parameter {name} is given twice in URL")));
+            return Err(refusal::in_url(&format!("parameter {name} is given twice"), ""));
         }
         let value = value(name, raw)?;
         let options = &mut query.options;
@@ -77,10 +77,10 @@ pub(super) fn read(scheme: &Scheme, text: &str, options: RemoteOptions) -> Resul
             Verdict::Met => {}
             Verdict::Ignored => query.unknown.push(shown(&name)),
             Verdict::Refused(advice) => {
-                return Err(invalid(format!(
-                    "parameter \"{}\" in URL cannot be obeyed: {advice}",
-                    shown(&name)
-                )));
+                return Err(refusal::in_url(
+                    &format!("parameter \"{}\"", shown(&name)),
+                    &format!(" cannot be obeyed: {advice}"),
+                ));
             }
         }
     }
@@ -125,8 +125,9 @@ fn choose_tls(
         }
     }
     if options.crt.is_some() != options.key.is_some() {
-        return Err(invalid(
-            "parameters crt and key in URL: give both (the client's certificate and its private key) or none",
+        return Err(refusal::in_url(
+            "parameters crt and key",
+            ": give both (the client's certificate and its private key) or none",
         ));
     }
     let has_ca = trusts_system || options.ca.is_some();
@@ -134,7 +135,7 @@ fn choose_tls(
         && scheme.has_ssl_modes
         && let Some(mode) = take("sslmode")?
     {
-        let wrong = || invalid(format!("invalid parameter sslmode in URL: expected one of {SSL_MODES}"));
+        let wrong = || refusal::of_parameter("sslmode", &format!("expected one of {SSL_MODES}"));
         let meaning = protection::ssl_mode(&mode, has_ca).ok_or_else(wrong)?;
         tls = Some(match accepts_invalid {
             true => protection::accepting_invalid(meaning, Some(&mode), has_ca),
@@ -147,7 +148,7 @@ fn choose_tls(
     if tls.is_none()
         && let Some(ssl) = take("ssl")?
     {
-        let wrong = || invalid("invalid parameter ssl in URL: expected true, false or no-verify");
+        let wrong = || refusal::of_parameter("ssl", "expected true, false or no-verify");
         tls = Some(protection::ssl(&ssl).ok_or_else(wrong)?);
     }
     options.is_tls_chosen = tls.is_some();
@@ -157,9 +158,10 @@ fn choose_tls(
         tls => tls,
     };
     match (query.needs_tls, options.tls) {
-        (Some(name), Tls::Off) => Err(invalid(format!(
-            "parameter \"{name}\" in URL needs TLS, which is turned off"
-        ))),
+        (Some(name), Tls::Off) => Err(refusal::in_url(
+            &format!("parameter \"{name}\""),
+            " needs TLS, which is turned off",
+        )),
         _ => Ok(()),
     }
 }
@@ -186,8 +188,9 @@ pub fn shown(name: &str) -> String {
 /// Refuses a value that has swallowed a parameter about TLS or a password.
 pub fn check_separators(raw: &str) -> Result<()> {
     if is_hidden_in(raw) {
-        return Err(invalid(
-            "separate the parameters in URL by \"&\", not by \"?\" or \";\"",
+        return Err(refusal::in_url(
+            "separate the parameters",
+            " by \"&\", not by \"?\" or \";\"",
         ));
     }
     Ok(())
@@ -232,12 +235,10 @@ pub(super) fn folder(query: &str) -> Result<Folder> {
         }
         let given = PathBuf::from(value(&name, raw)?);
         if !given.is_absolute() {
-            return Err(invalid(
-                "invalid parameter dir in URL: expected the absolute path of a folder",
-            ));
+            return Err(refusal::of_parameter("dir", "expected the absolute path of a folder"));
         }
         if dir.replace(given).is_some() {
-            return Err(invalid("parameter dir is given twice in URL"));
+            return Err(refusal::in_url("parameter dir is given twice", ""));
         }
     }
     Ok(Folder { dir, unknown })
@@ -248,9 +249,10 @@ pub fn value(name: &str, raw: &str) -> Result<String> {
     let spaced = raw.replace('+', " ");
     match percent_decode_str(&spaced).decode_utf8() {
         Ok(value) if !value.contains('\0') => Ok(value.into_owned()),
-        _ => Err(invalid(format!(
-            "invalid parameter {name} in URL: expected percent-encoded UTF-8 without NUL"
-        ))),
+        _ => Err(refusal::of_parameter(
+            name,
+            "expected percent-encoded UTF-8 without NUL",
+        )),
     }
 }
 
@@ -261,12 +263,14 @@ pub fn tls_mode(scheme: &Scheme, value: &str) -> Result<Tls> {
         ("insecure", _) => Ok(Tls::Insecure),
         ("verify-ca", _) => Ok(Tls::Chain),
         ("prefer", true) => Ok(Tls::Prefer),
-        (_, true) => Err(invalid(
-            "invalid parameter tls in URL: expected true, false, insecure (encrypted, but nothing verified), verify-ca (the \
+        (_, true) => Err(refusal::of_parameter(
+            "tls",
+            "expected true, false, insecure (encrypted, but nothing verified), verify-ca (the \
              certificate verified, but not its host name) or prefer (encrypted if the server can, nothing verified)",
         )),
-        _ => Err(invalid(
-            "invalid parameter tls in URL: expected true, false, insecure (encrypted, but nothing verified) or verify-ca (the \
+        _ => Err(refusal::of_parameter(
+            "tls",
+            "expected true, false, insecure (encrypted, but nothing verified) or verify-ca (the \
              certificate verified, but not its host name)",
         )),
     }
@@ -285,19 +289,12 @@ pub fn tls_name(tls: Tls) -> &'static str {
 
 fn path(name: &str, value: String) -> Result<PathBuf> {
     if value.is_empty() {
-        return Err(invalid(format!(
-            "invalid parameter {name} in URL: expected the path of a PEM file"
-        )));
+        return Err(refusal::of_parameter(name, "expected the path of a PEM file"));
     }
     Ok(PathBuf::from(value))
 }
 
 pub fn span(name: &str, value: &str, accepted: Span) -> Result<std::time::Duration> {
-    let expected = || {
-        invalid(format!(
-            "invalid parameter {name} in URL: expected {}",
-            accepted.describe()
-        ))
-    };
+    let expected = || refusal::of_parameter(name, &format!("expected {}", accepted.describe()));
     accepted.read(value).ok_or_else(expected)
 }

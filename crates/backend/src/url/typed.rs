@@ -1,7 +1,7 @@
 //! URLs as people type and save them: what is cleared away, and which mistakes are refused.
 
 use super::parts::{Caret, Parts, split};
-use super::{MAX_LENGTH, Scheme, Schemes, authority, invalid, mask, query, too_long, url_too_long};
+use super::{MAX_LENGTH, Scheme, Schemes, authority, invalid, mask, query, refusal, too_long, url_too_long};
 use ipc_mutex_core::error::{Error, Result};
 
 /// Longer text is refused unread. There is room for the indentation of a URL in several lines.
@@ -84,13 +84,15 @@ fn check_remote(scheme: &Scheme, parts: Parts) -> Result<()> {
     }
     check_password_parameter(parts)?;
     if query::is_hidden_in(&format!("&{}", parts.fragment)) {
-        return Err(invalid(
-            "the \"#\" in URL hides the parameters behind it (in a name, write \"%23\")",
+        return Err(refusal::in_url(
+            "the \"#\"",
+            " hides the parameters behind it (in a name, write \"%23\")",
         ));
     }
     if query::is_hidden_in(parts.path) {
-        return Err(invalid(
-            "the first parameter in URL follows a \"?\" (in a name, write \"%26\" for \"&\" and \"%3B\" for \";\")",
+        return Err(refusal::in_url(
+            "the first parameter",
+            " follows a \"?\" (in a name, write \"%26\" for \"&\" and \"%3B\" for \";\")",
         ));
     }
     Ok(())
@@ -106,8 +108,9 @@ pub fn check_password_parameter(parts: Parts) -> Result<()> {
         .filter(|part| !part.is_empty())
         .any(|part| !part.contains('=') || !parts.fragment.is_empty())
     {
-        return Err(invalid(
-            "invalid password in URL: in a parameter, write \"%26\" for \"&\" and \"%23\" for \"#\"",
+        return Err(refusal::of_part(
+            "password",
+            "in a parameter, write \"%26\" for \"&\" and \"%23\" for \"#\"",
         ));
     }
     Ok(())
@@ -115,5 +118,8 @@ pub fn check_password_parameter(parts: Parts) -> Result<()> {
 
 /// The error for a password whose `/`, `?` or `#` has ended the authority.
 pub fn cut_password() -> Error {
-    invalid("invalid user or password in URL: write \"@\", \":\", \"/\", \"?\" and \"#\" percent-encoded")
+    refusal::in_url(
+        "invalid user or password",
+        ": write \"@\", \":\", \"/\", \"?\" and \"#\" percent-encoded",
+    )
 }

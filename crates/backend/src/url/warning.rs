@@ -13,6 +13,8 @@ const LONG_TTL: Duration = Duration::from_secs(1000);
 pub struct Warning {
     pub code: &'static str,
     pub message: String,
+    /// Whether it reports a variable that was not expanded.
+    pub is_about_variable: bool,
 }
 
 impl Warning {
@@ -20,6 +22,7 @@ impl Warning {
         Self {
             code: "IPC_MUTEX_UNKNOWN_PARAMETER",
             message,
+            is_about_variable: false,
         }
     }
 
@@ -27,6 +30,7 @@ impl Warning {
         Self {
             code: "IPC_MUTEX_IGNORED_PATH",
             message,
+            is_about_variable: false,
         }
     }
 }
@@ -125,6 +129,7 @@ fn collect(parsed: &Parsed, hint: &str) -> Vec<Warning> {
                 "the ttl of a mutex URL is in seconds: after a crash of its holder, a lock may stay locked for {} s",
                 ttl.as_secs_f64()
             ),
+            is_about_variable: false,
         });
     }
     warnings

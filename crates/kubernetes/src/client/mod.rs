@@ -296,6 +296,7 @@ impl Client {
         server.addresses = vec![self.config.cluster.address.clone()];
         let options = &mut server.options;
         options.tls = self.config.cluster.tls;
+        options.ca_alias = self.ca_alias();
         Certificates {
             ca: options.ca,
             crt: options.crt,
@@ -307,6 +308,12 @@ impl Client {
         Ok(connections)
     }
 
+    /// A URL without a host takes no `ca`.
+    fn ca_alias(&self) -> Option<&'static str> {
+        let has_no_host = self.config.server.addresses.is_empty();
+        has_no_host.then_some("the cluster's certificate-authority")
+    }
+
     async fn bounded<T>(
         &self,
         pool: &Pool,
@@ -314,7 +321,8 @@ impl Client {
         step: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T> {
         let config = &self.config;
-        let mut error = match timeout_at(deadline.end, step).await {
+        let advice = self.ca_alias().map_or(tls::CaAdvice::Add, tls::CaAdvice::Check);
+        let error = match timeout_at(deadline.end, step).await {
             Ok(Ok(value)) => return Ok(value),
             Ok(Err(Failure::Invalid(_))) => {
                 return Err(Error::new(
@@ -322,24 +330,18 @@ impl Client {
                     "the token has characters that HTTP does not allow",
                 ));
             }
-            Ok(Err(error)) => tls::describe(&error, &config.cluster.address.to_string()).unwrap_or_else(|| {
-                let what = if error.is_connect() {
-                    "cannot be reached"
-                } else {
-                    "has ended the connection"
-                };
-                config.error(Kind::Connect, what).because(root(&error))
-            }),
+            Ok(Err(error)) => {
+                tls::describe_with(&error, &config.cluster.address.to_string(), advice).unwrap_or_else(|| {
+                    let what = if error.is_connect() {
+                        "cannot be reached"
+                    } else {
+                        "has ended the connection"
+                    };
+                    config.error(Kind::Connect, what).because(root(&error))
+                })
+            }
             Err(_) => config.error(Kind::Connect, &format!("did not answer in {:?}", deadline.limit)),
         };
-        // Such a URL takes no `ca`.
-        if config.server.addresses.is_empty() {
-            error.message = error
-                .message
-                .replace(tls::ADD_CA, "check the cluster's certificate-authority")
-                .replace(tls::WRONG_CA, "check the cluster's certificate-authority")
-                .replace("option `ca`", "the cluster's certificate-authority");
-        }
         self.disconnect(pool);
         Err(error)
     }

@@ -1,7 +1,7 @@
 //! What the failures of the server and of mysql_async mean.
 
 use ipc_mutex_backend::net::tls;
-use ipc_mutex_backend::options::Credentials;
+use ipc_mutex_backend::url::Server;
 use ipc_mutex_core::error::{self, Error, Kind};
 use mysql_async::{DriverError, Error as Cause, IoError};
 use std::time::Duration;
@@ -78,8 +78,8 @@ pub fn at(peer: &str, kind: Kind, what: &str) -> Error {
     Error::new(kind, format!("MySQL at {peer} {what}"))
 }
 
-pub fn describe(cause: &Cause, peer: &str, credentials: &Credentials) -> Error {
-    if let Some(error) = tls::describe(cause, peer) {
+pub fn describe(cause: &Cause, peer: &str, server: &Server) -> Error {
+    if let Some(error) = tls::describe_with(cause, peer, tls::CaAdvice::of(&server.options)) {
         return error;
     }
     let (kind, what) = match cause {
@@ -102,7 +102,7 @@ pub fn describe(cause: &Cause, peer: &str, credentials: &Credentials) -> Error {
         }
         _ => (Kind::Server, "gave an unexpected answer"),
     };
-    at(peer, kind, what).because(credentials.mask(&error::root(cause)))
+    at(peer, kind, what).because(server.credentials.mask(&error::root(cause)))
 }
 
 fn meaning(code: u16) -> (Kind, &'static str) {

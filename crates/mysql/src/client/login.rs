@@ -138,13 +138,7 @@ impl Login {
 
     async fn log_in(&self, host: &Address, address: Option<SocketAddr>, settings: OptsBuilder) -> Result<Session> {
         let peer = &host.to_string();
-        let describe = |cause| {
-            let error = fault::describe(&cause, peer, &self.server.credentials);
-            match self.server.options.ca {
-                Some(_) => tls::despite_ca(error),
-                None => error,
-            }
-        };
+        let describe = |cause| fault::describe(&cause, peer, &self.server);
         let handshake = async {
             match Conn::new(settings.clone()).await {
                 Err(mysql_async::Error::Driver(DriverError::NoClientSslFlagFromServer))

@@ -171,7 +171,7 @@ impl Client {
             return Err(self.login.silent(&session.host).into());
         };
         let outcome = outcome.map_err(|Interruption { cause, is_undone }| Failure {
-            error: fault::describe(&cause, &session.host.to_string(), &self.login.server.credentials),
+            error: fault::describe(&cause, &session.host.to_string(), &self.login.server),
             code: fault::code(&cause),
             is_undone,
         });

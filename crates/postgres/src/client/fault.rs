@@ -83,7 +83,10 @@ pub fn describe(login: &Login, peer: &str, failure: &Failure) -> Error {
             cause.push_str("; ");
             cause.push_str(more);
         }
-        return Error::new(kind, what).because(login.masked(&cause));
+        return Error {
+            sql_state: error.code().code().as_bytes().try_into().ok(),
+            ..Error::new(kind, what).because(login.masked(&cause))
+        };
     }
     if let Some(error) = tls::describe(failure, peer) {
         return error;
@@ -112,8 +115,7 @@ pub fn describe(login: &Login, peer: &str, failure: &Failure) -> Error {
 
 /// Whether [`describe`] made `error` of a failure with this code.
 pub fn has_state(error: &Error, state: &SqlState) -> bool {
-    let text = format!("(SQLSTATE {})", state.code());
-    error.cause.as_ref().is_some_and(|cause| cause.contains(&text))
+    error.sql_state.is_some_and(|code| code == state.code().as_bytes())
 }
 
 /// Nothing has come from the server for so long.

@@ -3,7 +3,7 @@
 use crate::options::{Options, Sentinel};
 use ipc_mutex_backend::options::RemoteOptions;
 use ipc_mutex_backend::url::scheme::Discovery;
-use ipc_mutex_backend::url::{decode, invalid};
+use ipc_mutex_backend::url::{decode, refusal};
 use ipc_mutex_core::error::Result;
 
 pub(super) const PREFIX: &str = "rpm+redis+sentinel";
@@ -28,8 +28,9 @@ pub(super) fn service(path: &str) -> Result<(String, &str)> {
     let path = path.strip_prefix('/').unwrap_or_default();
     let (service, rest) = path.split_at(path.find('/').unwrap_or(path.len()));
     if service.is_empty() {
-        return Err(invalid(
-            "missing service in URL: after the hosts, write the name that the Sentinels monitor, as in /mymaster/",
+        return Err(refusal::in_url(
+            "missing service",
+            ": after the hosts, write the name that the Sentinels monitor, as in /mymaster/",
         ));
     }
     Ok((decode(service, "service")?, rest))

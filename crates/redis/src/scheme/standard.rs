@@ -4,7 +4,7 @@
 use super::{SCHEME, sentinel};
 use ipc_mutex_backend::url::parts::{Parts, split};
 use ipc_mutex_backend::url::standard::{Translation, appended_name, encode, is_listed};
-use ipc_mutex_backend::url::{Warning, decode, invalid, query, typed};
+use ipc_mutex_backend::url::{Warning, decode, invalid, query, refusal, typed};
 use ipc_mutex_core::error::Result;
 
 /// Parameters of other clients that mean nothing for a lock.
@@ -102,12 +102,14 @@ fn database(hosts: &str, path: &str) -> Result<String> {
     if number.bytes().all(|byte| byte.is_ascii_digit()) {
         return Ok(number.to_owned());
     }
-    Err(invalid(match hosts.is_empty() || number.ends_with(".sock") {
-        true => {
-            "the path in URL seems to be a Unix socket: write it as the host, with \"%2F\" for \"/\", as in %2Frun%2Fredis.sock"
-        }
-        false => {
-            "invalid database in URL: a Redis database is a number, such as /0; pass a lock's name apart from the URL"
-        }
-    }))
+    Err(match hosts.is_empty() || number.ends_with(".sock") {
+        true => refusal::in_url(
+            "the path",
+            " seems to be a Unix socket: write it as the host, with \"%2F\" for \"/\", as in %2Frun%2Fredis.sock",
+        ),
+        false => refusal::of_part(
+            "database",
+            "a Redis database is a number, such as /0; pass a lock's name apart from the URL",
+        ),
+    })
 }

@@ -2,7 +2,7 @@
 //!
 //! While a read hangs, new connections that need the file fail with `ERR_CONNECT`.
 
-use super::{Loaded, load, provider, system};
+use super::{CaAdvice, Loaded, load, provider, system};
 use crate::options::{RemoteOptions, Tls};
 use crate::secret;
 use ipc_mutex_core::error::{Error, Kind, Result};
@@ -18,15 +18,28 @@ use std::time::Instant;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
+/// The setting that names a file.
+#[derive(Debug, Clone, Copy)]
+pub enum Setting {
+    /// With [`RemoteOptions::ca_alias`].
+    Ca(Option<&'static str>),
+    Crt,
+    Key,
+}
+
 /// What decides which files are read, and what is made of them.
-type Source = (Tls, [Option<PathBuf>; 3]);
+type Source = (Tls, [Option<PathBuf>; 3], Option<&'static str>);
 /// The right to read them, with the last read and when that began.
 type Turn = tokio::sync::Mutex<Option<(Instant, Arc<Loaded>)>>;
 
 /// One thread at a time reads the same files: where they hang, each attempt to connect would leave another one behind.
 fn turn_for(options: &RemoteOptions) -> Arc<Turn> {
     static TURNS: Mutex<Vec<(Source, Arc<Turn>)>> = Mutex::new(Vec::new());
-    let source = (options.tls, [&options.ca, &options.crt, &options.key].map(Clone::clone));
+    let source = (
+        options.tls,
+        [&options.ca, &options.crt, &options.key].map(Clone::clone),
+        options.ca_alias,
+    );
     let mut turns = TURNS.lock();
     turns.retain(|(_, turn)| Arc::strong_count(turn) > 1);
     if let Some((_, turn)) = turns.iter().find(|(known, _)| *known == source) {
@@ -59,10 +72,10 @@ pub(super) async fn current(options: &RemoteOptions) -> Result<Arc<Loaded>> {
 
 /// A client's certificate chain and private key; without `key`, both come from the file `crt`.
 pub fn identity(crt: &Path, key: Option<&Path>) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)> {
-    let pem = read("crt", crt)?;
-    let chain = certificates(&pem, "crt", crt)?;
-    let pem = key.map_or(Ok(pem), |key| read("key", key))?;
-    let key = private_key(&pem).map_err(|why| unusable("key", key.unwrap_or(crt), why))?;
+    let pem = read(Setting::Crt, crt)?;
+    let chain = certificates(&pem, Setting::Crt, crt)?;
+    let pem = key.map_or(Ok(pem), |key| read(Setting::Key, key))?;
+    let key = private_key(&pem).map_err(|why| unusable(Setting::Key, key.unwrap_or(crt), why))?;
     Ok((chain, key))
 }
 
@@ -84,10 +97,10 @@ fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, &'static str> {
 pub fn roots(options: &RemoteOptions) -> Result<RootCertStore> {
     let mut store = RootCertStore::empty();
     if let Some(path) = options.ca.as_deref() {
-        for certificate in authorities(path)? {
-            store
-                .add(certificate)
-                .map_err(|error| unusable("ca", path, "contains an invalid certificate").because(error))?;
+        for certificate in authorities(path, options.ca_alias)? {
+            store.add(certificate).map_err(|error| {
+                unusable(Setting::Ca(options.ca_alias), path, "contains an invalid certificate").because(error)
+            })?;
         }
         return Ok(store);
     }
@@ -97,7 +110,7 @@ pub fn roots(options: &RemoteOptions) -> Result<RootCertStore> {
     if store.is_empty() {
         let error = Error::new(
             Kind::Tls,
-            format!("the system has no CA certificates: {}", super::ADD_CA),
+            format!("the system has no CA certificates: {}", CaAdvice::of(options)),
         );
         return Err(match found.errors.first() {
             Some(cause) => error.because(cause),
@@ -107,8 +120,8 @@ pub fn roots(options: &RemoteOptions) -> Result<RootCertStore> {
     Ok(store)
 }
 
-pub fn authorities(path: &Path) -> Result<Vec<CertificateDer<'static>>> {
-    certificates(&read("ca", path)?, "ca", path)
+pub fn authorities(path: &Path, alias: Option<&'static str>) -> Result<Vec<CertificateDer<'static>>> {
+    certificates(&read(Setting::Ca(alias), path)?, Setting::Ca(alias), path)
 }
 
 /// Those of the system and of `NODE_EXTRA_CA_CERTS`.
@@ -116,23 +129,23 @@ pub fn default_authorities() -> CertificateResult {
     let mut found = system::load();
     if let Some(path) = &system::places().extra {
         // As in Node.js, which warns at its start of a file that it cannot use.
-        found.certs.extend(authorities(path).unwrap_or_default());
+        found.certs.extend(authorities(path, None).unwrap_or_default());
     }
     found
 }
 
-fn certificates(pem: &[u8], option: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>> {
+fn certificates(pem: &[u8], setting: Setting, path: &Path) -> Result<Vec<CertificateDer<'static>>> {
     let found: Vec<_> = CertificateDer::pem_slice_iter(pem)
         .collect::<Result<_, _>>()
         // The parser's own message may quote the file, which may hold a key as well.
-        .map_err(|_| unusable(option, path, "is not a PEM file"))?;
+        .map_err(|_| unusable(setting, path, "is not a PEM file"))?;
     if found.is_empty() {
-        return Err(unusable(option, path, "contains no certificate in PEM format"));
+        return Err(unusable(setting, path, "contains no certificate in PEM format"));
     }
     Ok(found)
 }
 
-pub fn read(option: &str, path: &Path) -> Result<Vec<u8>> {
+pub fn read(setting: Setting, path: &Path) -> Result<Vec<u8>> {
     if let Some(text) = secret::pem::find(path) {
         return Ok(without_marks(text.reveal().into()));
     }
@@ -142,7 +155,7 @@ pub fn read(option: &str, path: &Path) -> Result<Vec<u8>> {
         let kind = if lacks_descriptors { Kind::Connect } else { Kind::Tls };
         Error {
             kind,
-            ..unusable(option, path, "cannot be read").because(error)
+            ..unusable(setting, path, "cannot be read").because(error)
         }
     })
 }
@@ -152,19 +165,23 @@ fn without_marks(pem: Vec<u8>) -> Vec<u8> {
     String::from_utf8(pem).map_or_else(FromUtf8Error::into_bytes, |text| text.replace('\u{feff}', "").into())
 }
 
-pub fn unusable(option: &str, path: &Path, why: &str) -> Error {
+pub fn unusable(setting: Setting, path: &Path, why: &str) -> Error {
+    // `field` is the name in the clients of Node.js.
+    let (option, field) = match setting {
+        Setting::Ca(alias) => (alias.unwrap_or("option `ca`"), "ca"),
+        Setting::Crt => ("option `crt`", "cert"),
+        Setting::Key => ("option `key`", "key"),
+    };
     if secret::pem::find(path).is_some() {
-        // The clients of Node.js say `cert`.
-        let setting = if option == "crt" { "cert" } else { option };
-        return Error::new(Kind::Tls, format!("TLS: the text of `{setting}` {why}"));
+        return Error::new(Kind::Tls, format!("TLS: the text of `{field}` {why}"));
     }
     let path = path.display().to_string();
     // Whoever gives a private key in the place of its path, as PEM or that in base64, does not want it in a log.
     let is_content = path.contains("-----BEGIN") || path.starts_with("LS0tLS1");
     let message = if is_content {
-        format!("TLS: option `{option}` takes the path of a PEM file, not its content")
+        format!("TLS: {option} takes the path of a PEM file, not its content")
     } else {
-        format!("TLS: the file {path} (option `{option}`) {why}")
+        format!("TLS: the file {path} ({option}) {why}")
     };
     Error::new(Kind::Tls, message)
 }
@@ -177,13 +194,16 @@ mod tests {
     fn a_file_may_begin_with_a_byte_order_mark() {
         let pem = "\u{feff}-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
         let joined = without_marks(pem.repeat(2).into());
-        assert_eq!(certificates(&joined, "ca", Path::new("ca")).unwrap().len(), 2);
+        assert_eq!(
+            certificates(&joined, Setting::Ca(None), Path::new("ca")).unwrap().len(),
+            2
+        );
     }
 
     #[test]
     fn a_key_in_the_place_of_its_path_is_not_told() {
         for key in ["-----BEGIN PRIVATE KEY-----\nhunter2", "LS0tLS1CRUdJTihunter2"] {
-            let error = read("key", Path::new(key)).unwrap_err();
+            let error = read(Setting::Key, Path::new(key)).unwrap_err();
             assert!(!format!("{error:?}").contains("hunter2"), "{error:?}");
         }
     }

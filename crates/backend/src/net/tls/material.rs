@@ -1,6 +1,6 @@
 //! TLS for a client that takes certificates, but no configuration.
 
-use super::{certified, files};
+use super::{Setting, certified, files};
 use crate::options::{RemoteOptions, Tls};
 use ipc_mutex_core::error::{Error, Kind, Result};
 use rustls::RootCertStore;
@@ -26,7 +26,7 @@ pub async fn material(options: &RemoteOptions) -> Result<Material> {
 fn read(options: &RemoteOptions) -> Result<Material> {
     let mut roots = match (options.tls, &options.ca) {
         (Tls::Off | Tls::Prefer | Tls::Insecure, _) => Vec::new(),
-        (_, Some(path)) => files::authorities(path)?,
+        (_, Some(path)) => files::authorities(path, options.ca_alias)?,
         (_, None) => files::default_authorities().certs,
     };
     roots.retain(|root| RootCertStore::empty().add(root.clone()).is_ok());
@@ -34,12 +34,14 @@ fn read(options: &RemoteOptions) -> Result<Material> {
     if let Some(crt) = &options.crt
         && let Err(error) = certified(crt, options.key.as_deref())?.keys_match()
     {
-        return Err(files::unusable("crt", crt, "is X.509 version 1: issue one with a subjectAltName").because(error));
+        return Err(
+            files::unusable(Setting::Crt, crt, "is X.509 version 1: issue one with a subjectAltName").because(error),
+        );
     }
     let identity = match &options.crt {
         Some(crt) => Some((
-            files::read("crt", crt)?,
-            files::read("key", options.key.as_ref().unwrap_or(crt))?,
+            files::read(Setting::Crt, crt)?,
+            files::read(Setting::Key, options.key.as_ref().unwrap_or(crt))?,
         )),
         None => None,
     };
