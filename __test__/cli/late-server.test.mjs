@@ -1,6 +1,8 @@
 // exec -w with a server that starts after the command.
 import assert from "node:assert/strict"
 import { test } from "node:test"
+import { MutexError } from "../../index.mjs"
+import { awaitServer } from "../../lib/cli/await-server.js"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { postgres, redis } from "../support/servers.mjs"
@@ -40,6 +42,17 @@ test("exec -w logs in less and less often to a full PostgreSQL", async (t) => {
     assert.match(stderr, /too many connections/)
     // A slow machine makes fewer.
     assert.ok(logins >= 1 && logins <= 10, `${logins} logins`)
+})
+
+test("the wait for the server counts towards -w", async (t) => {
+    let now = 0
+    t.mock.method(performance, "now", () => now)
+    const open = async () => {
+        now += 300_000
+        if (now === 300_000)
+            throw new MutexError("ERR_CONNECT", "refused")
+    }
+    assert.equal(await awaitServer({ open }, 1_000_000, { say () {} }), 400_000)
 })
 
 test("a server that never comes gives 69, and only -w waits for it", async (t) => {

@@ -5,6 +5,8 @@ import { spawnSync } from "node:child_process"
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs"
 import { dirname, join } from "node:path"
 import { fileURLToPath } from "node:url"
+import { describeHungRun } from "../../lib/cli/hung-run.js"
+import { Inspector } from "../../lib/inspector.js"
 import { manager } from "../manager/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { postgres, redis } from "../support/servers.mjs"
@@ -95,6 +97,17 @@ describe("--once-every", () => {
         await start(t, "ipc-mutex", [ ...every("86400"), ...shell("echo in; exec sleep 1000") ]).says("in\n")
         assert.deepEqual(await outcome(t, ...every("86400")), [ 0, "" ])
         assert.match(String(await outcome(t, ...every("0.001"))), /^0,.* is skipped: .* its last success began/)
+    })
+
+    test("on advisory locks with --retry, a run has hung only if the last success is two periods old", async (t) => {
+        const server = await postgres(t, { database: "postgres", marks: true }), url = server.url("job", PATIENT), age = 15 * 86_400_000
+        await mark(t, url, new Date(Date.now() - age).setMilliseconds(0))
+        await start(t, "ipc-mutex", [ "exec", url, ...shell("echo in; exec sleep 1000") ]).says("in\n")
+        // As for a service whose session has served many runs.
+        t.mock.method(Inspector.prototype, "sessionStartOf", () => new Date(0))
+        const subject = { url: server.url("", PATIENT), name: "job" }
+        const hasHung = async (periods, retry) => await describeHungRun(subject, { every: age / periods, retry }) !== undefined
+        assert.deepEqual(await Promise.all([ hasHung(0.5, false), hasHung(1.5, false), hasHung(1.5, true), hasHung(2.5, true) ]), [ false, true, false, true ])
     })
 
     test("the manual's crontab works with the environment of cron", async (t) => {

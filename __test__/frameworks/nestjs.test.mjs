@@ -64,6 +64,17 @@ describe("ipc-mutex/nestjs", { skip }, async () => {
         }
     })
 
+    it("a provider gets its shutdown hook back, so that it can serve another application", async (t) => {
+        const onApplicationShutdown = t.mock.fn()
+        for (const service of [ { onApplicationShutdown }, Object.create({ onApplicationShutdown }) ]) {
+            const before = Object.getOwnPropertyDescriptors(service), providers = [ { provide: "service", inject: [ LockManager ], useFactory: () => service } ]
+            for (const { close } of [ await start(t, providers), await start(t, providers) ])
+                await close()
+            assert.deepEqual(Object.getOwnPropertyDescriptors(service), before)
+        }
+        assert.equal(onApplicationShutdown.mock.callCount(), 4)
+    })
+
     it("warnAfter shows the caller of a decorated method", async (t) => {
         const { mock } = t.mock.method(process, "emitWarning", () => {})
         const warning = () => mock.calls.find((call) => call.arguments[1]?.code === "IPC_MUTEX_LONG_HOLD")?.arguments[0]

@@ -1,7 +1,9 @@
 // What the looks for the holders of a timeout cost, and what happens without an answer.
 // time limit: 600 s
 import assert from "node:assert/strict"
+import { createRequire } from "node:module"
 import { after, test } from "node:test"
+import { setImmediate as turn } from "node:timers/promises"
 import { RpmModel } from "../../lib/models/server/rpm.js"
 import { PATIENT, main, managerOf } from "../conformance/world.mjs"
 import { startChild } from "../support/children.mjs"
@@ -52,6 +54,28 @@ test("the waiters of a name share a look", async (t) => {
 test("a jam of many names gets ten looks a second", async (t) => {
     const { looks, seconds } = await lookedAt(t, () => Array.from({ length: 200 }, () => fresh()))
     assert.ok(looks <= 10 * seconds, `${looks} looks in ${seconds} s`)
+})
+
+/** A copy of holders.js that shares no state with the other tests. */
+function isolatedHolders () {
+    const require = createRequire(import.meta.url), path = require.resolve("../../lib/core/holders.js"), shared = require.cache[path]
+    delete require.cache[path]
+    const copy = require(path)
+    require.cache[path] = shared
+    return copy
+}
+
+test("an unanswered look keeps further looks off its lock, until its answer or for five seconds", async () => {
+    const { visit } = isolatedHolders(), answers = [], model = { query: () => new Promise((resolve) => answers.push(resolve)) }
+    const beginsLook = (url, moment) => {
+        const before = answers.length
+        visit({ wait: true, timeout: 200, askedAt: moment - 100, session: { url, model } }, moment)
+        return answers.length > before
+    }
+    assert.deepEqual([ beginsLook("a", 1000), beginsLook("a", 2000), beginsLook("b", 2000) ], [ true, false, true ])
+    answers[0]({ held: [], pending: [] })
+    await turn()
+    assert.deepEqual([ beginsLook("a", 3000), beginsLook("b", 6999), beginsLook("b", 7000) ], [ true, false, true ])
 })
 
 test("a short timeout gets no look", async (t) => {

@@ -7,6 +7,7 @@ import { promisify } from "node:util"
 import { createServer } from "ipc-mutex/testing"
 import { LockManager, MutexError } from "../../index.mjs"
 import { Background } from "../../lib/adapters/nestjs/background.js"
+import { takeAll } from "../../lib/sets/several.js"
 import { rejection } from "../conformance/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { waitFor } from "../support/waiting.mjs"
@@ -94,6 +95,14 @@ test("the timeouts of several names and of a nested call have the full name", as
         await first
         assert.equal(error.cause.message, "the lock's full name is \"shop:c\"")
     })
+})
+
+test("a call for several names asks again after a try has timed out, with a prefix as without", async (t) => {
+    for (const options of [ {}, { prefix: "shop:" } ]) {
+        const timeout = await timeoutOf(t, "held", options), locks = manager(t, options)
+        const set = await takeAll([ [ "x" ], [ "y" ] ], {}, ([ name ]) => locks.lock(name), () => Promise.reject(timeout))
+        assert.deepEqual(set.names, [ "x", "y" ])
+    }
 })
 
 test("the cause of a timeout in an outage keeps its code, and gains the full name", async (t) => {
