@@ -10,6 +10,13 @@ updates:
       schedule: { interval: weekly }
       cooldown: { default-days: 7 }
       groups: { dev: { patterns: [ "*" ] } }
+    # The NestJS module reads private fields, which any release may change. Each folder stays on the major version in its name.
+    - package-ecosystem: npm
+      directories: [ "/__test__/frameworks/*" ]
+      schedule: { interval: weekly }
+      cooldown: { default-days: 7 }
+      groups: { frameworks: { patterns: [ "*" ] } }
+      ignore: [ { dependency-name: "*", update-types: [ "version-update:semver-major" ] } ]
     - package-ecosystem: github-actions
       directory: "/"
       schedule: { interval: weekly }

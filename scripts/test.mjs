@@ -4,8 +4,9 @@
 //   node scripts/test.mjs --only <text>         the steps whose name contains the text; if none does, the node:test
 //                                               files whose path contains it. Looks in both runs. May be repeated.
 //   node scripts/test.mjs --quick               lint, typings and the short test files that need no server
+//   node scripts/test.mjs --packets             the files that drop real packets, on the addon that is there; a skipped test fails the run
 //   node scripts/test.mjs --long                random walks and bursts at their full length
-//   node scripts/test.mjs --list                the names of all steps and files; with --extended or --quick, of that run
+//   node scripts/test.mjs --list                the names of all steps and files; with --extended, --quick or --packets, of that run
 //   node scripts/test.mjs --without-servers     leaves out what starts a server
 //   node scripts/test.mjs --without-rust        leaves out the lint and the tests of the Rust code
 // __test__/support/selection.mjs assigns the files to the runs, and systems.mjs beside it says what macOS and Windows leave out.
@@ -17,7 +18,7 @@ import { join } from "node:path"
 import { parseArgs } from "node:util"
 import { spawn } from "node:child_process"
 import { describe, provide, requiresAll, wantedSoftware, whyLeftOut } from "../__test__/support/install.mjs"
-import { serversOf } from "../__test__/support/needs.mjs"
+import { dropsPackets, serversOf } from "../__test__/support/needs.mjs"
 import { EXTENDED_SERVERS, isQuick, isStandard } from "../__test__/support/selection.mjs"
 import { whyNot } from "../__test__/support/systems.mjs"
 import { cargoEnvironment, root } from "./cargo.mjs"
@@ -27,7 +28,7 @@ import { whyNotWith } from "./toolchain.mjs"
 const { values: options } = parseArgs({
     options: {
         only: { type: "string", multiple: true }, list: { type: "boolean" }, quick: { type: "boolean" }, long: { type: "boolean" },
-        extended: { type: "boolean" }, "without-servers": { type: "boolean" }, "without-rust": { type: "boolean" }
+        extended: { type: "boolean" }, packets: { type: "boolean" }, "without-servers": { type: "boolean" }, "without-rust": { type: "boolean" }
     }
 })
 
@@ -42,7 +43,7 @@ process.env.PGPASSFILE = join(root, "no-password-file")
 process.env.RUST_TEST_THREADS ??= "4"
 
 // A test that is assigned to the wrong run then fails, and installs nothing.
-if (!options.extended && !options.only)
+if (!options.extended && !options.packets && !options.only)
     process.env.IPC_MUTEX_TEST_EXCLUDE = EXTENDED_SERVERS.join()
 
 const node = process.execPath
@@ -57,7 +58,7 @@ const LINTED_TARGETS = process.platform === "linux" ? [ "--lib", "--bins", "--te
 /** The runs that have a step. */
 const ALWAYS = [ "quick", "standard", "extended" ], QUICK = [ "quick", "standard" ]
 const STANDARD = [ "standard" ], EXTENDED = [ "extended" ]
-const thisRun = options.extended ? "extended" : options.quick ? "quick" : "standard"
+const thisRun = options.packets ? "packets" : options.extended ? "extended" : options.quick ? "quick" : "standard"
 
 /**
  * Phases one after another; the lanes of a phase run side by side, the steps of a lane in order. The JavaScript tests wait only for
@@ -71,7 +72,7 @@ const allPhases = [
     ],
     [
         [
-            { name: "javascript: tests", runs: ALWAYS, files: () => testFiles().filter(isInThisRun) }
+            { name: "javascript: tests", runs: [ ...ALWAYS, "packets" ], files: () => testFiles().filter(isInThisRun) }
         ],
         [
             { name: "addon: generated declarations", runs: STANDARD, run: () => beside(node, "scripts/declarations.mjs", "--check") },
@@ -95,13 +96,15 @@ const allPhases = [
 const phases = allPhases.map((lanes) => lanes.map((lane) => lane.filter(({ runs }) => runs.includes(thisRun))))
 
 function isInThisRun (path) {
+    if (thisRun === "packets")
+        return dropsPackets(path)
     if (thisRun === "quick")
         return isQuick(path) && whyNot(path, { withoutServers: true }) === undefined
     return isStandard(path) === (thisRun === "standard")
 }
 
 /** `--only` and `--list` cover every step and file, unless an option names a run. */
-const coversAll = !options.extended && !options.quick
+const coversAll = thisRun === "standard"
 const knownSteps = (coversAll ? allPhases : phases).flat(2)
 const knownFiles = () => testFiles().filter((path) => coversAll || isInThisRun(path))
 
@@ -117,7 +120,7 @@ async function provideServers (steps) {
     if (needed.length === 0)
         return []
     // A whole run also has single tests on servers that their files can do without.
-    const servers = options.only ? needed : wantedSoftware()
+    const servers = options.only || options.packets ? needed : wantedSoftware()
     console.log(`=== servers: ${servers.join(", ")} ===`)
     return await provide(servers)
 }
@@ -263,6 +266,9 @@ async function main () {
     }
     for (const lanes of plan)
         await Promise.all(lanes.map(runLane))
+    const notRun = rows.reduce((total, { skipped = 0 }) => total + skipped, [ ...leftOut.values() ].flat().length)
+    if (options.packets && notRun > 0)
+        rows.push({ name: "nothing is skipped or left out", passed: 0, failed: notRun, ms: 0 })
     for (const [ reason, names ] of leftOut)
         console.log([ `\nleft out: ${reason}`, ...names ].join("\n    "))
     printSlowest(rows.flatMap(({ durations }) => durations ?? []))

@@ -239,6 +239,31 @@ jobs:
             - name: The conformance suite under Bun and Deno
               run: node scripts/test-runtimes.mjs
 
+    packets:
+        name: tests that drop real packets
+        needs: build
+        runs-on: ubuntu-24.04
+        container:
+            image: node:22-bookworm
+            # The tests' network namespaces need CAP_SYS_ADMIN, CAP_NET_ADMIN and a writable /proc/sys.
+            options: --init --privileged
+        timeout-minutes: 45
+        steps:
+            - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+              with:
+                  persist-credentials: false
+            - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
+              with:
+                  name: addon-linux-x64-gnu
+            # For kube-apiserver.
+            - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
+              with:
+                  micromamba-binary-path: /usr/local/bin/micromamba
+                  init-shell: none
+            - run: npm ci --ignore-scripts
+            - name: Every packet test runs and passes
+              run: node scripts/test.mjs --packets
+
     bundlers:
         name: recipes for Vite, Next.js and Bun
         needs: build

@@ -3,6 +3,7 @@ import { existsSync, readFileSync } from "node:fs"
 import { EXTENDED_SERVERS, isStandard } from "./selection.mjs"
 
 const SERVERS = new URL("./servers.mjs", import.meta.url).href
+const HOSTS = new URL("./hosts.mjs", import.meta.url).href
 const MYSQL = process.env.IPC_MUTEX_TEST_MYSQL || "mariadb"
 const OF_EVERY_STORE = [ "redis", "postgres", "pgbouncer", "etcd", "consul", MYSQL ]
 
@@ -28,7 +29,7 @@ const WITHOUT_IMPORTS = [ "rust: tests with servers", "__test__/support/install.
  * @returns {string[]}
  */
 export function serversOf (name) {
-    const imported = WITHOUT_IMPORTS.includes(name) ? [ "*" ] : importedFromServers(name)
+    const imported = WITHOUT_IMPORTS.includes(name) ? [ "*" ] : importedFrom(SERVERS, name)
     const servers = new Set(STARTS.filter(([ pattern ]) => imported.some((each) => pattern.test(each))).flatMap(([ , started ]) => started))
     // Shared modules import it for these files only.
     if (imported.length > 0 && /\/kubernetes[./]/.test(name))
@@ -38,18 +39,23 @@ export function serversOf (name) {
 
 /** Whether a step or a test file has to do with servers at all. Importing the certificates counts. */
 export function usesServers (name) {
-    return WITHOUT_IMPORTS.includes(name) || importedFromServers(name).length > 0
+    return WITHOUT_IMPORTS.includes(name) || importedFrom(SERVERS, name).length > 0
 }
 
-/** The names that a file and its modules import from servers.mjs; "*" stands for all. */
-function importedFromServers (name) {
+/** Whether a test file has tests that drop real packets. Each of those has the option `onHosts`. */
+export function dropsPackets (path) {
+    return importedFrom(HOSTS, path).some((name) => name === "onHosts" || name === "*")
+}
+
+/** The names that a file and its modules import from the module at the URL `source`; "*" stands for all. */
+function importedFrom (source, name) {
     if (!name.startsWith("__test__/"))
         return []
     const names = [], modules = new Set([ new URL(`../../${name}`, import.meta.url).href ])
     for (const module of modules)
         for (const [ , list, path ] of readFileSync(new URL(module), "utf8").matchAll(/(?:(?:\{([^{}]*)\} )?from |await import\()"(\.[^"]*\.mjs)"/g)) {
             const url = new URL(path, module)
-            if (url.href === SERVERS)
+            if (url.href === source)
                 names.push(...list?.match(/\w+/g) ?? [ "*" ])
             // An import in a comment or in the text of a child program may lead nowhere.
             else if (existsSync(url))

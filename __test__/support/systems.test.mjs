@@ -101,6 +101,22 @@ test("a run leaves out the files of a missing server and ends with its command, 
     assert.equal(required.status, 1)
 })
 
+test("--packets finds the files that drop packets by their imports, also through other modules", () => {
+    const names = runner("--list", "--packets").stdout.split("\n")
+    const files = [ "table/keepalive", "reservations/kubernetes", "torture/packets", "torture/short", "conformance/redis" ]
+    assert.deepEqual(files.filter((file) => names.includes(`__test__/${file}.test.mjs`)), files.slice(0, 3))
+})
+
+test("a packet test that is skipped or left out fails only a run with --packets", onUnix, (t) => {
+    const node = bareMachine(t, { unshare: "exit 1" }), args = [ "scripts/test.mjs", "--only", "support/hosts" ]
+    for (const [ more, fate ] of [ [ [], /^skipped __test__/m ], [ [ "--without-servers" ], /^left out: /m ] ]) {
+        const [ optional, required ] = [ [], [ "--packets" ] ].map((run) => node([ ...args, ...more, ...run ], { IPC_MUTEX_TEST_REQUIRE: "all" }).stdout)
+        assert.match(optional, fate)
+        assert.doesNotMatch(optional, /nothing is skipped/)
+        assert.match(required, /^FAILED .* nothing is skipped or left out/m)
+    }
+})
+
 test("a file that is run by hand leaves out a test whose server is missing, unless all are required", onUnix, (t) => {
     const node = bareMachine(t), args = [ "--input-type", "module", "--eval", `
         import test from "node:test"
