@@ -2,6 +2,8 @@
 //! That text does not depend on the server, so a stand-in accepts the login, and every test run includes the guard.
 
 use super::{Session, give_up};
+use ipc_mutex_backend::net::tls::client_config;
+use ipc_mutex_backend::options::{RemoteOptions, Tls};
 use ipc_mutex_backend::url::Address;
 use mysql_async::consts::CapabilityFlags as Flags;
 use mysql_async::{Conn, OptsBuilder, SslOpts};
@@ -65,7 +67,14 @@ async fn serve(listener: TcpListener, has_tls: bool) {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../__test__/support/certs");
     let chain = vec![CertificateDer::from_pem_file(folder.join("server.pem")).unwrap()];
     let key = PrivateKeyDer::from_pem_file(folder.join("server-key.pem")).unwrap();
-    let config = ServerConfig::builder()
+    let options = RemoteOptions {
+        tls: Tls::Insecure,
+        ..RemoteOptions::default()
+    };
+    let provider = client_config(&options).await.unwrap().crypto_provider().clone();
+    let config = ServerConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .unwrap()
         .with_no_client_auth()
         .with_single_cert(chain, key);
     let acceptor = TlsAcceptor::from(Arc::new(config.unwrap()));
