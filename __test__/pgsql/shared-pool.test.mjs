@@ -3,7 +3,9 @@
 import { after, test } from "node:test"
 import assert from "node:assert/strict"
 import { once } from "node:events"
+import { readFile } from "node:fs/promises"
 import { connect, createServer } from "node:net"
+import { join } from "node:path"
 import pg from "pg"
 import { freshId } from "../conformance/world.mjs"
 import { fewest } from "../servers/fewest.mjs"
@@ -147,8 +149,10 @@ for (const mode of [ "transaction", "statement" ])
     test(`in ${mode} mode, a locked row holds up only the call for its name`, async (t) => {
         const locks = manager(t, await poolerIn(t, mode), {}, { table: true })
         await locks.withLock(mode, tokenOf)
+        const log = () => readFile(join(server.folder, "log"), "utf8"), logged = (await log()).length
         await server.admin.query(`BEGIN; SELECT FROM ipc_mutex.records WHERE key = 'lock/${mode}' FOR UPDATE`)
         const blocked = Promise.allSettled([ locks.withLock(mode, () => "ran") ])
         const others = await many(3, (at) => locks.withLock(freshId(), () => at)).finally(() => server.admin.query("COMMIT"))
         assert.deepEqual([ others, await blocked ], [ [ 0, 1, 2 ], [ { status: "fulfilled", value: "ran" } ] ])
+        assert.doesNotMatch((await log()).slice(logged), /no transaction in progress/)
     })

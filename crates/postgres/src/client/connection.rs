@@ -117,12 +117,18 @@ impl Connection {
         Ok(uncancelled(attempt).await?)
     }
 
-    /// Executes transactions that must not be repeated. After a failure, none is open.
+    /// Executes implicit transactions that must not be repeated. After a failure, none is open.
     pub async fn execute_once(&self, sql: &str, limit: Duration) -> Result<Rows> {
+        // This fails only in a failed transaction block. Outside one, the server would log a warning about `ROLLBACK`.
+        self.execute_once_or(sql, "SELECT 1", limit).await
+    }
+
+    /// Executes `sql` at most once. After a failure, `undo` has succeeded or the connection is closed.
+    pub async fn execute_once_or(&self, sql: &str, undo: &str, limit: Duration) -> Result<Rows> {
         let outcome = timeout(limit, self.send(sql)).await;
         let outcome = outcome.unwrap_or_else(|_| Err(self.leave_host(fault::silent(&self.host, limit))));
         if outcome.is_err() && self.is_open() {
-            let _ = self.execute_or_close("ROLLBACK").await;
+            let _ = self.execute_or_close(undo).await;
         }
         Ok(outcome?)
     }

@@ -91,7 +91,7 @@ impl Pool {
         let (rest, limit) = (format!("{sql}; COMMIT"), self.limit());
         let finish = async move |connection: &Connection, rows| {
             between(&rows);
-            connection.execute_once(&rest, limit).await
+            connection.execute_once_or(&rest, "ROLLBACK", limit).await
         };
         self.serve(format!("{} {first}", self.begin()), finish).await
     }
