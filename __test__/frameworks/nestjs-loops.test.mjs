@@ -216,6 +216,12 @@ for (const version of [ 11, 12 ]) {
         assert.deepEqual(inTens(early), { user: 30, source: 80 })
     })
 
+    test(`NestJS ${version}: a call that queues behind a loop during the minute does not keep its source open`, { skip }, async (t) => {
+        const later = ({ locks }) => new Promise((resolve) => setTimeout(resolve, 30_000)).then(() => locks.withLock("work", () => {}))
+        const { early } = await hookTimes(t, version, { atStart: HOLDERS["withLock()"], later, seconds: 90 })
+        assert.deepEqual(inTens(early), { user: 10, source: 60 })
+    })
+
     test(`NestJS ${version}: a loop from the start that locks each item is told to stop after 10 s`, { skip }, async (t) => {
         const items = async ({ locks }, work) => {
             const item = () => Promise.race([ work.then(() => false), new Promise((resolve) => setTimeout(resolve, 1000, true)) ])

@@ -232,7 +232,7 @@ class Application {
     }
 
     /**
-     * The hooks of the users of locks wait for no call that begins from now on, because a loop may take a lock for each of its items.
+     * No hook waits for a call that begins from now on. A loop may take a lock for each of its items, and a call may queue behind the loop.
      * @param {Promise<unknown>} wait
      * @param {Sleep} sleep
      */
@@ -245,7 +245,6 @@ class Application {
         await others
         // A loop that was just told to stop needs its database for the last batch.
         await sleep(REST_OF_MINUTE)
-        await Promise.all(running.map((each) => each.waitForOthers()))
         if (running.some(({ hasResident }) => hasResident))
             await this.#laterHooks.runDuring(wait, { signal, withSources: true })
     }
