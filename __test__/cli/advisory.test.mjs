@@ -90,7 +90,7 @@ test("a user without a name, as in a container, is told to give one", asRoot, as
     const by = [ "setpriv", "--reuid", "45678", "--clear-groups" ]
     const { host, port } = server
     for (const [ program, ...args ] of [ [ "withlock", "--db", `host=${host}`, "a" ], [ "ipc-mutex", "exec", `rpm+pgsql://${host}:${port}/app/a` ] ]) {
-        const { code, stderr } = await run(t, program, [ ...args, "--", "true" ], { by })
+        const { code, stderr } = await run(t, program, [ ...args, "--", "true" ], { by, asOtherUser: true })
         assert.ok(code === 64 || code === 69, stderr)
         assert.match(stderr, /the user of this process has no name/)
     }

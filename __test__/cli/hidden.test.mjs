@@ -28,7 +28,7 @@ test("one of another user that hidepid hides", mounts, async (t) => {
     const by = [ "unshare", "--mount", "--propagation", "private", "--pid", "--fork", "sh", "-c",
         `mount -t proc -o hidepid=2 proc /proc && { setpriv --reuid ${USER} --regid ${USER} --clear-groups "$@"; exit $?; }`, "sh" ]
     const command = `echo in; ${sudo} setsid sh -c 'sleep 0.5; echo >${folder}/done' >/dev/null 2>&1 & sleep 0.2`
-    const { code, stdout, stderr } = await run(t, "ipc-mutex", [ "exec", url, ...shell(command) ], { by })
+    const { code, stdout, stderr } = await run(t, "ipc-mutex", [ "exec", url, ...shell(command) ], { by, asOtherUser: true })
     assert.deepEqual([ code, stdout, stderr, existsSync(join(folder, "done")) ], [ 0, "in\n", "", true ])
 })
 
@@ -36,7 +36,7 @@ test("one of another user that goes on after the loss of the lock is told", moun
     const { folder, url } = place(t)
     const by = [ "setpriv", "--reuid", `${USER}`, "--regid", `${USER}`, "--clear-groups" ]
     const command = `exec ${sudoIn(folder)} sh -c 'echo in; until [ -e ${folder}-/end ]; do sleep 0.05; done'`
-    const job = start(t, "ipc-mutex", [ "exec", "--grace", "0", url, ...shell(command) ], { by })
+    const job = start(t, "ipc-mutex", [ "exec", "--grace", "0", url, ...shell(command) ], { by, asOtherUser: true })
     await job.says("in")
     renameSync(folder, `${folder}-`)
     t.after(() => rmSync(`${folder}-`, { recursive: true }))

@@ -2,6 +2,7 @@
 import { spawn } from "node:child_process"
 import { fileURLToPath } from "node:url"
 import { alive, descendants, signal } from "../support/processes.mjs"
+import { readableCopy } from "../support/readable-copy.mjs"
 import { guardProcess, unguard } from "../support/reaper.mjs"
 import { waitFor } from "../support/waiting.mjs"
 
@@ -32,14 +33,16 @@ const UNSET = Object.fromEntries([ "NODE_TEST_CONTEXT", "NODE_V8_COVERAGE", "IPC
  *   a function makes the line that a shell runs there of the line that runs the command
  * @param {string[]} [options.by] the program that starts it, with its arguments
  * @param {string} [options.cwd]
+ * @param {boolean} [options.asOtherUser] whether `by` changes the user, who then gets a copy of the package and of Node.js
  */
-export function start (t, name, args, { env, input = "", terminal = false, by = [], cwd } = {}) {
-    const words = [ ...by, process.execPath, bin(name), ...args ]
+export function start (t, name, args, { env, input = "", terminal = false, by = [], cwd, asOtherUser = false } = {}) {
+    const copy = asOtherUser ? readableCopy(t) : undefined
+    const words = [ ...by, ...copy ? [ copy.node, `${copy.folder}/bin/${name}.js` ] : [ process.execPath, bin(name) ], ...args ]
     const quoted = (word) => `'${word.replaceAll("'", "'\\''")}'`
     // `script` runs a shell; one that stayed would get the keyboard's signals too, and have an exit code of its own.
     const line = (typeof terminal === "function" ? terminal : (text) => `exec ${text}`)(words.map(quoted).join(" "))
     const [ file, ...rest ] = terminal ? [ "script", "-qefc", line, "/dev/null" ] : words
-    const child = spawn(file, rest, { cwd, env: { ...process.env, ...UNSET, TERM: "xterm", SHELL: "/bin/sh", ...env } })
+    const child = spawn(file, rest, { cwd: cwd ?? copy?.folder, env: { ...process.env, ...UNSET, ...copy?.env, TERM: "xterm", SHELL: "/bin/sh", ...env } })
     const job = new Job(child)
     t.after(() => job.kill())
     child.stdin.on("error", () => {})
