@@ -5,6 +5,7 @@ import { test } from "node:test"
 import { setImmediate as turn } from "node:timers/promises"
 import { LockManager } from "ipc-mutex"
 import { createServer } from "ipc-mutex/testing"
+import { Session } from "../../lib/core/session.js"
 import { warningsOf } from "../support/warnings.mjs"
 
 const NAME = "order 7", ONE = { permits: 1 }
@@ -54,4 +55,33 @@ test("a server that is never closed warns when the process ends", () => {
     const { status, stderr } = spawnSync(process.execPath, [ "-e", program ], { cwd: new URL("../../", import.meta.url), encoding: "utf8", timeout: 120_000 })
     assert.equal(status, 0, stderr)
     assert.ok(stderr.includes(ADVICE), stderr)
+})
+
+test("neither a hold() nor a call looks at the holds of other names", async (t) => {
+    const COUNT = 200
+    await warningsAfter(t, async (server, shop) => {
+        const getters = [ "holds", "hasHolds" ].map((name) => t.mock.getter(Session.prototype, name))
+        for (let index = 0; index < COUNT; index++) {
+            await server.hold(`${index}`)
+            await server.hold(`shop:${index}`)
+            assert.equal(await shop.tryLock(`${index}`), null)
+        }
+        const looks = getters.reduce((sum, { mock }) => sum + mock.callCount(), 0)
+        assert.ok(looks > 0 && looks <= 10 * COUNT, `${looks} looks`)
+    })
+})
+
+test("a server does not keep the names that were used", () => {
+    const program = `
+        const server = require("ipc-mutex/testing").createServer(), locks = new (require("ipc-mutex").LockManager)(server.url)
+        async function heapAfter (round) {
+            for (let index = 0; index < 10_000; index++)
+                await locks.withLock((round + index).padEnd(200, "x"), () => {})
+            await new Promise(setImmediate)
+            gc()
+            return process.memoryUsage().heapUsed
+        }
+        heapAfter("a").then(async (before) => console.log(await heapAfter("b") - before))`
+    const { stdout, stderr } = spawnSync(process.execPath, [ "--expose-gc", "-e", program ], { cwd: new URL("../../", import.meta.url), encoding: "utf8" })
+    assert.ok(parseInt(stdout) < 1_500_000, stdout + stderr)
 })

@@ -11,6 +11,7 @@ const { LockManager } = require("../manager.js")
 const { SEMAPHORE, idOf, nameOf } = require("../names.js")
 const { countOf } = require("../manager/semaphore.js")
 const { Link } = require("../models/testing/link.js")
+const { OpenModels } = require("../models/testing/open-models.js")
 const { Records } = require("../models/testing/records.js")
 const { checkNames, checkString, wrongType } = require("../settings.js")
 const { FakeClock } = require("./fake-clock.js")
@@ -52,7 +53,7 @@ class TestServer {
     /** @param {boolean} fakeTimers */
     constructor (fakeTimers) {
         const clock = fakeTimers ? new FakeClock() : undefined
-        this.#store = { prefix: `test:${randomUUID()}:`, models: new Set(), records: new Records(clock) }
+        this.#store = { prefix: `test:${randomUUID()}:`, models: new OpenModels(), records: new Records(clock) }
         this.#link = new Link(this.#store)
         this.#missed = new MissedHolds(this.#store.models)
         this.#link.onUse = (session) => this.#missed.noteUse(session)
@@ -73,7 +74,7 @@ class TestServer {
     async hold (name, options) {
         checkString(name)
         const wanted = permitOptions(options)
-        this.#missed.noteHold((wanted === undefined ? "" : SEMAPHORE) + idOf(name))
+        this.#missed.noteHold(name, (wanted === undefined ? "" : SEMAPHORE) + idOf(name))
         return await (wanted === undefined ? this.#other.lock(name) : this.#other.semaphore(name, { permits: wanted.permits }).lock({ weight: wanted.weight }))
     }
 
@@ -103,8 +104,7 @@ class TestServer {
      * @param {string[]} ids of the lock and the semaphore with this name
      */
     #advice (name, ids) {
-        const prefixed = [ ...this.#store.models ].map(({ session }) => session)
-            .find((session) => session.name === name && !ids.includes(session.id) && session.holds.length > 0)
+        const prefixed = this.#store.models.holdersOf(name).find(({ id }) => !ids.includes(id))
         if (prefixed === undefined)
             return "wait for the grant before you call lose()"
         return `give lose() the name with the manager's prefix, ${JSON.stringify(nameOf(prefixed.id.replace(SEMAPHORE, "")))}`

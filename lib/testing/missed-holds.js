@@ -8,6 +8,7 @@
 
 const { warn } = require("../messages.js")
 const { SEMAPHORE, idOf, nameOf } = require("../names.js")
+const { IdFilter } = require("./id-filter.js")
 
 /** @typedef {import("../core/session.js").Session} Session */
 
@@ -28,22 +29,25 @@ function unprefixedId ({ id, name }) {
 
 class MissedHolds {
     #models
-    /** @type {Set<string>} the ids that hold() has asked for */
-    #held = new Set()
-    /** @type {Set<string>} the ids that managers and mutexes have asked for */
-    #used = new Set()
+    /** The ids that hold() has asked for. A wrong answer of either filter can only omit a warning. */
+    #held = new IdFilter()
+    /** The ids that managers and mutexes have asked for. */
+    #used = new IdFilter()
     /** @type {Map<string, string>} by the id of a hold(), the prefixed id that was used during that hold */
     #suspects = new Map()
 
-    /** @param {Set<{ session: Session }>} models the open ones of the server */
+    /** @param {import("../models/testing/open-models.js").OpenModels} models */
     constructor (models) {
         this.#models = models
     }
 
-    /** @param {string} id */
-    noteHold (id) {
+    /**
+     * @param {string} name
+     * @param {string} id of the lock or the semaphore with this name
+     */
+    noteHold (name, id) {
         this.#held.add(id)
-        const holder = this.#holders().find((session) => unprefixedId(session) === id)
+        const holder = this.#models.holdersOf(name).find((session) => unprefixedId(session) === id)
         if (holder !== undefined)
             this.#suspect(id, holder.id)
     }
@@ -51,15 +55,16 @@ class MissedHolds {
     /** @param {Session} session */
     noteUse (session) {
         this.#used.add(session.id)
+        this.#suspects.delete(session.id)
         const id = unprefixedId(session)
-        if (id !== undefined && this.#held.has(id) && this.#holders().some((holder) => holder.id === id))
+        if (id !== undefined && this.#held.mayHave(id) && this.#models.holdersOf(session.name).some((holder) => holder.id === id))
             this.#suspect(id, session.id)
     }
 
     /** Warns of each suspected hold, unless a client has used its lock or the test has also held the prefixed name. */
     report () {
         for (const [ id, prefixedId ] of this.#suspects)
-            if (!this.#used.has(id) && !this.#held.has(prefixedId)) {
+            if (!this.#held.mayHave(prefixedId)) {
                 const [ given, meant ] = [ id, prefixedId ].map((each) => JSON.stringify(fullName(each)))
                 warn(`hold(${given}) kept nobody out: give hold() the name with the manager's prefix, ${meant}`, "IPC_MUTEX_HOLD_PREFIX")
             }
@@ -68,15 +73,13 @@ class MissedHolds {
             process.off("beforeExit", reportAll)
     }
 
-    #holders () {
-        return [ ...this.#models ].map(({ session }) => session).filter(({ holds }) => holds.length > 0)
-    }
-
     /**
      * @param {string} id
      * @param {string} prefixedId
      */
     #suspect (id, prefixedId) {
+        if (this.#used.mayHave(id))
+            return
         this.#suspects.set(id, prefixedId)
         if (unreported.size === 0)
             process.on("beforeExit", reportAll)

@@ -7,7 +7,7 @@ const { MutexError } = require("../../errors.js")
  * The data of one test server.
  * @typedef {object} Store
  * @property {string} prefix sets its ids apart in the lock table of the process
- * @property {Set<import("./model.js").TestModel>} models the open ones
+ * @property {import("./open-models.js").OpenModels} models
  * @property {import("./records.js").Records} records of its reservations
  */
 
