@@ -308,8 +308,9 @@ class LockManager extends ObservedEmitter {
         return `LockManager ${inspect({ model: place.model, state: shutdown.isServing ? state : shutdown.state }, options)}`
     }
 
-    [presentHolds] () {
-        return this.#setup.shutdown.presentHolds(this.#builtParts?.connection)
+    /** @param {Set<unknown>} [exempt] names */
+    [presentHolds] (exempt) {
+        return this.#setup.shutdown.presentHolds(this.#builtParts?.connection, exempt)
     }
 
     /** @returns {Promise<string[]>} without the names that `withLock()` has taken by the shortcut of `spm:` */

@@ -2,6 +2,7 @@
 // time limit: 900 s
 // time limit of a test: 600 s
 import assert from "node:assert/strict"
+import { spawnSync } from "node:child_process"
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { test } from "node:test"
@@ -231,4 +232,67 @@ for (const version of [ 11, 12 ]) {
         const { early } = await hookTimes(t, version, { atStart: HOLDERS["withLock()"], later: items, seconds: 50 })
         assert.deepEqual(inTens(early), { user: 10 })
     })
+
+    test(`NestJS ${version}: a loop from the start that takes lock() for each item is told to stop after 10 s`, { skip }, async (t) => {
+        const items = async ({ locks }, work) => {
+            for (let goesOn = true; goesOn;) {
+                const lock = await locks.lock("item")
+                goesOn = await Promise.race([ work.then(() => false), new Promise((resolve) => setTimeout(resolve, 1000, true)) ])
+                lock.release()
+            }
+        }
+        const { early } = await hookTimes(t, version, { atStart: HOLDERS["withLock()"], later: items, seconds: 50 })
+        assert.deepEqual(inTens(early), { user: 10 })
+    })
+
+    test(`NestJS ${version}: the waits for withLock() and for lock() share one minute`, { skip }, async (t) => {
+        const report = ({ locks }) => locks.withLock("report", () => new Promise((resolve) => setTimeout(resolve, 50_000)))
+        const { early } = await hookTimes(t, version, { later: (user, work) => Promise.all([ report(user), HOLDERS["lock()"](user, work) ]), seconds: 120 })
+        assert.deepEqual(inTens(early), { user: 60 })
+    })
+
+    test(`NestJS ${version}: a loop under lock() that an early hook has stopped keeps its database for its last batch`, { skip }, async (t) => {
+        const { Inject, LockManager, LocksModule, Module, NestFactory } = await load(version)
+        const stopped = deferred(), events = []
+        class Database {
+            onApplicationShutdown () {
+                events.push("database closed")
+            }
+        }
+        class Loops {
+            onModuleInit () {
+                const lastBatch = () => new Promise((resolve) => setTimeout(resolve, 7000)).then(() => events.push("written"))
+                this.consumer = this.locks.withLock("consumer", () => stopped.promise)
+                HOLDERS["lock()"](this, stopped.promise.then(lastBatch))
+            }
+
+            onApplicationShutdown () {
+                stopped.resolve()
+                return this.consumer
+            }
+        }
+        const [ database, loops ] = [ Database, Loops ].map((provider) => {
+            Inject(LockManager)(provider.prototype, "locks")
+            return { module: class {}, global: true, providers: [ provider ] }
+        })
+        class App {}
+        Module({ imports: [ database, LocksModule.forRoot({ url: "spm:" }), loops ] })(App)
+        const app = await NestFactory.createApplicationContext(App, { logger: false, abortOnError: false })
+        await turn()
+        t.mock.timers.enable({ apis: [ "setTimeout" ] })
+        const closing = app.close()
+        await passTime(t, () => events.length === 2)
+        await closing
+        assert.deepEqual(events, [ "written", "database closed" ])
+    })
 }
+
+test("an application starts and closes if a test has mocked the whole package", () => {
+    const program = `
+        require("ipc-mutex").LockManager = class { once () {} lead () {} }
+        const root = { module: class {}, imports: [ require("ipc-mutex/nestjs").LocksModule.forRoot({ url: "spm:" }) ] }
+        require("@nestjs/core").NestFactory.createApplicationContext(root, { logger: false, abortOnError: false })
+            .then((app) => app.close()).then(() => console.log("closed"))`
+    const { stdout, stderr } = spawnSync(process.execPath, [ "-e", program ], { cwd: new URL("../../", import.meta.url), encoding: "utf8" })
+    assert.equal(stdout, "closed\n", stderr)
+})

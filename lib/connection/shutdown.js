@@ -85,19 +85,20 @@ class Shutdown {
     /**
      * Waits for the present holds and requests, as `finish()` does, but the manager goes on serving.
      * @param {Connection | undefined} connection undefined before the manager's first call
+     * @param {Set<unknown>} [exempt] names to leave out. Only a wait for all names warns if it takes long
      */
-    async presentHolds (connection) {
+    async presentHolds (connection, exempt) {
         if (connection === undefined)
             return
-        const work = new Work(), { sessions } = connection, stopWarning = warnIfSlow(() => sessions.all())
+        const work = new Work(), { sessions } = connection, stopWarning = exempt ? undefined : warnIfSlow(() => sessions.all())
         // Calls that wait for the opening become requests at its end.
         await connection.earlyCallsGone()
         sessions.endShortcut()
-        for (const session of sessions.all())
+        for (const session of sessions.all().filter(({ name }) => !exempt?.has(name)))
             work.addSession(session)
         if (!work.isIdle)
             await work.finish()
-        stopWarning()
+        stopWarning?.()
     }
 
     /**

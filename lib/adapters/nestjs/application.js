@@ -13,7 +13,9 @@ const { SLOW_STOP } = require("./running.js")
 const BARRIER = Symbol("LocksModule: barrier")
 
 /** In milliseconds. After a minute of waiting, any call counts as a loop. */
-const REST_OF_MINUTE = 60_000 - SLOW_STOP, POLL_INTERVAL = 250
+const REST_OF_MINUTE = 60_000 - SLOW_STOP
+/** The milliseconds in which the end of a call reaches the wait for it. */
+const SETTLING = 250
 
 /** @typedef {(milliseconds: number) => Promise<void>} Sleep never resolves once the shutdown's wait has ended */
 
@@ -66,8 +68,10 @@ class Application {
     #signal
     /** @type {Set<unknown>} the names that were held or requested at the application's start */
     #residentNames = new Set()
-    /** Whether a wait of the shutdown has lasted for `SLOW_STOP`, which the next one need not repeat. */
+    /** Whether a wait of the shutdown has lasted for `SLOW_STOP`, which the next one need not repeat unless hooks have run early. */
     #hasWaitedLong = false
+    /** @type {Promise<void> | undefined} the end of the minute that all waits of the shutdown share */
+    #deadline
 
     /**
      * @param {import("@nestjs/core").ModulesContainer} modules
@@ -168,25 +172,14 @@ class Application {
     markResidents () {
         this.#running().forEach((each) => each.markResidents())
         // Not awaited, because the managers may be waiting for their server.
-        this.#namesInUse().then((names) => names.forEach((name) => this.#residentNames.add(name)))
+        for (const { holds } of this.#bindings())
+            holds.names().then((names) => names?.forEach((name) => this.#residentNames.add(name)))
     }
 
-    async #namesInUse () {
-        return new Set((await Promise.all(this.#bindings().map(({ names }) => names()))).flat())
-    }
-
-    /**
-     * Resolves when the present holds of `lock()` have ended that began after the application's start. They are known only by name.
-     * @param {Sleep} sleep
-     */
-    async #laterHoldsEnded (sleep) {
-        let names = [ ...await this.#namesInUse() ]
+    /** Resolves when the present holds of `lock()` have ended that began after the application's start. They are known only by name. */
+    #laterHoldsEnded () {
         const exempt = new Set([ ...this.#residentNames, ...this.#bindings().flatMap(({ sections }) => sections.names) ])
-        for (names = names.filter((name) => !exempt.has(name)); names.length > 0;) {
-            await sleep(POLL_INTERVAL)
-            const inUse = await this.#namesInUse()
-            names = names.filter((name) => inUse.has(name))
-        }
+        return Promise.all(this.#bindings().map(({ holds }) => holds.ended(exempt)))
     }
 
     async onModuleInit () {
@@ -212,6 +205,7 @@ class Application {
      */
     async beforeApplicationShutdown (signal) {
         this.#signal     = signal
+        this.#deadline   = undefined
         this.#laterHooks = new LaterHooks(this.#shutdownSteps())
         await Promise.all(this.#bindings().map(({ calls }) => calls.wait({ givesUp: true })))
     }
@@ -238,10 +232,13 @@ class Application {
      */
     async #runLaterHooks (wait, sleep) {
         this.#hasWaitedLong = true
+        this.#deadline ??= new Promise((resolve) => { setTimeout(resolve, REST_OF_MINUTE).unref?.() })
         const signal = this.#signal, running = this.#running(), others = Promise.all(running.map((each) => each.waitForOthers()))
-        // The last sleep lets `wait` end with those calls.
-        const onlyResidents = Promise.all([ others, this.#laterHoldsEnded(sleep) ]).then(() => sleep(POLL_INTERVAL))
-        Promise.race([ onlyResidents, sleep(REST_OF_MINUTE) ]).then(() => this.#laterHooks.runDuring(wait, { signal, withSources: false }))
+        Promise.race([ Promise.all([ others, this.#laterHoldsEnded() ]).then(() => sleep(SETTLING)), this.#deadline.then(() => sleep(0)) ]).then(() => {
+            // These hooks may stop a loop under lock() too, whose last batch needs the next wait.
+            this.#hasWaitedLong = false
+            return this.#laterHooks.runDuring(wait, { signal, withSources: false })
+        })
         await others
         // A loop that was just told to stop needs its database for the last batch.
         await sleep(REST_OF_MINUTE)

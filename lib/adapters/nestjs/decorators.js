@@ -19,13 +19,13 @@ class Binding {
      * @param {LockManager} locks
      * @param {import("./running.js").Running} calls of decorated methods
      * @param {import("./running.js").Running} sections functions that the manager runs under a lock
-     * @param {() => Promise<string[]>} names that the manager holds or requests, also for `lock()`
+     * @param {{ names: () => Promise<string[] | undefined>, ended: (exempt: Set<unknown>) => Promise<void> }} holds and requests, also of `lock()`
      */
-    constructor (locks, calls, sections, names) {
+    constructor (locks, calls, sections, holds) {
         this.locks    = locks
         this.calls    = calls
         this.sections = sections
-        this.names    = names
+        this.holds    = holds
     }
 }
 

@@ -45,10 +45,20 @@ class Lifecycle {
 }
 
 /**
- * @param {unknown} locks
- * @returns {Promise<string[]>} empty for a test's mock, on which the method rejects
+ * Calls an internal method of a manager. Resolves to undefined if a test has mocked the manager or the whole package.
+ * @type {(locks: unknown, method: symbol, ...args: unknown[]) => Promise<any>}
  */
-const namesOf = (locks) => /** @type {any} */ (LockManager.prototype)[namesInUse].call(locks).catch(() => [])
+async function askManager (locks, method, ...args) {
+    try {
+        return await /** @type {any} */ (LockManager.prototype)[method].apply(locks, args)
+    }
+    catch {
+        return undefined
+    }
+}
+
+/** @type {(locks: unknown) => Binding["holds"]} */
+const holdsOf = (locks) => ({ names: () => askManager(locks, namesInUse), ended: (exempt) => askManager(locks, presentHolds, exempt) })
 
 /** @param {{ Logger: typeof import("@nestjs/common").Logger, ModulesContainer: typeof import("@nestjs/core").ModulesContainer }} nest */
 function moduleFor ({ Logger, ModulesContainer }) {
@@ -67,7 +77,7 @@ function moduleFor ({ Logger, ModulesContainer }) {
     const lifecycleOf = (binding, application) => new Lifecycle(binding, watch(binding.locks).background, application)
 
     /** @param {Binding["locks"]} locks */
-    const bindingOf = (locks) => new Binding(locks, new Running("methods", log, STOP_LOOPS), watch(locks).background.sections, () => namesOf(locks))
+    const bindingOf = (locks) => new Binding(locks, new Running("methods", log, STOP_LOOPS), watch(locks).background.sections, holdsOf(locks))
 
     /** One object, so NestJS makes one module of it in each application. */
     const core = {
