@@ -124,8 +124,10 @@ class LockManager extends ObservedEmitter {
      */
     tryLock (name, options, extra = undefined) {
         try {
+            if (typeof name === "string")
+                settings.checkNoSkippedFunction(options, extra)
             const given = settings.tryLockOptions(options), { connection, sets } = this.#parts
-            settings.checkNoFunction(extra)
+            settings.checkNoFunction(extra, "TRY_LOCK")
             return typeof name === "string" ? connection.request(name, "TRY_LOCK", given) : sets.take(arrayOf(name), "TRY_LOCK", given)
         }
         catch (error) {
@@ -204,8 +206,9 @@ class LockManager extends ObservedEmitter {
     }
 
     /** @param {string} name */
-    async lastPeriod (name) {
+    async lastPeriod (name, extra = undefined) {
         settings.checkString(name)
+        settings.checkNoOptions("lastPeriod", extra)
         return await this.#parts.queries.lastPeriod(name)
     }
 
@@ -224,8 +227,9 @@ class LockManager extends ObservedEmitter {
     }
 
     /** @param {string} name */
-    async leader (name) {
+    async leader (name, extra = undefined) {
         settings.checkString(name)
+        settings.checkNoOptions("leader", extra)
         return (await this.#parts.queries.one(name)).held.find(({ mode }) => mode === "exclusive") ?? null
     }
 
@@ -257,8 +261,9 @@ class LockManager extends ObservedEmitter {
     }
 
     /** @param {string} name */
-    async isLocked (name) {
+    async isLocked (name, extra = undefined) {
         settings.checkString(name)
+        settings.checkNoOptions("isLocked", extra)
         return (await this.#parts.queries.one(name)).held.length > 0
     }
 
@@ -269,7 +274,8 @@ class LockManager extends ObservedEmitter {
         return parts !== undefined && (parts.connection.sessions.isHeld(name) || parts.sets.holdsByCollision(name))
     }
 
-    async query () {
+    async query (extra = undefined) {
+        settings.checkNoFilter(extra)
         return await this.#parts.queries.all()
     }
 

@@ -189,7 +189,7 @@ class Mutex extends ObservedEmitter {
     #ask (kind, read, options, extra) {
         try {
             const given = read(options)
-            settings.checkNoFunction(extra)
+            settings.checkNoFunction(extra, kind)
             if (this.#session === undefined)
                 throw errors.notOpen(this.id)
             if (this.#state === DRAINING)
@@ -224,7 +224,8 @@ class Mutex extends ObservedEmitter {
         return this.#session?.isHeld ?? false
     }
 
-    async query () {
+    async query (extra = undefined) {
+        settings.checkNoFilter(extra)
         await this.#opening
         if (this.#state !== OPEN)
             throw errors.notOpen(this.id)

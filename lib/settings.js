@@ -31,6 +31,12 @@ const wrongValue = (message) => Object.assign(new TypeError(escaped(message)), {
 
 const quotedOption = (name) => JSON.stringify(name.slice(0, 64))
 
+/** What to write in place of a function that a call would drop. */
+const FUNCTION_FOR = {
+    LOCK: "a function: to run a function under the lock, call withLock()",
+    TRY_LOCK: "a function: check the try's result and release it; only to wait, call withLock()"
+}
+
 /** Parameters of a URL that people give as options of a manager or mutex. */
 const PARAMETERS = [ "ttl", "connect_timeout", "idle_timeout", "max_hold" ]
 
@@ -253,7 +259,7 @@ function acquireOptions (options, known = ACQUIRE) {
     if (typeof options === "number" && known.includes("maxHold"))
         throw wrongType("options", "an object such as { maxHold: 5000 }", options)
     if (typeof options === "function")
-        throw wrongType("options", "an object", options, "a function: to run a function under the lock, call withLock()")
+        throw wrongType("options", "an object", options, known.includes("timeout") ? FUNCTION_FOR.LOCK : FUNCTION_FOR.TRY_LOCK)
     if (options === null || typeof options !== "object")
         throw wrongType("options", "an object", options)
     const { shared = false, timeout, signal, steal = false } = options
@@ -303,9 +309,29 @@ function checkFunction (options, fn) {
 }
 
 /** A method that only takes the lock would drop a function behind its options, and nobody would release. */
-function checkNoFunction (extra) {
+function checkNoFunction (extra, kind = "LOCK") {
     if (typeof extra === "function")
-        throw wrongType("fn", "left out", extra, "a function: to run a function under the lock, call withLock()")
+        throw wrongType("fn", "left out", extra, kind.startsWith("TRY") ? FUNCTION_FOR.TRY_LOCK : FUNCTION_FOR.LOCK)
+}
+
+/** For a manager's `tryLock()` of one name, which `request()` can replace. */
+function checkNoSkippedFunction (options, extra) {
+    if (typeof options === "function" || typeof extra === "function")
+        throw wrongType("fn", "left out", undefined, "a function: call request(name, { ifAvailable: true }, fn); fn gets null if the lock is busy")
+}
+
+/** Warns of options for a method that takes none. Other values pass: as a callback, the method gets an index or a framework's request. */
+function checkNoOptions (method, extra) {
+    if (extra?.constructor?.name === "Object" && Object.values(extra).some((value) => value !== undefined))
+        warnOnce(`${method}() takes no options, and ignores them; the URL's connect_timeout limits the wait for a server`)
+}
+
+/** Warns of a name or options for `query()`. */
+function checkNoFilter (extra) {
+    if (typeof extra === "string" || Array.isArray(extra) && typeof extra[0] === "string")
+        warnOnce("query() takes no name, and ignores it: filter the result, or call a manager's isLocked(name)")
+    else
+        checkNoOptions("query", extra)
 }
 
 /** For a method that takes a single name. */
@@ -396,5 +422,5 @@ module.exports = {
     MANAGER, MUTEX, holdLength, lockName, unknownOption,
     mutexOptions, managerOptions, checkCredentials, acquireOptions, lockOptions, tryOptions, withFunction, isSignal, wrongType, wrongValue, attach,
     checkEvent, checkFunction, checkMaxStall, checkNames, checkNoFunction, checkString, drainOption, leadOptions, onceOptions, shutdownTimeout,
-    tryLockOptions, warnOnce
+    checkNoFilter, checkNoOptions, checkNoSkippedFunction, tryLockOptions, warnOnce
 }

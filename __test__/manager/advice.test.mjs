@@ -24,8 +24,8 @@ test("a URL without a known scheme", () => {
 
 test("a parameter of the URL as an option, and a function for lock()", async () => {
     assert.throws(() => new LockManager("spm:", { ttl: 30 }), { code: "ERR_INVALID_ARG_VALUE", message: /\?ttl=<seconds> in the URL.*maxHold/ })
-    for (const method of [ "lock", "tryLock" ])
-        await assert.rejects(new LockManager("spm:")[method]("a", () => {}), { code: "ERR_INVALID_ARG_TYPE", message: /call withLock\(\)/ })
+    for (const [ method, message ] of [ [ "lock", /call withLock\(\)/ ], [ "tryLock", /call request\(name, \{ ifAvailable: true \}, fn\); fn gets null/ ] ])
+        await assert.rejects(new LockManager("spm:")[method]("a", () => {}), { code: "ERR_INVALID_ARG_TYPE", message })
 })
 
 test("a call after shutdown() is told to close the server first, and one after close() is not", async () => {

@@ -4,8 +4,9 @@ import assert from "node:assert/strict"
 import { AsyncLocalStorage } from "node:async_hooks"
 import { join } from "node:path"
 import { lockFolder } from "../support/lock-folder.mjs"
+import { createServer } from "../../lib/testing/index.mjs"
 import { scripted, turn } from "./scripted.mjs"
-import { fresh, manager, rejection, watch } from "./world.mjs"
+import { LockManager, fresh, manager, rejection, watch } from "./world.mjs"
 
 const cluster = { url: () => "mpm:" }
 
@@ -102,3 +103,18 @@ test("lpm: a folder that is missing says so", async (t) => {
     const locks = manager(t, { url: () => `lpm:?dir=${encodeURIComponent(join(lockFolder(t), "missing"))}` })
     await assert.rejects(locks.open(), /lock folder .* does not exist: create it/)
 })
+
+for (const [ what, thrown ] of Object.entries({ "its own loss": (own) => own, "the loss of another call": (own, other) => other }))
+    test(`withLock: a function that throws ${what} gives an error that does not refer to itself`, async (t) => {
+        const server = createServer(), locks = new LockManager(server.url), losses = []
+        t.after(() => locks.close().then(() => server.close()))
+        const calls = [ "a", "b" ].map((name, index) => locks.withLock(name, async (lock) => {
+            await server.lose(name)
+            losses[index] = lock.signal.reason
+            while (losses[1 - index] === undefined)
+                await turn()
+            throw thrown(losses[index], losses[1 - index])
+        }))
+        for (const error of await Promise.all(calls.map(rejection)))
+            assert.equal(JSON.parse(JSON.stringify(error, Object.getOwnPropertyNames(error))).releaseError.code, "ERR_LOCK_LOST")
+    })

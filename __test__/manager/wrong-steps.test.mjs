@@ -54,9 +54,11 @@ test("a function behind the options of a call that only takes the lock rejects, 
             [ locks[method].bind(locks, name), locks[method].bind(locks, [ name ]), semaphore[method].bind(semaphore) ]),
         ...[ "lock", "tryLock", "acquire", "tryAcquire" ].map((method) => mutex[method].bind(mutex))
     ]
-    for (const call of calls)
-        for (const options of [ undefined, {} ])
-            await assert.rejects(call(options, assert.fail), { code: "ERR_INVALID_ARG_TYPE", message: /call withLock\(\)/ })
+    const waits = /under the lock, call withLock\(\)/, tries = /check the try's result/
+    const advice = [ waits, waits, waits, /call request\(/, tries, tries, waits, tries, waits, tries ]
+    for (const [ index, call ] of calls.entries())
+        for (const options of [ undefined, {}, assert.fail ])
+            await assert.rejects(call(options, assert.fail), { code: "ERR_INVALID_ARG_TYPE", message: advice[index] })
     assert.deepEqual([ await locks.isLocked(name), (await semaphore.query()).held ], [ false, [] ])
     await (await locks.lock(name, {}, "no function")).release()
 })
@@ -118,4 +120,38 @@ test("1,000 open managers cause one warning, and closed ones do not count", asyn
     const messages = await warningsAlone(t, "IPC_MUTEX_MANY_MANAGERS", open(1000, "") + open(2, "await each.close()"))
     assert.equal(messages.length, 1)
     assert.match(messages[0], /^1000 lock managers are open.*share one manager/)
+})
+
+test("a Response of server-sent events warns, and one that is finished does not", async (t) => {
+    const messages = await warningsAlone(t, "IPC_MUTEX_LAZY_RESULT", `
+        const events = () => new Response("data: 1", { headers: { "Content-Type": "Text/Event-Stream; charset=utf-8" } }), read = events()
+        await locks.withLock("json", () => Response.json({}))
+        await locks.withLock("empty", () => new Response())
+        await locks.withLock("read", () => read.text().then(() => read))
+        await locks.withLock("chat", events)`)
+    assert.match(messages.join("\n"), /^the function under lock "chat" returned an event stream, .* take lock\(\), .*$/)
+})
+
+test("a period that is plainly in seconds warns once, and says what to write", async (t) => {
+    const messages = await warningsAlone(t, "IPC_MUTEX_ONCE_EVERY", `
+        for (const every of [ 60, 1000, 3600, 43_200, 60_000, 86_400, 86_400, 604_800, 3_600_000 ])
+            await locks.once("job" + every, { every }, () => {})`)
+    assert.deepEqual(messages.map((message) => message.split("write every: ")[1]), [ "3_600_000", "43_200_000", "86_400_000", "604_800_000" ])
+})
+
+test("a read warns of a name or options that it ignores", async (t) => {
+    const messages = await warningsAlone(t, "IPC_MUTEX_UNKNOWN_OPTION", `
+        await locks.query("a")
+        await locks.query({ name: "a" })
+        for (const method of [ "isLocked", "isLocked", "leader", "lastPeriod" ])
+            await locks[method]("a", { timeout: 5 })`)
+    assert.deepEqual(messages.map((message) => message.split(",")[0]),
+        [ "query() takes no name", ...[ "query", "isLocked", "leader", "lastPeriod" ].map((method) => `${method}() takes no options`) ])
+})
+
+test("a read that serves as a callback stays silent", async (t) => {
+    assert.deepEqual(await warningsAlone(t, "IPC_MUTEX_UNKNOWN_OPTION", `
+        await Promise.all([ "a", "b" ].map((...args) => locks.isLocked(...args)))
+        new Set([ "a" ]).forEach(locks.isLocked, locks)
+        await locks.query(new Readable())`), [])
 })

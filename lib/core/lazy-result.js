@@ -9,6 +9,7 @@ const { warn } = require("../messages.js")
 const ADVICE = {
     "a generator": "iterate it inside the function",
     "a stream": "await pipeline() or finished() inside the function",
+    "an event stream": "take lock(), and release it when the stream ends",
     "an Observable": "return lastValueFrom() of it"
 }
 
@@ -24,6 +25,9 @@ function kindOf (value) {
     const tag = value[Symbol.toStringTag]
     if (tag === "Generator" || tag === "AsyncGenerator")
         return "a generator"
+    // Every Response has a stream as its body, so only the type tells that work goes on.
+    if (tag === "Response")
+        return /^text\/event-stream\b/i.test(value.headers.get("content-type")) && !value.bodyUsed ? "an event stream" : undefined
     if (typeof value.pipe !== "function")
         return tag === "ReadableStream" ? "a stream" : undefined
     if (typeof value.subscribe === "function")

@@ -2,9 +2,9 @@
 
 const lock = require("../lock.js")
 const port = require("../addon/port.js")
-const settings = require("../settings.js")
 const { DONE } = require("./hold.js")
 const { warnIfLazy } = require("./lazy-result.js")
+const { attachReleaseError } = require("./release-error.js")
 const { withCallers } = require("./stacks.js")
 
 /** Whether it may be a promise, or like one. */
@@ -57,7 +57,7 @@ async function withLock (acquire, fn, rejectOnLoss, check, work) {
             await handle.release()
         }
         catch (releaseError) {
-            settings.attach(error, "releaseError", releaseError)
+            attachReleaseError(error, releaseError)
         }
         throw error
     }
@@ -105,7 +105,7 @@ function untilLost (held, fn, translate = (error) => error) {
                     [ settle, value ] = [ reject, translate(error) ]
                 else
                     // An error of the function says more.
-                    settings.attach(value, "releaseError", error)
+                    attachReleaseError(value, error)
             }
             port.letGo()
             settle(value)

@@ -12,6 +12,8 @@ const { TimeZone } = require("./time-zone.js")
 const EARLY = 1000
 /** How far the clocks of a fleet may differ without a warning, in milliseconds. */
 const MAX_SKEW = 300_000
+/** The usual periods of `exec --once-every`, which takes seconds. */
+const IN_SECONDS = new Map([ [ 3600, "an hour" ], [ 43_200, "12 hours" ], [ 86_400, "a day" ], [ 604_800, "a week" ] ])
 
 // eslint-disable-next-line no-restricted-properties -- periods are times of day
 const timeOfDay = () => Date.now()
@@ -42,6 +44,10 @@ function regularPeriod ({ every, at, timeZone }) {
         throw outOfRange(`"options.every" must be a whole number of milliseconds, 1 or more, not ${every}`)
     if (timeZone !== undefined && typeof timeZone !== "string")
         throw wrongType("options.timeZone", "a string", timeZone)
+    if (IN_SECONDS.has(every)) {
+        const advice = `for ${IN_SECONDS.get(every)}, write every: ${`${every * 1000}`.replace(/\B(?=(\d{3})+$)/g, "_")}`
+        warnOnce(`option "every" of once() takes milliseconds, so ${every} is ${every / 1000} s; ${advice}`, "IPC_MUTEX_ONCE_EVERY")
+    }
     const instant = at === undefined ? Math.floor(timeOfDay() + Math.min(EARLY, every / 10)) : instantOf(at)
     return timeZone === undefined ? Math.floor(instant / every) * every : TimeZone.named(timeZone).periodStart(instant, every)
 }

@@ -93,7 +93,8 @@ class Semaphore {
         }
     }
 
-    query () {
+    query (extra = undefined) {
+        settings.checkNoFilter(extra)
         return this.#host.query()
     }
 
@@ -107,7 +108,7 @@ class Semaphore {
     #ask (kind, options, known, extra, fn) {
         try {
             const given = options === undefined ? this.#plain : this.#read(options, known)
-            settings.checkNoFunction(extra)
+            settings.checkNoFunction(extra, kind)
             return this.#host.send(kind, fn === undefined ? given : /** @type {Given} */ (optionsFor(given, fn, this.#host.target)))
         }
         catch (error) {
