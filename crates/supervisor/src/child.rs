@@ -48,6 +48,8 @@ const LOOKS: u32 = 20;
 /// The command, and all that it starts.
 pub struct Child {
     family: Family,
+    /// This process adopts the command's orphans. Otherwise, as on macOS, they may still run when this process has no child left.
+    is_reaper: bool,
     guard: Guard,
     terminal: Option<Terminal>,
     state: Mutex<State>,
@@ -135,12 +137,14 @@ impl Child {
             }
         }
         // Processes of other users may be hidden. Where all children come from the command, the end of the last one is the proof.
-        let is_alone = matches!(self.family.orphans, Orphans::Children);
+        let is_alone = self.is_reaper && matches!(self.family.orphans, Orphans::Children);
         if is_alone && has_no_children {
             return true;
         }
         let is_left = loop {
             match self.family.is_left() {
+                // The first process of a container may never collect the orphans that it has adopted.
+                Ok(true) if !self.is_reaper => break !self.family.has_only_zombies(),
                 Ok(is_left) => break is_left,
                 Err(_) if is_alone => break false,
                 Err(_) => MutexGuard::unlocked(state, || thread::sleep(PERIOD)),

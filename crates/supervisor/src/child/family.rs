@@ -68,6 +68,15 @@ impl Family {
         Ok(send(-self.group(), 0) || !self.members()?.is_empty())
     }
 
+    /// Whether the system shows members, and all have ended. The second look finds a process that one of them started during the first.
+    pub fn has_only_zombies(&self) -> bool {
+        let zombies = || -> Option<HashSet<pid_t>> {
+            let members = self.members().ok()?.into_iter();
+            members.map(|member| member.is_over().then_some(member.pid)).collect()
+        };
+        zombies().is_some_and(|first| !first.is_empty() && zombies() == Some(first))
+    }
+
     /// Sends a signal to the group, once to each in it, and if wanted to those who have left it.
     pub fn send(&self, signal: c_int, everybody: bool) {
         send(-self.group(), signal);

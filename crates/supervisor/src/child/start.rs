@@ -44,7 +44,7 @@ pub fn start(
     set_signal(libc::SIGTTOU, libc::SIG_IGN);
     let foreground = hand_over && !neighbours && terminal.as_ref().is_some_and(Terminal::is_ours);
     let given = terminal.as_ref().filter(|_| foreground).map(AsRawFd::as_raw_fd);
-    become_reaper();
+    let is_reaper = become_reaper();
     block_streams();
     // SAFETY: what runs between fork and exec are system calls, and memory that was there before.
     unsafe {
@@ -80,6 +80,7 @@ pub fn start(
             orphans,
             guard: guard.pid,
         },
+        is_reaper,
         guard,
         terminal,
         state: Mutex::new(State {
@@ -187,13 +188,16 @@ fn has_neighbours() -> bool {
     false
 }
 
-/// Orphans among the command's descendants become children of this process.
-fn become_reaper() {
-    #[cfg(target_os = "linux")]
+/// Returns whether orphans among the command's descendants become children of this process.
+#[cfg(target_os = "linux")]
+fn become_reaper() -> bool {
     // SAFETY: numbers only.
-    unsafe {
-        libc::prctl(libc::PR_SET_CHILD_SUBREAPER, 1);
-    }
+    unsafe { libc::prctl(libc::PR_SET_CHILD_SUBREAPER, 1) == 0 }
+}
+
+#[cfg(not(target_os = "linux"))]
+fn become_reaper() -> bool {
+    false
 }
 
 /// Without its parent, which may be killed by force, a command has no lock.
