@@ -11,7 +11,7 @@ import { startFront } from "./front.mjs"
 watchLeaks()
 
 /** More first characters than one transaction can read, and ids that begin like the folder of reservations. */
-const IDS = [ ..."0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz-_~", "%", "%20", "%re", "%reserved2" ]
+const IDS = [ ..."0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz-_~", "%", "%23", "%re", "%reserved2" ]
 
 test("a waiter frees all locks of a crashed holder without reading a reservation", async (t) => {
     const server = await consul(t, { password: true, params: { ttl: 60, connect_timeout: 30 } })

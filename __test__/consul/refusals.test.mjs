@@ -24,6 +24,17 @@ test("refused requests", async (t) => {
             assert.deepEqual(refusals, [])
         })
 
+    await t.test("a try outlasts the leader's limit on writes, but any other 503 is an outage", async (t) => {
+        const mutex = await opened(t, server.url("writes", {}, port))
+        const refusals = Array(4).fill({ status: 503, body: "rate limit exceeded for operation that can only be performed by the leader" })
+        refuse = () => refusals.pop()
+        await (await mutex.tryLock()).release()
+        assert.deepEqual(refusals, [])
+        refuse = () => ({ status: 503, body: "no healthy upstream" })
+        const tried = mutex.tryLock().finally(() => { refuse = undefined })
+        await assert.rejects(tried, { code: "ERR_CONNECT", message: /is not available \(status 503\)/ })
+    })
+
     for (const status of [ 400, 413, 414, 431 ])
         await t.test(`status ${status} ends a wait, and leaves nothing in the way`, async (t) => {
             const mutex = await opened(t, server.url("refused", {}, port))

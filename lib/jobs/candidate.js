@@ -227,6 +227,8 @@ class Candidate {
      * @param {any} error
      */
     #mayPass (error) {
+        if (error?.condition === "name-refused")
+            return false
         const code = error?.code
         return code === "ERR_CONNECT" || code === "ERR_SERVER" || (code === "ERR_AUTH" || code === "ERR_TLS") && this.#election.hasConnected()
     }

@@ -23,6 +23,16 @@ export function closedPorts (version) {
     return { dns: -1, grpc: -1, serf_wan: -1, ...(major > 1 || minor >= 14 ? { grpc_tls: -1 } : {}) }
 }
 
+/** Whether Consul 1.22 and later refuses a key of ours: it can be decoded, and then has a space or two dots. */
+export function isInvalidKey (key) {
+    try {
+        return key.includes("%") && / |\.\./.test(decodeURIComponent(key))
+    }
+    catch {
+        return false
+    }
+}
+
 class ConsulServer extends Server {
     async prepare () {
         const { consul } = await ensureServers([ "consul" ])
@@ -153,6 +163,11 @@ class ConsulAdmin {
             key: entry.Key, value: entry.Value === null ? "" : Buffer.from(entry.Value, "base64").toString(),
             session: entry.Session, modifyIndex: entry.ModifyIndex, lockIndex: entry.LockIndex
         }))
+    }
+
+    /** Whether this version refuses the keys of `isInvalidKey`. */
+    validatesKeys () {
+        return this.call("GET", "/v1/kv/a%2520b").then(() => false, (error) => error.message.includes("invalid key name"))
     }
 
     /** All sessions, as Consul describes them: `{ ID, Name, Node, Behavior, TTL, LockDelay, ... }`. */

@@ -23,11 +23,12 @@ export function testRecordings (...names) {
         assert.notDeepEqual(versions, [], `${name} has no recording`)
         for (const version of versions)
             test(`${name}: what ${version} stored counts, and query() describes its holders and waiters`, async (t) => {
-                const { stored, seen } = JSON.parse(readFileSync(fileOf(version), "utf8")), { restore, notRestored = [] } = STORES[name]
+                const { stored, seen } = JSON.parse(readFileSync(fileOf(version), "utf8")), { restore, refusedNames, notRestored = [] } = STORES[name]
                 const server = await startStore(t, name)
                 await restore(server, stored, t)
-                const surveyed = await survey(Mutex, server.url("", LEASE), "reservations" in seen)
-                assert.deepEqual(comparable(surveyed, notRestored), comparable(seen, notRestored))
+                const refused = await refusedNames?.(server, Object.keys({ ...seen.locks, ...seen.jobs })) ?? []
+                const surveyed = await survey(Mutex, server.url("", LEASE), "reservations" in seen, refused)
+                assert.deepEqual(comparable(surveyed, notRestored), comparable(seen, [ ...notRestored, ...refused ]))
             })
     }
 }

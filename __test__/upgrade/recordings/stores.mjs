@@ -3,6 +3,7 @@ import { connect } from "node:net"
 import { PgClient } from "../../support/clients/pg.mjs"
 import { atEnd } from "../../support/ending.mjs"
 import { base64, contractStores, text } from "../../support/servers.mjs"
+import { isInvalidKey } from "../../support/servers/consul.mjs"
 import { waitFor } from "../../support/waiting.mjs"
 import { LEASE } from "./subjects.mjs"
 
@@ -110,12 +111,13 @@ const consul = {
         .map(({ Key, Value, Flags, Session }) => ({ key: Key, value: text(Value ?? ""), flags: Flags, session: Session })),
     async restore ({ admin }, keys) {
         // Consul chooses the id of a session.
-        let json = JSON.stringify(keys)
+        let json = JSON.stringify(await admin.validatesKeys() ? keys.filter(({ key }) => !isInvalidKey(key)) : keys)
         for (const recorded of new Set(json.match(/[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}/g)))
             json = json.replaceAll(recorded, (await admin.call("PUT", "/v1/session/create", { LockDelay: "0s", NodeChecks: [] })).ID)
         for (const { key, value, flags, session } of JSON.parse(json))
             await admin.call("PUT", "/v1/txn", [ { KV: { Verb: session ? "lock" : "set", Key: key, Value: base64(value), Flags: flags, Session: session } } ])
     },
+    refusedNames: async ({ admin }, names) => await admin.validatesKeys() ? names.filter((name) => isInvalidKey(encodeURIComponent(name))) : [],
     notRestored: [ "token" ]
 }
 

@@ -32,11 +32,13 @@ async function surveyReservation (locks, { name, owner }) {
 /**
  * Queries, tries and runs each name with the package `Mutex`. Resolves to the results, as JSON has them.
  * @param {boolean} hasReservations whether the recorded release has them
+ * @param {string[]} [refused] the locks and jobs to leave out, because the server refuses their names
  */
-export async function survey (Mutex, url, hasReservations) {
+export async function survey (Mutex, url, hasReservations, refused = []) {
+    const isAccepted = (name) => !refused.includes(name)
     const locks = new Mutex.LockManager(url), seen = { locks: {}, semaphores: {}, jobs: {} }
     try {
-        for (const name of [ "a/é", "readers", "handed over", "stolen", "released", LONG ]) {
+        for (const name of [ "a/é", "readers", "handed over", "stolen", "released", LONG ].filter(isAccepted)) {
             const mutex = new Mutex(url, { name })
             await mutex.open()
             seen.locks[name] = {
@@ -51,7 +53,7 @@ export async function survey (Mutex, url, hasReservations) {
                 admits: { three: await isGranted(semaphore.tryLock({ weight: 3 })), two: await isGranted(semaphore.tryLock({ weight: 2 })) }
             }
         }
-        for (const name of [ "job/é", `job ${LONG}`, "reset" ]) {
+        for (const name of [ "job/é", `job ${LONG}`, "reset" ].filter(isAccepted)) {
             const run = async (number) => (await locks.once(name, day(number), () => {})).reason ?? "ran"
             seen.jobs[name] = [ await run(1), await run(2) ]
         }

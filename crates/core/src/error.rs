@@ -68,6 +68,8 @@ pub enum Condition {
     CertificateRefused,
     /// The message of a loss shows the lock's id, which may be an encoded name.
     ShowsId,
+    /// The server accepts no lock of this name.
+    NameRefused,
 }
 
 impl Condition {
@@ -78,6 +80,7 @@ impl Condition {
             Condition::TableMissing => "table-missing",
             Condition::CertificateRefused => "certificate-refused",
             Condition::ShowsId => "shows-id",
+            Condition::NameRefused => "name-refused",
         }
     }
 }

@@ -8,7 +8,7 @@ use ipc_mutex_backend::net::bounded::LONGEST;
 use ipc_mutex_backend::net::http::Failure;
 use ipc_mutex_backend::net::tls;
 use ipc_mutex_backend::secret::Secret;
-use ipc_mutex_core::error::{Error, Kind, root};
+use ipc_mutex_core::error::{Condition, Error, Kind, root};
 use reqwest::StatusCode;
 use std::cell::{Cell, RefCell};
 use std::fmt::Display;
@@ -74,9 +74,23 @@ fn says(reply: &Reply, words: &str) -> bool {
     reply.body.windows(words.len()).any(|part| part == words.as_bytes())
 }
 
-/// Whether a rate limit has stopped the request. Consul sends no text up to version 1.14. Too many connections have the same status, with another text.
+/// Whether a rate limit has stopped the request before it had any effect.
 pub fn is_rate_limited(reply: &Reply) -> bool {
-    reply.status == StatusCode::TOO_MANY_REQUESTS && (reply.body.is_empty() || says(reply, "rate limit"))
+    match reply.status {
+        // Consul sends no text up to version 1.14. Too many connections have the same status, with another text.
+        StatusCode::TOO_MANY_REQUESTS => reply.body.is_empty() || says(reply, "rate limit"),
+        // The leader's limit on writes (`limits.request_limits`).
+        StatusCode::SERVICE_UNAVAILABLE => says(reply, "rate limit exceeded"),
+        _ => false,
+    }
+}
+
+/// Whether the agent's validation of keys has stopped the request: a read with status 500, or a transaction with 400.
+fn is_key_refused(reply: &Reply) -> bool {
+    matches!(
+        reply.status,
+        StatusCode::INTERNAL_SERVER_ERROR | StatusCode::BAD_REQUEST
+    ) && says(reply, "invalid key name")
 }
 
 /// Why a request with this status can never succeed, whether Consul or a proxy has answered.
@@ -98,7 +112,7 @@ pub fn is_of_use(reply: &Reply) -> bool {
         StatusCode::FORBIDDEN => says("ACL") || says("Permission denied"),
         StatusCode::TOO_MANY_REQUESTS => is_rate_limited(reply) || says("concurrent connections"),
         StatusCode::PAYLOAD_TOO_LARGE => true,
-        _ => false,
+        _ => is_rate_limited(reply) || is_key_refused(reply),
     }
 }
 
@@ -114,8 +128,8 @@ pub struct Peer {
 
 impl Peer {
     /// What a status says that is no answer to the request.
-    pub fn refusal(&self, status: StatusCode, body: &[u8], token: Option<&Secret>) -> Fault {
-        let text = String::from_utf8_lossy(body);
+    pub fn refusal(&self, reply: &Reply, token: Option<&Secret>) -> Fault {
+        let (status, text) = (reply.status, String::from_utf8_lossy(&reply.body));
         // That of the request, which may have been replaced since.
         let text = token.map_or_else(|| text.to_string(), |token| token.mask(&text));
         // A token must not be cut before it is masked.
@@ -130,7 +144,8 @@ impl Peer {
             StatusCode::INTERNAL_SERVER_ERROR if text.contains("Invalid Session TTL") => {
                 (Kind::Server, format!("Consul at {peer} does not accept the ttl"))
             }
-            StatusCode::TOO_MANY_REQUESTS => {
+            _ if is_key_refused(reply) => return self.refused_name(&text),
+            _ if status == StatusCode::TOO_MANY_REQUESTS || is_rate_limited(reply) => {
                 let what = if text.contains("connections") {
                     "connections"
                 } else {
@@ -154,6 +169,18 @@ impl Peer {
             },
         };
         Fault::without_effect(kind, message).because(text)
+    }
+
+    fn refused_name(&self, text: &str) -> Fault {
+        // Only version 1.21.5 demands a format.
+        let advice = match text.contains("format") {
+            true => "use only letters, digits, \"-\" and \"_\"",
+            false => "choose one without a space or \"..\"",
+        };
+        let message = format!("Consul at {} refuses the lock's name: {advice}", self.name);
+        let mut fault = Fault::without_effect(Kind::Server, message).because(text);
+        fault.error.condition = Some(Condition::NameRefused);
+        fault
     }
 
     pub fn denied(&self, text: &str) -> Fault {

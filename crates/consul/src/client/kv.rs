@@ -1,6 +1,6 @@
 //! Addresses in Consul's key-value store.
 
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 /// In a path, everything but letters, digits and these is escaped.
 const PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'/');
@@ -9,6 +9,12 @@ const PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.')
 pub fn path(key: &str) -> String {
     let below = if key.ends_with('/') { "&recurse" } else { "" };
     format!("/v1/kv/{}?consistent{below}", utf8_percent_encode(key, PATH))
+}
+
+/// Whether Consul 1.22 or later may refuse the keys of lock `id`. It decodes a key that has escapes, and then looks for a space or two dots.
+pub fn may_be_refused(id: &str) -> bool {
+    let decoded = percent_decode_str(id).decode_utf8_lossy();
+    decoded != id && (decoded.contains(' ') || decoded.contains(".."))
 }
 
 /// Where the keys of all locks and processes are.

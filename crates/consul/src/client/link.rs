@@ -315,17 +315,17 @@ impl Link {
                 }
                 Ok(reply)
             }
-            // The agent lets only so many requests pass in a second (`limits.rpc_rate`). What a renewal has done so far must not be in vain.
+            // Consul lets only so many requests pass in a second. What a renewal has done so far must not be in vain.
             _ if fault::is_rate_limited(&reply) && begun.elapsed() + LIMITED < limit => {
                 clock::sleep(LIMITED).await;
                 let limit = limit.saturating_sub(begun.elapsed());
                 Box::pin(self.exchange_as(token, way, method, path, asked, limit)).await
             }
             _ => {
-                if status == StatusCode::TOO_MANY_REQUESTS {
+                if status == StatusCode::TOO_MANY_REQUESTS || fault::is_rate_limited(&reply) {
                     self.narrow();
                 }
-                Err(self.peer.refusal(status, body, token.as_ref()))
+                Err(self.peer.refusal(&reply, token.as_ref()))
             }
         }
     }
