@@ -1,5 +1,6 @@
 // time limit: 900 s
-import { after, describe } from "node:test"
+import { after, describe, test } from "node:test"
+import { checkReadsAfterResets } from "../servers/reset-reads.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { kubernetes } from "../support/servers.mjs"
 import { leases } from "./leases.mjs"
@@ -12,3 +13,4 @@ const server = await kubernetes(after)
 for (const [ subject, declare ] of Object.entries({ logins, leases, traffic }))
     describe(`Kubernetes: ${subject}`, () => declare(server))
 describe("Kubernetes: renewals", { concurrency: true }, () => renewals(server))
+test("Kubernetes: a read survives the reset of an idle connection", (t) => checkReadsAfterResets(t, server))

@@ -1,7 +1,7 @@
 //! Reads and writes what outlives a process: the marks of `once()`, and the records of reservations.
 
 use super::commands::{Call, Notice};
-use super::query::still_open;
+use super::query::{repeat_if_cut, still_open};
 use super::server::{RemoteServer, no_answer};
 use ipc_mutex_backend::{Receipt, catch_panic};
 use ipc_mutex_core::error::{Error, Kind, Result};
@@ -10,11 +10,13 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 pub async fn read(server: &RemoteServer, id: Arc<str>) -> Result<Notice> {
-    bounded(server, server.backend.read_mark(id)).await.map(Notice::Mark)
+    let read = repeat_if_cut(server, || server.backend.read_mark(id.clone()));
+    bounded(server, read).await.map(Notice::Mark)
 }
 
 pub async fn list(server: &RemoteServer) -> Result<Notice> {
-    listing(server, server.backend.list_marks()).await.map(Notice::Marks)
+    let read = repeat_if_cut(server, || server.backend.list_marks());
+    listing(server, read).await.map(Notice::Marks)
 }
 
 pub async fn raise(server: &RemoteServer, id: Arc<str>, period: u64) -> Result<Notice> {
@@ -45,8 +47,10 @@ pub async fn clear(server: &RemoteServer, id: Arc<str>) -> Result<Notice> {
 }
 
 pub async fn reservations(server: &RemoteServer, operation: Operation) -> Result<Notice> {
+    let read = || server.backend.reservations(operation.clone());
     let answer = match operation {
-        Operation::List(_) => listing(server, server.backend.reservations(operation)).await?,
+        Operation::List(_) => listing(server, repeat_if_cut(server, read)).await?,
+        Operation::Read(_) => bounded(server, repeat_if_cut(server, read)).await?,
         _ => bounded(server, server.backend.reservations(operation)).await?,
     };
     Ok(Notice::Reservations(Box::new(answer)))

@@ -12,6 +12,7 @@ use ipc_mutex_core::error::{Error, Kind, Result};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
+use tokio::time::Instant;
 
 /// A list that is begun after this call. `in_use` tells the ids of this process beyond `ids` at that moment.
 pub async fn list(
@@ -42,7 +43,7 @@ pub async fn one(server: &RemoteServer, id: Arc<str>, most_inside: usize) -> Res
     };
     server.caught_up(current).await;
     still_open(server, "the mutex was closed")?;
-    let mut snapshot = catch_panic(server.backend.query(id.clone())).await?;
+    let mut snapshot = repeat_if_cut(server, || server.backend.query(id.clone())).await?;
     snapshot.pending.extend(waiting_inside(server, &id).take(most_inside));
     Ok(snapshot)
 }
@@ -50,7 +51,7 @@ pub async fn one(server: &RemoteServer, id: Arc<str>, most_inside: usize) -> Res
 /// Everybody at every lock of the server, in the order of the ids; `known` are those of this process.
 async fn all(server: &RemoteServer, known: BTreeSet<Arc<str>>) -> Result<Snapshots> {
     still_open(server, "the lock manager was closed")?;
-    let mut all: BTreeMap<_, _> = catch_panic(server.backend.list(known.clone()))
+    let mut all: BTreeMap<_, _> = repeat_if_cut(server, || server.backend.list(known.clone()))
         .await?
         .into_iter()
         .collect();
@@ -59,6 +60,20 @@ async fn all(server: &RemoteServer, known: BTreeSet<Arc<str>>) -> Result<Snapsho
         all.entry(id).or_default().pending.extend(waiting);
     }
     Ok(all.into_iter().filter(|(_, snapshot)| !snapshot.is_empty()).collect())
+}
+
+/// Runs a read, and once more if its connection fails early: a gateway that has dropped an idle connection resets it at the next use.
+/// A late failure means a silent server, for which the caller must not wait twice.
+pub async fn repeat_if_cut<T, F>(server: &RemoteServer, read: impl Fn() -> F) -> Result<T>
+where
+    F: Future<Output = Result<T>>,
+{
+    let begun = Instant::now();
+    let may_repeat = || begun.elapsed() < server.timeout() / 4 && !server.health.is_closed();
+    match catch_panic(read()).await {
+        Err(error) if error.kind == Kind::Connect && may_repeat() => catch_panic(read()).await,
+        answer => answer,
+    }
 }
 
 /// A closed backend would connect again.
