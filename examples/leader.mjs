@@ -12,10 +12,11 @@ const period = Number(process.argv[3] ?? 30 * 60) // seconds
 onShutdown(() => locks.shutdown()) // a web server closes first
 
 console.log(`${process.pid} serves`) // here the web server would listen
-await locks.lead("statistics", { retry: true }, async ({ signal }) => {
+await locks.lead("statistics", { retry: true }, async (term) => {
     console.log(`${process.pid} leads`)
     for (;;) {
-        await sleep(period * 1000, undefined, { signal })
+        await sleep(period * 1000, undefined, { signal: term.signal })
+        term.signal.throwIfAborted() // the process may have been paused
         console.log(`${process.pid} sends the statistics`)
     }
 })

@@ -7,6 +7,10 @@ export const root = fileURLToPath(new URL("../../", import.meta.url))
 export const page = (path) => readFileSync(join(root, path), "utf8")
 export const pagesIn = (folder) => readdirSync(join(root, folder)).filter((file) => file.endsWith(".md")).map((file) => `${folder}/${file}`)
 
+export const filesIn = (folder) => readdirSync(join(root, folder), { withFileTypes: true })
+    .filter(({ name }) => name !== "node_modules")
+    .flatMap((entry) => entry.isDirectory() ? filesIn(`${folder}/${entry.name}`) : `${folder}/${entry.name}`)
+
 /**
  * The blocks of a page in one of `languages`, each with the line it begins in, and with a `file` where other blocks load it by that name:
  * "```js file=name".

@@ -1,21 +1,17 @@
 // The leaders of examples/ survive an error of their own work. table/switch.test.mjs has that of examples/switch.
 import assert from "node:assert/strict"
-import { mkdirSync, readdirSync } from "node:fs"
+import { mkdirSync } from "node:fs"
 import { join } from "node:path"
 import { test } from "node:test"
 import { startChild, waitFor } from "../support/children.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { lockFolder } from "../support/lock-folder.mjs"
 import { onUnix } from "../support/systems.mjs"
-import { page, root } from "./blocks.mjs"
+import { filesIn, page, root } from "./blocks.mjs"
 
 watchLeaks()
 
 const LONG = { timeout: 120_000 }
-
-const filesIn = (folder) => readdirSync(join(root, folder), { withFileTypes: true })
-    .filter(({ name }) => name !== "node_modules")
-    .flatMap((entry) => entry.isDirectory() ? filesIn(`${folder}/${entry.name}`) : `${folder}/${entry.name}`)
 
 test("every lasting leader of the examples has retry", () => {
     const without = filesIn("examples").filter((path) => /^(?!.*\{ retry: true \}).*\.lead\(/m.test(page(path)))

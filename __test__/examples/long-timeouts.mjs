@@ -1,8 +1,11 @@
-// Lengthens the timeouts of an example's withLock() calls. Tests keep such a call waiting while they start processes, which a busy machine does slowly.
+// Lengthens the timeouts of an example's calls. Tests keep such a call waiting while they start processes, which a busy machine does slowly.
 import { LockManager } from "ipc-mutex"
 
-const { withLock } = LockManager.prototype
+const { lock, withLock } = LockManager.prototype
 
-LockManager.prototype.withLock = function (name, options, ...rest) {
-    return withLock.call(this, name, options.timeout === undefined ? options : { ...options, timeout: 600_000 }, ...rest)
-}
+for (const [ method, original ] of Object.entries({ lock, withLock }))
+    LockManager.prototype[method] = function (name, options, ...rest) {
+        // A health check reports an outage by its timeout.
+        const isKept = options?.timeout === undefined || String(name).startsWith("health:")
+        return original.call(this, name, isKept ? options : { ...options, timeout: 600_000 }, ...rest)
+    }

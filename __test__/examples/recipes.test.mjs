@@ -1,8 +1,10 @@
-// The recipes of docs/recipes.md, run whole as examples/recipes: on Express, with requests in flight and SIGTERM.
+// The recipes of docs/recipes.md, run whole as examples/recipes: on Express, with a prefix, requests in flight and SIGTERM.
 import assert from "node:assert/strict"
 import { once } from "node:events"
 import { request } from "node:http"
+import { text } from "node:stream/consumers"
 import { test } from "node:test"
+import { healthOf } from "../../examples/recipes/health.mjs"
 import { reserveAll } from "../../examples/recipes/seats.mjs"
 import { LockManager } from "../../index.mjs"
 import { startChild, waitFor } from "../support/children.mjs"
@@ -18,12 +20,12 @@ import { standardUrl } from "./urls.mjs"
 watchLeaks()
 
 const LONG = { timeout: 120_000 }, HOUR = 3_600_000, NEVER = "2999-01-01T00:00:00", TICKING = { SCHEDULE: "* * * * * *" }
-const SEATS = [ 1, 2, 3, 4 ].map((number) => `seat:${number}`)
+const PREFIX = "shop:", SEATS = [ 1, 2, 3, 4 ].map((number) => `seat:${number}`)
 
 const owners = (locks) => Promise.all(SEATS.map(async (name) => (await locks.reservation(name))?.owner ?? null))
 
 function managerAt (t, url) {
-    const locks = new LockManager(url)
+    const locks = new LockManager(url, { prefix: PREFIX })
     atEnd(t, () => locks.close())
     return locks
 }
@@ -33,18 +35,21 @@ async function startCopy (t, env) {
     const until = (what, check) => waitFor(check, { ...LONG, every: 50, what: () => `${what}: ${child.stdout}${child.stderr}` })
     const port = async () => (await until("the port", () => /listening on port (\d+)\n/.exec(child.stdout)))[1]
 
-    async function status (method, path, body) {
+    async function send (method, path, body) {
         const call = request({ host: "127.0.0.1", port: await port(), method, path, agent: false, headers: { "content-type": "application/json" } })
         const [ response ] = await once(call.end(JSON.stringify(body)), "response")
-        return response.resume().statusCode
+        return response
     }
 
+    const status = async (...args) => (await send(...args)).resume().statusCode
     const health = (check) => status("GET", `/health/${check}`)
     return {
         child,
         until,
         port,
         health,
+        getsLocks: () => until("a passing check", async () => await health("server") === 200),
+        chat: () => send("POST", "/chats/ada"),
         book: (owner, ...numbers) => status("POST", "/bookings", { owner, seats: numbers.map((number) => `seat:${number}`) }),
         ranJobs: () => until("both jobs", async () => await health("billing") === 200 && await health("report") === 200),
         waitsFor: (locks, name) =>
@@ -68,20 +73,21 @@ async function boxOffice (t) {
         url,
         admin,
         locks: managerAt(t, url),
-        start: (more) => startCopy(t, { ...env, ...more }),
+        start: (more) => startCopy(t, { ...env, PREFIX, ...more }),
         ledger: async () => (await admin.command("LRANGE", "ledger", 0, -1)).sort(),
         rejectWrites: () => admin.command("SET", "fence", "9".repeat(20)),
-        async move (...urls) {
-            const child = await startChild(t, new URL("../../examples/recipes/move.mjs", import.meta.url), urls, { env })
+        async move (from, to, prefix = PREFIX) {
+            const child = await startChild(t, new URL("../../examples/recipes/move.mjs", import.meta.url), [ from, to ], { env: { ...env, PREFIX: prefix } })
             await child.success(LONG)
             assert.doesNotMatch(child.stderr, /IPC_MUTEX_(?!TABLE_CREATED)/)
+            return child.stdout
         }
     }
 }
 
 test("the page shows the files of the example", () => {
     const shown = blocks("docs/recipes.md", [ "js" ])
-    assert.equal(shown.length, 3)
+    assert.equal(shown.length, 4)
     for (const { file, code } of shown)
         assert.equal(code, page(`examples/recipes/${file}`))
 })
@@ -90,7 +96,8 @@ test("health: jobs that end after SIGTERM count as successes, until they are too
     const { locks, start } = await boxOffice(t), lock = await locks.lock("ledger")
     const [ worker, early, late ] = await Promise.all([ start(TICKING), start({ NOW: "2020-05-02T05:59Z" }), start({ NOW: "2020-05-02T06:00Z" }) ])
     await worker.until("both jobs to start", () => worker.child.stdout.match(/asks for ledger/g)?.length === 2)
-    assert.deepEqual(await Promise.all([ "server", "billing", "report" ].map(worker.health)), [ 200, 503, 503 ])
+    assert.deepEqual(await Promise.all([ "billing", "report" ].map(worker.health)), [ 503, 503 ])
+    await early.getsLocks()
     await worker.stop(lock)
     assert.deepEqual([ await early.health("billing"), await early.health("report"), await late.health("billing") ], [ 200, 200, 503 ])
     assert.equal(Math.round(((await locks.reservation("report:ok")).expires - Date.now()) / HOUR), 30)
@@ -109,13 +116,37 @@ test("health: a job that throws is no success", onUnix, async (t) => {
     await copy.stop()
 })
 
-test("health: the route follows an outage of the server", onUnix, async (t) => {
+test("health: the route fails while the server is full, lacks its replica, or is down", onUnix, async (t) => {
     const { start } = await boxOffice(t), server = await redis(t), copy = await start({ IPC_MUTEX_URL: standardUrl(server) })
-    assert.equal(await copy.health("server"), 200)
+    await copy.getsLocks()
+    for (const setting of [ "maxmemory", "min-replicas-to-write" ]) {
+        await server.admin.command("CONFIG", "SET", setting, "1")
+        assert.equal(await copy.health("server"), 503, setting)
+        await server.admin.command("CONFIG", "SET", setting, "0")
+        await copy.getsLocks()
+    }
     await server.stop()
     assert.equal(await copy.health("server"), 503)
     await server.start()
-    await copy.until("the recovery", async () => await copy.health("server") === 200)
+    await copy.getsLocks()
+    await copy.stop()
+})
+
+test("health: the check of the server fails in a grace period", async (t) => {
+    const locks = managerAt(t, standardUrl(await redis(t), { grace: 600 }))
+    await assert.rejects(healthOf(locks).server(), { code: "ERR_TIMEOUT" })
+})
+
+test("stream: a turn whose client has left ends under its lock, and the next turn outlasts SIGTERM", onUnix, async (t) => {
+    const { locks, admin, start } = await boxOffice(t), copy = await start(), lock = await locks.lock("ledger")
+    const first = await copy.chat()
+    await copy.waitsFor(locks, "ledger")
+    first.destroy()
+    const other = await start(), second = other.chat().then(text)
+    await other.waitsFor(locks, "chat:ada")
+    await other.stop(lock)
+    assert.equal(await second, "data: {\"turn\":2}\n\ndata: \"saved\"\n\n")
+    assert.equal(await admin.command("GET", "chat:ada"), "2")
     await copy.stop()
 })
 
@@ -178,12 +209,13 @@ test("move: to PostgreSQL and back, no job repeats, no seat is booked twice, and
     await first.waitsFor(locks, "seat:1")
     await first.stop(lock)
     assert.equal(await inFlight, 201)
+    const before = await locks.reservation("seat:1")
     await assert.rejects(move(nextUrl, url), /give the URL used so far first/)
     await move(url, nextUrl)
     await move(url, nextUrl)
     await skipsJobs(next, "2020-05-01")
-    const [ before, after ] = await Promise.all([ locks, next ].map((store) => store.reservation("report:ok")))
-    assert.ok(Math.abs(after.expires - before.expires) < HOUR)
+    const after = await next.reservation("seat:1")
+    assert.ok(Math.abs(after.expires - before.expires) < HOUR / 6)
 
     const second = await start({ ...TICKING, IPC_MUTEX_URL: nextUrl, NOW: "2020-05-02T03:00Z" })
     assert.equal(await second.book("bob", 2), 409)
@@ -198,6 +230,29 @@ test("move: to PostgreSQL and back, no job repeats, no seat is booked twice, and
 
     assert.equal(await (await start({ VERSION: "2" })).book("cleo", 3), 201)
     assert.deepEqual(await ledger(), [ "billing", "billing", "release 2", "report", "report" ])
+})
+
+test("move: a missing prefix or a second owner changes nothing, and a second run keeps all that is newer", async (t) => {
+    const { url, admin, locks, move } = await boxOffice(t), nextUrl = standardUrl(await redis(t)), next = managerAt(t, nextUrl)
+    for (const name of [ "billing", "report" ])
+        await locks.once(name, { at: new Date("2020-05-01") }, () => {})
+    await reserveAll(locks, SEATS.slice(0, 3), HOUR, "ada")
+    const rival = await next.reserve("seat:3", HOUR)
+    await assert.rejects(move(url, nextUrl, ""), /"billing" has no mark: check PREFIX/)
+    await assert.rejects(move(url, nextUrl), /"shop:seat:3" has another owner/)
+    await move(url, url)
+    assert.deepEqual([ await next.lastPeriod("billing"), await rival.release(), await owners(locks) ], [ null, true, [ "ada", "ada", "ada", null ] ])
+
+    await next.reserve("seat:1", 100 * HOUR, { owner: "ada" })
+    assert.match(await move(url, nextUrl), /^copied the mark of shop:billing, 2020-05-01[^]*reservation of shop:seat:3\ndone; marks: 2, moved reservations: 3/)
+    for (const name of [ "seat:2", "seat:3" ])
+        await (await next.reservation(name)).release()
+    await reserveAll(next, [ "seat:3", "seat:4" ], HOUR, "bob")
+    const fence = await admin.command("GET", "fence")
+    assert.match(await move(url, nextUrl), /^already there[^]*moved reservations: 0/)
+    assert.deepEqual(await owners(next), [ "ada", null, "bob", "bob" ])
+    assert.ok((await next.reservation("seat:1")).expires - Date.now() > 90 * HOUR)
+    assert.ok(await admin.command("GET", "fence") > fence)
 })
 
 test("move: a Redis replica takes over a hold, a waiting request, marks and reservations, and hands them back", onUnix, async (t) => {

@@ -170,7 +170,7 @@ test("a process that loses its term in the table gives up the advisory one too",
     const server = await postgres(t, DATABASE), url = server.url("", PATIENT)
     // A holder learns of a theft at its next renewal.
     const locks = createLocks(server.url("", { ...PATIENT, ttl: 6 }), "both"), began = deferred()
-    const leading = locks.lead("clock", (signal) => {
+    const leading = locks.lead("clock", ({ signal }) => {
         began.resolve(signal)
         return aborted(signal)
     })

@@ -20,9 +20,10 @@ const report = () => locks().once("report", { every: HOUR }, async () => {
     console.log("the job ends")
 }).catch(console.error)
 
-const lead = () => locks().lead("auditor", { retry: true }, async ({ signal }) => {
+const lead = () => locks().lead("auditor", { retry: true }, async (term) => {
     console.log("the leader starts")
-    await once(signal, "abort") // a real leader works until then
+    if (!term.signal.aborted) // the term can end during any step that you await above
+        await once(term.signal, "abort") // a real leader works until then
     console.log("the leader steps down")
 }).catch(console.error)
 

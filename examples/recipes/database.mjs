@@ -10,13 +10,14 @@ export const journal = {
 }
 
 // Tokens are compared as padded text, because they can exceed a Lua number.
+const padded = (token) => String(token).padStart(20, "0")
 const APPEND = `
     if ARGV[1] < (redis.call("GET", KEYS[1]) or "") then return redis.error_reply("the fencing token is stale") end
     redis.call("SET", KEYS[1], ARGV[1])
     return redis.call("RPUSH", KEYS[2], ARGV[2])`
 
 /** Appends to the ledger, and rejects if an earlier writer had a larger token. */
-export const append = (entry, token) => database.eval(APPEND, 2, "fence", "ledger", String(token).padStart(20, "0"), entry)
+export const append = (entry, token) => database.eval(APPEND, 2, "fence", "ledger", padded(token), entry)
 
-/** In SQL: UPDATE account SET fence = 0 */
-export const resetFence = () => database.del("fence")
+/** In SQL: UPDATE account SET fence = $1 */
+export const setFence = (token) => database.set("fence", padded(token))

@@ -1,8 +1,10 @@
+import { randomUUID } from "node:crypto"
+
 const MAX_AGE = 30 * 3_600_000
 
 /** @param {import("ipc-mutex").LockManager} locks */
 export const healthOf = (locks) => ({
-    server: () => locks.isLocked("health").then(() => true),
+    server: () => locks.withLock(`health:${randomUUID()}`, { timeout: 3000 }, () => true),
     // A job with retry:
     async billing () {
         const period = await locks.lastPeriod("billing")

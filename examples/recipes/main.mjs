@@ -1,32 +1,35 @@
-// A box office with the recipes of docs/recipes.md: health routes, a task once per release, and seats that are reserved together.
+// A box office with the recipes of docs/recipes.md: health routes, a streamed chat, a task once per release, and seats that are reserved together.
 // move.mjs takes its locks to another store.
 //
 //     npm install express@5 croner ioredis
-//     VERSION=1.0.0 IPC_MUTEX_URL=redis://localhost REDIS_URL=redis://localhost node main.mjs
+//     PREFIX=shop: VERSION=1.0.0 IPC_MUTEX_URL=redis://localhost REDIS_URL=redis://localhost node main.mjs
 //     curl localhost:3000/health/server      # also /health/billing and /health/report
+//     curl -X POST localhost:3000/chats/ada
 //     curl --json '{ "owner": "ada", "seats": [ "seat:1", "seat:2" ] }' localhost:3000/bookings
 import { Cron } from "croner"
 import express from "express"
 import { LockManager } from "ipc-mutex"
 import { createServer } from "node:http"
+import { pipeline } from "node:stream/promises"
 import { onShutdown, serverCloser } from "../shutdown/shutdown.mjs"
 import { SEATS, append, database, journal } from "./database.mjs"
 import { healthOf } from "./health.mjs"
 import { oncePerRelease } from "./release.mjs"
 import { reserveAll } from "./seats.mjs"
+import { streamWithLock } from "./stream.mjs"
 
-const { IPC_MUTEX_URL = "redis://localhost", VERSION = "1.0.0", SCHEDULE = "*/5 3-23 * * *", PORT = 3000 } = process.env
+const { IPC_MUTEX_URL = "redis://localhost", PREFIX = "", VERSION = "1.0.0", SCHEDULE = "*/5 3-23 * * *", PORT = 3000 } = process.env
 const DAY = 24 * 3_600_000, BOOKING = 30 * 60_000
 
-const locks = new LockManager(IPC_MUTEX_URL), health = healthOf(locks)
+const locks = new LockManager(IPC_MUTEX_URL, { prefix: PREFIX }), health = healthOf(locks)
 
-/** Stands in for the work of a job or a task. */
-const record = (entry) => locks.withLock("ledger", { timeout: 20_000 }, ({ token }) => append(entry, token))
+/** Stands in for the work of a job, a task or a chat. */
+const work = (entry) => locks.withLock("ledger", { timeout: 20_000 }, ({ token }) => append(entry, token))
 
 const scheduler = new Cron(SCHEDULE, { timezone: "UTC", paused: true, protect: true }, () => Promise.all([
-    locks.once("billing", { every: DAY, retry: true }, () => record("billing")).catch(console.error),
+    locks.once("billing", { every: DAY, retry: true }, () => work("billing")).catch(console.error),
     locks.once("report", { every: DAY }, async () => {
-        await record("report")
+        await work("report")
         health.reportSucceeded()
     }).catch(console.error)
 ]))
@@ -37,6 +40,21 @@ for (const check of [ "server", "billing", "report" ])
     app.get(`/health/${check}`, async (_request, response) => {
         response.sendStatus(await health[check]().catch(console.error) ? 200 : 503)
     })
+
+app.post("/chats/:id", async ({ params }, response) => {
+    const key = `chat:${params.id}`, client = new AbortController()
+    response.on("close", () => client.abort())
+    // A route of Next.js or Hono passes its request's signal, and returns this Response.
+    const { headers, body } = await streamWithLock(locks, key, client.signal, async function* (lock) {
+        const turn = Number(await database.get(key)) + 1
+        yield { turn }
+        await work(key)
+        lock.signal.throwIfAborted()
+        await database.set(key, turn)
+        yield "saved"
+    })
+    await pipeline(body, response.writeHead(200, Object.fromEntries(headers)))
+})
 
 app.post("/bookings", express.json(), async ({ body }, response) => {
     const { owner, seats } = body ?? {}
@@ -58,7 +76,7 @@ onShutdown(async () => {
     await database.quit()
 })
 
-await oncePerRelease(locks, journal, VERSION, () => record(`release ${VERSION}`))
+await oncePerRelease(locks, journal, VERSION, () => work(`release ${VERSION}`))
 
 if (!isStopping) {
     scheduler.resume()

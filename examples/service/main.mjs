@@ -24,9 +24,11 @@ const locks = new LockManager(IPC_MUTEX_URL)
 async function bill (day) {
     console.log(`billing ${day}`)
     for (const account of accounts)
-        await locks.withLock(`account:${account}`, async () => {
-            if (!await hasInvoice(account, day))
-                await writeInvoice(account, day)
+        await locks.withLock(`account:${account}`, async (lock) => {
+            if (await hasInvoice(account, day))
+                return
+            lock.signal.throwIfAborted()
+            await writeInvoice(account, day)
         })
     console.log(`billed ${day}`)
 }
@@ -38,8 +40,9 @@ const scheduler = new Cron(SCHEDULE, { protect: true, catch: (error) => console.
 })
 
 // Two copies may get a payment of one account at the same time. Without the lock, one payment would overwrite the other.
-const pay = (account, amount) => locks.withLock(`account:${account}`, { timeout: 20_000 }, async () => {
+const pay = (account, amount) => locks.withLock(`account:${account}`, { timeout: 20_000 }, async (lock) => {
     const total = await readPayments(account) + amount
+    lock.signal.throwIfAborted()
     await writePayments(account, total)
     return total
 })
@@ -69,9 +72,9 @@ onShutdown(async () => {
 
 console.log(`started on port ${server.address().port}`)
 // Without `retry`, one failed read would end this copy, and then each standby in turn.
-await locks.lead("statistics", { retry: true }, async ({ signal }) => {
+await locks.lead("statistics", { retry: true }, async (term) => {
     for (;;) {
         console.log(`leading: ${await countInvoices()} invoices so far`)
-        await sleep(60_000, undefined, { signal })
+        await sleep(60_000, undefined, { signal: term.signal })
     }
 })

@@ -7,14 +7,16 @@ const { REDIS_URL = "redis://localhost" } = process.env
 export const database = new Redis(REDIS_URL)
 export const locks = new LockManager(REDIS_URL)
 
-export const pay = (account, amount) => locks.withLock(`account:${account}`, async () => {
+export const pay = (account, amount) => locks.withLock(`account:${account}`, async (lock) => {
     const balance = Number(await database.get(`balance:${account}`)) + Number(amount)
+    lock.signal.throwIfAborted()
     await database.set(`balance:${account}`, balance)
     return { balance }
 })
 
-export const lead = () => locks.lead("auditor", { retry: true }, async ({ signal }) => {
+export const lead = () => locks.lead("auditor", { retry: true }, async (term) => {
     console.log("leading")
-    await once(signal, "abort") // a real leader works until then
+    if (!term.signal.aborted) // the term can end during any step that you await above
+        await once(term.signal, "abort") // a real leader works until then
     await database.incr("finished-terms")
 })

@@ -15,12 +15,12 @@ export function createLocks (url, step) {
     const managers = STEPS[step].map((table) => new LockManager(url, { table }))
     const [ outer, inner ] = managers
 
-    /** Calls `work(signal)` under the lock or permit that `take(manager, fn)` gets from each manager. */
+    /** Calls `work(lock)` under the lock or permit that `take(manager, fn)` gets from each manager. `work` may use only `lock.signal`. */
     function nested (take, work) {
         if (inner === undefined)
-            return take(outer, ({ signal }) => work(signal))
+            return take(outer, work)
         // The inner call needs the outer signal, or it would go on after the outer hold has ended.
-        return take(outer, (first) => take(inner, (second) => withEither(first.signal, second.signal, work), { signal: first.signal }))
+        return take(outer, (first) => take(inner, (second) => withBoth([ first, second ], work), { signal: first.signal }))
     }
 
     return {
@@ -36,18 +36,23 @@ export function createLocks (url, step) {
     }
 }
 
-/** Calls `work` with a signal that aborts with the first of two. From Node.js 20 on, `AbortSignal.any()` makes one. */
-async function withEither (first, second, work) {
+/** Calls `work` with an object whose `signal` aborts when one of the locks ends. */
+async function withBoth (held, work) {
     const either = new AbortController(), abort = ({ target }) => either.abort(target.reason)
     try {
-        for (const signal of [ first, second ]) {
-            signal.throwIfAborted()
-            signal.addEventListener("abort", abort)
+        for (const lock of held) {
+            lock.signal.throwIfAborted()
+            lock.signal.addEventListener("abort", abort)
         }
-        return await work(either.signal)
+        return await work({
+            // Each read checks both leases, which a signal of AbortSignal.any() would not do.
+            get signal () {
+                return held.find((lock) => lock.signal.aborted)?.signal ?? either.signal
+            }
+        })
     }
     finally {
-        for (const signal of [ first, second ])
-            signal.removeEventListener("abort", abort)
+        for (const lock of held)
+            lock.signal.removeEventListener("abort", abort)
     }
 }

@@ -14,15 +14,15 @@ const DAY = 24 * 3_600_000, JOBS = [ "invoices", "reminders", "statistics", "cle
 const locks = createLocks(DATABASE_URL, STEP)
 await locks.open()
 
-/** Stands in for real work, which must stop when `signal` aborts. */
-async function work (what, milliseconds, signal) {
-    signal.throwIfAborted()
+/** Stands in for real work, which must stop when `lock.signal` aborts. Read it anew before each step that cannot be undone. */
+async function work (what, milliseconds, lock) {
+    lock.signal.throwIfAborted()
     console.log(`begin ${what}`)
     try {
-        await sleep(milliseconds, undefined, { signal })
+        await sleep(milliseconds, undefined, { signal: lock.signal })
     }
     catch {
-        throw signal.reason
+        throw lock.signal.reason
     }
     finally {
         console.log(`end ${what}`)
@@ -34,8 +34,8 @@ async function serve (path) {
     for (;;) {
         try {
             return path === "/preview"
-                ? await locks.withPermit("previews", 2, (signal) => work("preview", 20, signal))
-                : await locks.withLock(path, (signal) => work(`request ${path}`, 20, signal))
+                ? await locks.withPermit("previews", 2, (lock) => work("preview", 20, lock))
+                : await locks.withLock(path, (lock) => work(`request ${path}`, 20, lock))
         }
         catch (error) {
             if (error.code !== "ERR_LOCK_LOST")
@@ -55,7 +55,7 @@ const stopping = new AbortController()
 const scheduler = (async () => {
     while (!stopping.signal.aborted) {
         const at = new Date(Date.now()), day = at.toISOString().slice(0, 10)
-        const run = (job) => locks.once(job, { at, every: DAY }, ({ signal }) => work(`job ${job} ${day}`, 100, signal))
+        const run = (job) => locks.once(job, { at, every: DAY }, (lock) => work(`job ${job} ${day}`, 100, lock))
         await Promise.all(JOBS.map((job) => run(job).catch((error) => console.error(`${job}: ${error.message}`))))
         console.log(`checked ${day}`)
         await sleep(Number(TICK), undefined, { signal: stopping.signal }).catch(() => {})
@@ -70,7 +70,7 @@ onShutdown(async () => {
 })
 
 // locks.mjs adds { retry: true }.
-await locks.lead("clock", async (signal) => {
+await locks.lead("clock", async (lock) => {
     for (;;)
-        await work("term", DAY, signal)
+        await work("term", DAY, lock)
 })

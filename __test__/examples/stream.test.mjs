@@ -1,0 +1,57 @@
+// Each way in which the stream of examples/recipes/stream.mjs can end. recipes.test.mjs runs it behind Express.
+import assert from "node:assert/strict"
+import { test } from "node:test"
+import { setImmediate as nextTurn } from "node:timers/promises"
+import { streamWithLock } from "../../examples/recipes/stream.mjs"
+import { watchLeaks } from "../support/leaks.mjs"
+import { served } from "../testing/served.mjs"
+
+watchLeaks()
+
+const { signal: staying } = new AbortController()
+
+async function* endless () {
+    for (;;)
+        yield await nextTurn("word")
+}
+
+test("five streams take turns, although nobody reads them yet", async (t) => {
+    const { locks } = served(t), numbers = [ 1, 2, 3, 4, 5 ]
+    let turns = 0
+    const responses = await Promise.all(numbers.map(() => streamWithLock(locks, "chat", staying, async function* () {
+        const turn = turns + 1
+        yield await nextTurn(turn)
+        turns = turn
+    })))
+    assert.deepEqual(await Promise.all(responses.map((response) => response.text())), numbers.map((turn) => `data: ${turn}\n\n`))
+})
+
+for (const way of [ "aborts the signal", "cancels the body" ])
+    test(`if a client that leaves ${way}, the lock ends after the generator's cleanup`, async (t) => {
+        const { locks } = served(t), client = new AbortController()
+        let isClean = false
+        const { body } = await streamWithLock(locks, "chat", client.signal, async function* () {
+            try {
+                yield* endless()
+            }
+            finally {
+                await nextTurn()
+                isClean = locks.isHeld("chat")
+            }
+        })
+        await (way === "aborts the signal" ? client.abort() : body.cancel())
+        await locks.withLock("chat", () => assert.ok(isClean))
+    })
+
+test("a client that has already left starts no work", async (t) => {
+    await assert.rejects(streamWithLock(served(t).locks, "chat", AbortSignal.abort(), assert.fail), { name: "AbortError" })
+})
+
+test("an error and a loss each fail the stream, and leave the lock free", async (t) => {
+    const { server, locks } = served(t)
+    await assert.rejects((await streamWithLock(locks, "chat", staying, () => { throw new Error("no model") })).text(), /no model/)
+    const response = await streamWithLock(locks, "chat", staying, endless)
+    await server.lose("chat")
+    await assert.rejects(response.text(), { code: "ERR_LOCK_LOST" })
+    assert.equal(await locks.isLocked("chat"), false)
+})
