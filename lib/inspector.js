@@ -21,7 +21,7 @@ const { inspectUrl, readUrl, variables } = require("./url.js")
  */
 /**
  * A job that has a mark. It has no `name` if the store keeps only a digest, which then is its `storedId`. A damaged mark has no `mark`.
- * @typedef {{ name?: string, storedId: string, mark?: number }} Job
+ * @typedef {{ name?: string, storedId: string, mark?: number, holder?: import("../index.js").LockInfo }} Job
  */
 
 /** Gives the commands what is stored under one name: lock, semaphore, reservation and mark. The public classes list neither marks nor stored ids. */

@@ -4,7 +4,7 @@ import assert from "node:assert/strict"
 import { manager } from "../manager/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { postgres } from "../support/servers.mjs"
-import { run, start } from "./programs.mjs"
+import { PREFIX_HINT, run, start } from "./programs.mjs"
 
 watchLeaks()
 const server = await postgres(after, { database: "postgres", mayCreate: true, password: "hunter2" })
@@ -15,7 +15,7 @@ const at = (t, url) => manager(t, { url: () => url })
 
 async function output (t, word, url, name, ...rest) {
     const { code, stdout, stderr } = await run(t, "ipc-mutex", [ word, url, "--name", name, ...rest ])
-    assert.deepEqual({ code, stderr }, { code: 0, stderr: "" })
+    assert.deepEqual({ code, stderr }, { code: 0, stderr: stdout.includes(": nothing to re") ? PREFIX_HINT : "" })
     return stdout
 }
 

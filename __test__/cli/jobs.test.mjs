@@ -54,6 +54,12 @@ test("lpm: keeps no names, so it shows files, or the one job that is named", asy
     assert.deepEqual(await listed("--name", "a"), [ { id: "a", storedId: "a", lastPeriod: PERIOD } ])
 })
 
+test("lpm: --prefix says that it cannot match jobs without names", async (t) => {
+    const url = `lpm:?dir=${encodeURIComponent(lockFolder())}`
+    await scene(t, url).locks.once("shop:a", { at }, () => {})
+    assert.match((await run(t, "ipc-mutex", [ "status", "--jobs", "--prefix", "shop:", url ])).stderr, /--prefix leaves out the jobs/)
+})
+
 test("lpm: a listing creates no file of reservations", async (t) => {
     const folder = lockFolder(), { locks, listed } = scene(t, `lpm:?dir=${encodeURIComponent(folder)}`)
     await locks.once("a", { at }, () => {})
@@ -61,20 +67,20 @@ test("lpm: a listing creates no file of reservations", async (t) => {
     assert.deepEqual(readdirSync(folder).filter((name) => name.startsWith("reservation")), [])
 })
 
-test("a terminal gets a table of 80 columns with whole names, or the same JSON", onLinux, async (t) => {
+test("a terminal gets a table with whole names, or the same JSON", onLinux, async (t) => {
     const server = await redis(t), url = server.url("", PATIENT), { locks, output } = scene(t, url)
     const shown = async (...args) => (await run(t, "ipc-mutex", [ "status", "--jobs", ...args, url ], { terminal: true })).stdout.replaceAll("\r", "")
-    await Promise.all([ "a\u001b", "x".repeat(100), "夜".repeat(25) ].map((name) => locks.once(name, { at }, () => {})))
+    await Promise.all([ "a\u001b", "x".repeat(100), "夜夜夜" ].map((name) => locks.once(name, { at }, () => {})))
     await locks.once("b", { at: new Date("2999-01-01") }, () => {})
     await server.admin.command("SET", "{c/lock.IPC-Mutex-rpm}:period", "tomorrow")
     const past = "2001-02-03T00:00:00Z  <age>"
     assert.deepEqual((await shown()).replace(/\d+ d.*/g, "<age>").split("\n"), [
-        "JOB                                          LAST PERIOD           AGE",
-        `a?                                           ${past}`,
-        "b                                            2999-01-01T00:00:00Z  in the future",
-        "c                                            cannot be read",
-        `${"x".repeat(43)}  ${past}`, "x".repeat(43), "x".repeat(14),
-        `${"夜".repeat(21)}   ${past}`, "夜".repeat(4),
+        "JOB     LAST PERIOD           AGE",
+        `a?      ${past}`,
+        "b       2999-01-01T00:00:00Z  in the future",
+        "c       cannot be read",
+        `${"x".repeat(100)}  ${past}`,
+        `夜夜夜  ${past}`,
         "", "without retry, a failed run leaves a mark too;", "with retry, only a run that has succeeded leaves one", ""
     ])
     assert.equal(await shown("--json"), await output("status", "--jobs", "--json"))

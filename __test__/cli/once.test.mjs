@@ -78,7 +78,7 @@ describe("--once-every", () => {
             assert.deepEqual(await every(meant * 1000),
                 [ 7, `ran\nipc-mutex: --once-every takes seconds, so ${meant}000 is ${days} days; if you meant milliseconds, write ${meant}\n` ])
         // As milliseconds, 125 and 250 days are 3 and 6 hours.
-        for (const seconds of [ 18_000, 125 * 86_400, 250 * 86_400, 730 * 86_400 ])
+        for (const seconds of [ 18_000, 125 * 86_400, 250 * 86_400, 730 * 86_400, "1000d" ])
             assert.deepEqual(await every(seconds), [ 7, "ran\n" ], `${seconds}`)
     })
 

@@ -10,7 +10,7 @@ import { atEnd } from "../support/ending.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { pgbouncer, postgres, redis, servers } from "../support/servers.mjs"
 import { place } from "./machine.mjs"
-import { PATIENT, run, start } from "./programs.mjs"
+import { PATIENT, PREFIX_HINT, run, start } from "./programs.mjs"
 
 watchLeaks()
 const NAME = "reports/nightly", ID = "reports%2Fnightly", PERIOD = "2001-02-03T00:00:00.000Z"
@@ -27,7 +27,7 @@ function scene (t, url) {
     const call = (word, ...rest) => run(t, "ipc-mutex", [ word, url, "--name", NAME, ...rest ])
     const output = async (...args) => {
         const { code, stdout, stderr } = await call(...args)
-        assert.deepEqual({ code, stderr }, { code: 0, stderr: "" })
+        assert.deepEqual({ code, stderr }, { code: 0, stderr: stdout.includes(": nothing to re") ? PREFIX_HINT : "" })
         return stdout
     }
     return { locks, call, output, runs: async (date = PERIOD) => (await locks.once(NAME, { at: new Date(date) }, () => {})).ran }

@@ -5,7 +5,7 @@ import { aborted } from "../manager/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { redis } from "../support/servers.mjs"
 import { onLinux } from "../support/systems.mjs"
-import { PATIENT, run } from "./programs.mjs"
+import { PATIENT, PREFIX_HINT, run } from "./programs.mjs"
 
 watchLeaks()
 
@@ -31,11 +31,31 @@ test("each prefix has its own job, which the commands reach by its full name", a
     assert.deepEqual(await runs(), [ true, false ])
 })
 
-test("on a terminal, a name that is unused gets a hint at the prefix", onLinux, async (t) => {
-    const url = (await redis(t)).url("", PATIENT)
-    for (const word of [ "status", "release", "reset" ]) {
-        const call = (terminal) => run(t, "ipc-mutex", [ word, url, "--name", "report" ], { terminal })
-        assert.match((await call(true)).stdout, /if your program has a prefix/)
-        assert.equal((await call(false)).stderr, "")
+test("an unused name gets a hint at the prefix, which needs no terminal and no scan for release and reset", onLinux, async (t) => {
+    const server = await redis(t), words = [ "status", "release", "reset" ]
+    const call = (word, terminal) => run(t, "ipc-mutex", [ word, server.url("", PATIENT), "--name", "report" ], { terminal })
+    const hasScanned = async () => /cmdstat_scan/.test(await server.admin.command("INFO", "commandstats"))
+    for (const word of words)
+        assert.equal((await call(word, false)).stderr, word === "status" ? "" : PREFIX_HINT)
+    assert.equal(await hasScanned(), false)
+    for (const word of words)
+        assert.match((await call(word, true)).stdout, /if your program has a prefix/)
+    assert.equal(await hasScanned(), true)
+})
+
+test("--prefix reaches the names of a manager, and narrows the listings", async (t) => {
+    const server = await redis(t)
+    for (const prefix of [ "a/*:", "a/b:" ]) {
+        const locks = managerOf(t, server, { prefix }, PATIENT)
+        await locks.once("job", { at: new Date("2001-02-03") }, () => {})
+        await Promise.all([ locks.lock("order"), locks.semaphore("pool", { permits: 1 }).lock(), locks.tryReserve("cart", Infinity) ])
     }
+    const call = (word, ...rest) => run(t, "ipc-mutex", [ word, server.url("", PATIENT), "--prefix", "a/*:", ...rest ])
+    const listed = async (...rest) => (await call("status", "--json", ...rest)).stdout.trim().split("\n").map((line) => JSON.parse(line).id)
+    assert.deepEqual([ await listed(), await listed("--jobs") ], [ [ "a/*:order", "a/*:pool", "a/*:cart" ], [ "a/*:job" ] ])
+    assert.equal((await call("exec", "-n", "--name", "order", "--", "true")).code, 1)
+    assert.match((await call("release", "--name", "order")).stdout, /^released lock "a\/\*:order"/)
+    assert.equal((await call("release", "--name", "order")).stderr, "")
+    assert.match((await call("reset", "--name", "job")).stdout, /^cleared/)
+    assert.equal((await call("status", "--jobs")).stdout, "no job with the prefix \"a/*:\" has a mark\n")
 })

@@ -9,6 +9,9 @@ import { waitFor } from "../support/waiting.mjs"
 /** For the URLs of servers, so that no machine is too slow: a hold outlives a halt of many seconds, and so does a question. */
 export const PATIENT = Object.freeze({ ttl: 30, connect_timeout: 30 })
 
+/** What `release` and `reset` write to standard error about an unused name. */
+export const PREFIX_HINT = "ipc-mutex: if your program has a prefix, begin the name with it, or give --prefix\n"
+
 const bin = (name) => fileURLToPath(new URL(`../../bin/${name}.js`, import.meta.url))
 
 /** What of this process's environment must not decide about a test. */

@@ -7,7 +7,7 @@ import { legacyNumber } from "../support/legacy.mjs"
 import { lockFolder } from "../support/lock-folder.mjs"
 import { postgres, redis } from "../support/servers.mjs"
 import { onLinux } from "../support/systems.mjs"
-import { PATIENT, run } from "./programs.mjs"
+import { PATIENT, PREFIX_HINT, run } from "./programs.mjs"
 
 watchLeaks()
 const HOUR = 3_600_000
@@ -26,7 +26,7 @@ for (const [ store, url ] of Object.entries(urls))
 
         test("only --reservation ends a reservation, and --owner spares another owner", async (t) => {
             const locks = manager(t, { url: () => url }), call = caller(t), release = (...options) => call("release", "--name", "a/b", ...options)
-            assert.equal(await release("--reservation"), "0 \"a/b\" is not reserved: nothing to release\n")
+            assert.equal(await release("--reservation"), `0 "a/b" is not reserved: nothing to release\n${PREFIX_HINT}`)
             const { token } = await locks.tryReserve("a/b", HOUR, { owner: "job 7" })
             assert.match(await call("status", "--name", "a/b"), /^0 "a\/b" is reserved by "job 7" until \d{4}-[^ ]+Z \(in (1 h|\d+ min[^)]*)\)\n$/)
             const { reservation } = JSON.parse((await call("status", "--name", "a/b", "--json")).slice(2))

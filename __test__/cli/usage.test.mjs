@@ -2,6 +2,7 @@ import { describe, test } from "node:test"
 import assert from "node:assert/strict"
 import { existsSync } from "node:fs"
 import { createRequire } from "node:module"
+import { seconds } from "../../lib/cli/arguments.js"
 import { watchLeaks } from "../support/leaks.mjs"
 import { run } from "./programs.mjs"
 
@@ -63,6 +64,14 @@ test("--version names the program and its version", async (t) => {
         assert.deepEqual(await run(t, name, args), { code: 0, signal: null, stdout: `${name} ${version}\n`, stderr: "" })
 })
 
+test("a time is a number of seconds, or a number with one unit", () => {
+    const times = { "5": 5000, "5.": 5000, ".5": 500, "500ms": 500, "30s": 30_000, "5m": 300_000, "1.5h": 5_400_000, "1d": 86_400_000 }
+    for (const [ text, milliseconds ] of Object.entries(times))
+        assert.equal(seconds(text, "-w"), milliseconds, text)
+    for (const text of [ "", "s", "5M", "5 m", "1h30m", "1w", "-1s", "1e3" ])
+        assert.throws(() => seconds(text, "-w"), { code: 64, message: /500ms, 30s, 5m, 2h or 1d/ }, text)
+})
+
 describe("wrong arguments end with code 64 and a line that says what would be right:", () => {
     const wrong = [
         [ [ "ipc-mutex" ], /expected exec or status/ ],
@@ -81,7 +90,10 @@ describe("wrong arguments end with code 64 and a line that says what would be ri
         [ [ "ipc-mutex", "exec", "--timeout", "--", "true" ], /timeout/ ],
         [ [ "ipc-mutex", "exec", "-E", "256", SECRET, "--", "true" ], /0 to 255/ ],
         [ [ "ipc-mutex", "exec", "-E", "x", SECRET, "--", "true" ], /0 to 255/ ],
-        [ [ "ipc-mutex", "exec", "--grace", "5m", SECRET, "--", "true" ], /number of seconds/ ],
+        [ [ "ipc-mutex", "exec", "--grace", "5min", SECRET, "--", "true" ], /number of seconds.*500ms, 30s, 5m, 2h or 1d/ ],
+        [ [ "ipc-mutex", "exec", "--prefix", "shop:", SECRET, "--", "true" ], /--prefix needs --name/ ],
+        [ [ "ipc-mutex", "exec", "--name", "a", "--prefix", SECRET, "--", "true" ], /--prefix is a URL with a password/ ],
+        [ [ "ipc-mutex", "release", "--prefix", "shop:", SECRET ], /--prefix needs a URL that names no lock/ ],
         [ [ "ipc-mutex", "exec", "--verbose=1", SECRET, "--", "true" ], /verbose/ ],
         [ [ "ipc-mutex", "exec", "-s", "-x", SECRET, "--", "true" ], /not both/ ],
         [ [ "ipc-mutex", "exec", "-n", "-w", "1", SECRET, "--", "true" ], /not both/ ],

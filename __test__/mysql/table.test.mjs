@@ -2,7 +2,7 @@
 // time limit: 600 s
 import assert from "node:assert/strict"
 import { after, test } from "node:test"
-import { run } from "../cli/programs.mjs"
+import { PREFIX_HINT, run } from "../cli/programs.mjs"
 import { fewest } from "../servers/fewest.mjs"
 import { opened } from "../support/contenders.mjs"
 import { atEnd } from "../support/ending.mjs"
@@ -82,7 +82,7 @@ test("the commands do not create a missing table", async (t) => {
     const url = server.url("", { table: "unborn", connect_timeout: 60 })
     for (const [ word, text ] of [ [ "status", /is free/ ], [ "release", /nothing to release/ ], [ "reset", /nothing to reset/ ] ]) {
         const { code, stdout, stderr } = await run(t, "ipc-mutex", [ word, url, "--name", "job" ])
-        assert.deepEqual({ code, stderr }, { code: 0, stderr: "" })
+        assert.deepEqual({ code, stderr }, { code: 0, stderr: word === "status" ? "" : PREFIX_HINT })
         assert.match(stdout, text)
     }
     assert.deepEqual(await admin.query("SHOW TABLES LIKE 'unborn'"), [])

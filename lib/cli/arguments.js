@@ -53,8 +53,11 @@ function atCommand (args, withValue) {
     return { before: args.slice(0, index), command: args.slice(args[index] === "--" ? index + 1 : index) }
 }
 
+/** In milliseconds. */
+const UNITS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 }
+
 /**
- * A number of seconds such as `5` or `0.5`.
+ * A number of seconds such as `5` or `0.5`, or a number with a unit such as `5m`.
  * @param {string | undefined} text
  * @param {string} option how the option is written
  * @returns {number | undefined} milliseconds
@@ -63,9 +66,10 @@ function atCommand (args, withValue) {
 function seconds (text, option) {
     if (text === undefined)
         return undefined
-    if (!/^(?:\d+\.?\d*|\.\d+)$/.test(text))
-        throw usage(`${option} takes a number of seconds such as 5 or 0.5`)
-    return Math.min(Number(text) * 1000, Number.MAX_SAFE_INTEGER)
+    const [ , number, unit = "s" ] = /^(\d+(?:\.\d*)?|\.\d+)(ms|s|m|h|d)?$/.exec(text) ?? []
+    if (number === undefined)
+        throw usage(`${option} takes a number of seconds such as 5 or 0.5, or a time such as 500ms, 30s, 5m, 2h or 1d`)
+    return Math.min(Number(number) * UNITS[unit], Number.MAX_SAFE_INTEGER)
 }
 
 /**

@@ -48,9 +48,12 @@ class Elsewhere {
         })
     }
 
-    /** @returns {Promise<Array<{ url: string }>>} an entry for each job of any name */
-    jobs () {
-        return this.#ask((inspector) => inspector.jobs())
+    /**
+     * @param {string} prefix
+     * @returns {Promise<Array<{ url: string }>>} an entry for each job with the prefix
+     */
+    jobs (prefix) {
+        return this.#ask(async (inspector) => (await inspector.jobs()).filter(({ name = "" }) => name.startsWith(prefix)))
     }
 
     async close () {

@@ -7,6 +7,7 @@ const { readPermits } = require("./permits.js")
 
 const OPTIONS = {
     name: { type: "string" },
+    prefix: { type: "string" },
     shared: { type: "boolean", short: "s" },
     exclusive: { type: "boolean", short: "x" },
     permits: { type: "string" },
@@ -51,6 +52,8 @@ function job (values, positionals, command) {
         throw usage("give --shared or --exclusive, not both")
     if (values.nonblock && values.timeout !== undefined)
         throw usage("give --nonblock or --timeout, not both")
+    if (values.prefix && values.name === undefined)
+        throw usage("--prefix needs --name, and a URL that names no lock")
     return {
         ...lockOf(values, positionals),
         ...readPermits(values),
@@ -66,7 +69,7 @@ function job (values, positionals, command) {
     }
 }
 
-/** @returns {{ every?: number, timeZone?: string, retry?: boolean }} `every` is in whole milliseconds */
+/** @returns {{ every?: number, hasUnit?: boolean, timeZone?: string, retry?: boolean }} `every` is in whole milliseconds */
 function scheduleOf (values) {
     const every = args.seconds(values["once-every"], "--once-every")
     if (every === undefined) {
@@ -79,22 +82,25 @@ function scheduleOf (values) {
         throw usage("--once-every takes 0.001 seconds or more")
     if (values.shared || values.timeout !== undefined)
         throw usage("--once-every takes the exclusive lock and never waits: leave out --shared and --timeout")
-    return { every: Math.round(every), timeZone: args.timeZone(values["time-zone"], "--time-zone"), retry: values.retry }
+    const hasUnit = /[a-z]$/.test(values["once-every"])
+    return { every: Math.round(every), hasUnit, timeZone: args.timeZone(values["time-zone"], "--time-zone"), retry: values.retry }
 }
 
-/** The lock's URL: the one argument, or the environment's; and its name, if that is given apart. */
-function lockOf ({ name }, positionals) {
+/** The lock's URL: the one argument, or the environment's; and its full name, if that is given apart. */
+function lockOf ({ name, prefix = "" }, positionals) {
     // As of a shell variable that is not set: all such jobs would share one lock.
     if (name === "")
         throw usage("--name is empty (see --help)")
     if (name !== undefined && args.hasPassword(name))
         throw usage("--name is a URL with a password: write the name of the lock between the two (see --help)")
+    if (args.hasPassword(prefix))
+        throw usage("--prefix is a URL with a password: write the prefix between the two (see --help)")
     if (positionals.length > 1)
         throw usage("more than one argument before the command: expected the lock's URL alone (see --help)")
     const text = positionals[0] ?? process.env.IPC_MUTEX_URL
     if (!text)
         throw usage("no lock: give its URL, or set IPC_MUTEX_URL (see --help)")
-    return { url: text, name }
+    return { url: text, name: name === undefined ? undefined : prefix + name }
 }
 
 module.exports = { exec, lockOf }

@@ -32,6 +32,7 @@ Usage: ipc-mutex exec [options] <url> -- <command> [args...]
 
       --name <name>     the name of the lock, any text. <url> then says where
                         the lock is: lpm:, redis://..., postgres://...
+      --prefix <p>      precedes the name, as the prefix of a manager does
   -x, --exclusive       take the exclusive lock (default)
   -s, --shared          take a shared lock
       --permits <n>     let up to n commands run at once: take a permit of the
@@ -59,6 +60,7 @@ Usage: ipc-mutex exec [options] <url> -- <command> [args...]
   -h, --help            this text
   -V, --version         the version
 
+<s> is a number of seconds, or has a unit: 500ms, 30s, 5m, 2h or 1d.
 You can set the URL as the environment variable IPC_MUTEX_URL instead. The
 command runs without a shell, and gets the standard streams and signals of this
 program. Its environment variable IPC_MUTEX_TOKEN is the fencing token, a number
@@ -79,12 +81,15 @@ Examples:
 const STATUS = `Shows who holds a lock and who waits for it, the semaphore and the reservation
 with the same name, and the last period that the job has marked. With a URL
 that names no lock, such as lpm: or redis://db.example, shows all locks,
-semaphores and reservations. postgres:// needs --name or --jobs. A name begins
-with the prefix of its manager, if that has one.
+semaphores and reservations. postgres:// needs --name or --jobs. A terminal gets
+one row for each name, the longest hold first.
 
 Usage: ipc-mutex status [options] <url>
 
       --name <n>  the name of the lock, as for exec
+      --prefix <p>
+                  precedes the name, as the prefix of a manager does. Without
+                  --name, list only the names that begin with it
       --jobs      show only jobs: the last marked period of each, and how long
                   ago it began. With retry, only a run that has succeeded leaves
                   a mark. In JSON: { "id", "storedId", "lastPeriod" }
@@ -111,6 +116,8 @@ const RELEASE = `Ends the holds of a stuck lock, and lets the next waiter in.
 Usage: ipc-mutex release [options] <url>
 
       --name <n>  the name of the lock, as for exec
+      --prefix <p>
+                  precedes the name, as the prefix of a manager does
       --pid <n>   act only if this process is the only holder, as status shows
       --host <h>  with --pid: and only if it runs on this host
       --reservation
@@ -134,6 +141,8 @@ const RESET = `Clears the mark of a job, so that the next once() or exec --once-
 Usage: ipc-mutex reset [options] <url>
 
       --name <n>  the name of the job, as for exec
+      --prefix <p>
+                  precedes the name, as the prefix of a manager does
   -h, --help      this text
   -V, --version   the version
 

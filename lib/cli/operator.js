@@ -11,7 +11,8 @@ const { Signals } = require("./signals.js")
 
 /**
  * @typedef {object} Call
- * @property {{ url: string, name?: string }} subject
+ * @property {{ url: string, name?: string }} subject its name includes the prefix
+ * @property {string} prefix
  * @property {boolean} isOne whether the subject names a lock
  * @property {{ hashesNames?: boolean, serverName?: string, ttl?: number }} target what the URL means
  * @property {Record<string, string | boolean>} values the options
@@ -32,19 +33,21 @@ function operatorCommand ({ word, help, options, canList = false }, act) {
      */
     function read (given, speaker) {
         const { before, command } = args.atDashes(given)
-        const { values, positionals } = args.parse(before, { name: { type: "string" }, ...options })
+        const { values, positionals } = args.parse(before, { name: { type: "string" }, prefix: { type: "string" }, ...options })
         const run = async () => {
             if (command !== undefined)
                 throw usage(`${word} runs no command (see --help)`)
-            const subject = lockOf({ name: values.name }, positionals)
+            const prefix = String(values.prefix ?? ""), subject = lockOf({ name: values.name, prefix }, positionals)
             const meaning = require("../url.js").inspectUrl(subject.url, subject.name === undefined ? "command either" : "namespace")
             const { target } = meaning, isOne = subject.name !== undefined || "url" in meaning
             if (target.model === "spm" || target.model === "mpm")
                 throw usage(`${target.model}: locks are only visible to their own processes: use lpm: or a server, such as redis://host`)
+            if (prefix !== "" && "url" in meaning)
+                throw usage("--prefix needs a URL that names no lock: give the name with --name")
             if (!isOne && !canList)
                 throw usage(`${word} needs one lock, and this URL names none: give --name`)
             process.stdout.on("error", () => {})
-            return act({ subject, isOne, target, values, signals: new Signals(), speaker, write })
+            return act({ subject, prefix, isOne, target, values, signals: new Signals(), speaker, write })
         }
         return { values, run }
     }

@@ -9,6 +9,7 @@ const { oneLine } = require("./say.js")
 const { inTheWay, reserved } = require("./words.js")
 
 const MOST_LINES = 5
+const HINT = "if your program has a prefix, begin the name with it, or give --prefix"
 
 /**
  * Lists all locks and jobs, which can take seconds. So a command writes its own result first.
@@ -44,17 +45,17 @@ async function prefixed (inspector, target, speaker) {
 }
 
 /**
- * For a command that has found the inspector's name unused. Only on a terminal: a script that polls a free lock must not scan the server each time.
+ * For a command that has found the inspector's name unused. It searches only on a terminal: a script must not scan the server each time.
  * @param {import("../inspector.js").Inspector} inspector
- * @param {Pick<import("./operator.js").Call, "target" | "write" | "speaker">} call
+ * @param {Pick<import("./operator.js").Call, "prefix" | "target" | "write" | "speaker">} call
  */
-async function showPrefixed (inspector, { target, write, speaker }) {
-    if (!speaker.isTerminal)
+async function showPrefixed (inspector, { prefix, target, write, speaker }) {
+    if (prefix !== "")
         return
-    const lines = await prefixed(inspector, target, speaker)
+    const lines = speaker.isTerminal ? await prefixed(inspector, target, speaker) : ""
     // No listing has the names of advisory locks, or of jobs on lpm:.
     if (lines === "")
-        speaker.say("if your program has a prefix, begin the name with it")
+        speaker.say(HINT)
     else
         await write(lines)
 }

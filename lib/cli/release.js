@@ -17,13 +17,13 @@ const OPTIONS = { pid: { type: "string" }, host: { type: "string" }, reservation
 /** @typedef {{ pid: number, host?: string }} Suspect the process that is to lose the lock */
 
 /** `ipc-mutex release <url> [--name <name>] [--pid <n> [--host <name>] | --reservation [--owner <text>]]` */
-const release = operatorCommand({ word: "release", help: help.RELEASE, options: OPTIONS }, ({ subject, target, values, signals, speaker, write }) => {
+const release = operatorCommand({ word: "release", help: help.RELEASE, options: OPTIONS }, ({ subject, prefix, target, values, signals, speaker, write }) => {
     const suspect = suspectOf(values)
     if (values.reservation ? suspect !== undefined : values.owner !== undefined)
         throw usage(values.reservation ? "a reservation has no process: give --owner instead of --pid" : "--owner needs --reservation")
     return inspect({ subject, signals, speaker }, async (inspector, elsewhere) => {
         if (values.reservation)
-            return await endReservation(inspector, values.owner, { target, write, speaker })
+            return await endReservation(inspector, values.owner, { prefix, target, write, speaker })
         const lock = await inspector.lock(), name = oneLine(lock.name)
         const ended = lock.held.length === 0 ? undefined : await endHolds(subject, name, suspect, 2 * (target.ttl ?? 0) + STEAL_MARGIN)
         if (ended !== undefined) {
@@ -40,7 +40,7 @@ const release = operatorCommand({ word: "release", help: help.RELEASE, options: 
         const found = directions(await elsewhere.users())
         await write(found === "" ? `lock "${name}" is free: nothing to release\n` : `nothing to release with this URL\n${found}`)
         if (found === "")
-            await showPrefixed(inspector, { target, write, speaker })
+            await showPrefixed(inspector, { prefix, target, write, speaker })
         return new Exit(EXIT.OK)
     })
 })
@@ -48,16 +48,16 @@ const release = operatorCommand({ word: "release", help: help.RELEASE, options: 
 /**
  * @param {import("../inspector.js").Inspector} inspector
  * @param {unknown} owner the only one whose reservation may end, if given
- * @param {Pick<import("./operator.js").Call, "target" | "write" | "speaker">} call
+ * @param {Pick<import("./operator.js").Call, "prefix" | "target" | "write" | "speaker">} call
  */
-async function endReservation (inspector, owner, { target, write, speaker }) {
+async function endReservation (inspector, owner, { prefix, target, write, speaker }) {
     const found = await inspector.reservation(), name = oneLine(inspector.name)
     if (found !== undefined && owner !== undefined && owner !== found.state.owner)
         return new Exit(EXIT.CONFLICT, `"${name}" was not released: it is ${reserved(found.state)}`)
     const hasEnded = found !== undefined && await inspector.endReservation(found)
     await write(hasEnded ? `released "${name}", which was ${oneLine(reserved(found.state))}\n` : `"${name}" is not reserved: nothing to release\n`)
     if (found === undefined)
-        await showPrefixed(inspector, { target, write, speaker })
+        await showPrefixed(inspector, { prefix, target, write, speaker })
     return new Exit(EXIT.OK)
 }
 

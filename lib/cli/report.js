@@ -1,7 +1,7 @@
 "use strict"
 
 const { jobsAsText } = require("./marks.js")
-const { ago, dateOf, inTheWay, periodOf, reserved } = require("./words.js")
+const { ago, dateOf, inTheWay, periodOf, processesOf, reserved } = require("./words.js")
 const { oneLine } = require("./say.js")
 const { escaped } = require("../messages.js")
 
@@ -32,11 +32,13 @@ function json (report) {
 /**
  * The same for people. An unused lock is left out beside a semaphore, a reservation or a use elsewhere, because "free" would mislead.
  * @param {Report} report
+ * @param {boolean} [isTerminal] whether the waiters are counted as processes. Scripts read the bare number of entries
  */
-function text (report) {
+function text (report, isTerminal = false) {
     const { name, permits, reservation, mark, elsewhere = [] } = report
     const shown = permits === undefined && reservation === undefined ? [ report ] : [ report, permits ].filter((each) => each && isInUse(each))
-    const tables = (directions(elsewhere) || shown.map(table).join("")) + (reservation ? `${oneLine(`"${name}" is ${reserved(reservation)}`)}\n` : "")
+    const uses = directions(elsewhere) || shown.map((entry) => table(entry, isTerminal)).join("")
+    const tables = uses + (reservation ? `${oneLine(`"${name}" is ${reserved(reservation)}`)}\n` : "")
     return mark ? tables + jobsAsText([ report ]) : tables
 }
 
@@ -65,9 +67,9 @@ const COLUMNS = [
 ]
 
 /** Holders and waiters; columns of which nothing is known are left out. */
-function table ({ name: id, held, pending, semaphore }) {
-    const kind = semaphore ? "semaphore" : "lock"
-    const title = `${kind} "${oneLine(id)}" is ${held.length === 0 ? "free" : "held"}${pending.length === 0 ? "" : `, ${pending.length} waiting`}\n`
+function table ({ name: id, held, pending, semaphore }, isTerminal) {
+    const kind = semaphore ? "semaphore" : "lock", waiters = isTerminal ? processesOf(pending) : pending.length
+    const title = `${kind} "${oneLine(id)}" is ${held.length === 0 ? "free" : "held"}${pending.length === 0 ? "" : `, ${waiters} waiting`}\n`
     const people = [
         ...held.map((info) => ({ role: "holder", ...info })),
         ...pending.map((info, index) => ({ role: `waiter ${index + 1}`, ...info }))

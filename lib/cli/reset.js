@@ -10,7 +10,7 @@ const { oneLine } = require("./say.js")
 const { beginningOf, dateOf, inTheWay } = require("./words.js")
 
 /** `ipc-mutex reset <url> [--name <name>]` */
-const reset = operatorCommand({ word: "reset", help: help.RESET }, ({ subject, target, signals, speaker, write }) =>
+const reset = operatorCommand({ word: "reset", help: help.RESET }, ({ subject, prefix, target, signals, speaker, write }) =>
     inspect({ subject, signals, speaker }, async (inspector, elsewhere) => {
         const lock = await inspector.lock(), name = oneLine(lock.name)
         const mark = await readMark(inspector)
@@ -18,7 +18,7 @@ const reset = operatorCommand({ word: "reset", help: help.RESET }, ({ subject, t
             const found = directions([ ...lock.held.length === 0 ? await elsewhere.users() : [], ...await elsewhere.marks() ])
             await write(found === "" ? `job "${name}" has no mark: nothing to reset\n` : `nothing to reset with this URL\n${found}`)
             if (found === "")
-                await showPrefixed(inspector, { target, write, speaker })
+                await showPrefixed(inspector, { prefix, target, write, speaker })
         }
         else {
             await inspector.resetMark()

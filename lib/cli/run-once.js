@@ -35,7 +35,7 @@ async function runOnce (job, speaker) {
     let run
     /** @param {Lock} lock */
     const execute = async (lock) => {
-        warnOfMilliseconds(every / 1000, speaker)
+        warnOfMilliseconds(job, speaker)
         if (verbose)
             speaker.say(`running "${name}" for this period, token ${lock.token}`)
         try {
@@ -65,7 +65,7 @@ async function runOnce (job, speaker) {
         throw error
     if (isQuiet)
         return new Exit(conflict)
-    warnOfMilliseconds(every / 1000, speaker)
+    warnOfMilliseconds(job, speaker)
     // A look that fails does not change the exit code.
     const hung = reason === "running" ? await signals.orEnd(describeHungRun({ url, name }, { every, retry }).catch(() => undefined)) : undefined
     if (hung !== undefined)
@@ -78,12 +78,12 @@ async function runOnce (job, speaker) {
 /**
  * Warns of a number that is a usual period only as milliseconds: whole hours, or whole minutes that divide a day.
  * Cron mails each line, so whole days up to a year are taken as meant.
- * @param {number} seconds as given to `--once-every`
+ * @param {{ every: number, hasUnit?: boolean }} job
  * @param {Speaker} speaker
  */
-function warnOfMilliseconds (seconds, speaker) {
-    const days = seconds / DAY, meant = seconds / 1000
-    if (Number.isInteger(days) && days <= 366)
+function warnOfMilliseconds ({ every, hasUnit }, speaker) {
+    const seconds = every / 1000, days = seconds / DAY, meant = seconds / 1000
+    if (hasUnit || (Number.isInteger(days) && days <= 366))
         return
     if (meant % HOUR === 0 || (meant % MINUTE === 0 && DAY % meant === 0))
         speaker.say(`--once-every takes seconds, so ${seconds} is ${Number(days.toFixed(1))} days; if you meant milliseconds, write ${meant}`)

@@ -2,12 +2,15 @@
 
 const { setTimeout: sleep } = require("node:timers/promises")
 const { EXIT, Exit, usage, verdict } = require("./exit.js")
-const { jobsAsJson, jobsAsTable, jobsAsText } = require("./marks.js")
+const { markTable } = require("./job-table.js")
+const { lockTable } = require("./lock-table.js")
+const { jobsAsJson, jobsAsText } = require("./marks.js")
 const { inspect, operatorCommand } = require("./operator.js")
 const { checkNamed } = require("./permits.js")
 const { showPrefixed } = require("./prefixed.js")
 const { isInUse, json, text } = require("./report.js")
 const { oneLine } = require("./say.js")
+const { fitted, linesOf, screenSize, textOf } = require("./screen.js")
 const help = require("./help.js")
 
 /** How often `--watch` looks, in milliseconds. */
@@ -16,7 +19,7 @@ const CLEAR_SCREEN = "\x1b[H\x1b[2J"
 
 const OPTIONS = { jobs: { type: "boolean" }, semaphore: { type: "boolean" }, json: { type: "boolean" }, watch: { type: "boolean" } }
 
-/** `ipc-mutex status <url> [--name <name>] [--semaphore | --jobs] [--json] [--watch]` */
+/** `ipc-mutex status <url> [--prefix <prefix>] [--name <name>] [--semaphore | --jobs] [--json] [--watch]` */
 const status = operatorCommand({ word: "status", help: help.STATUS, options: OPTIONS, canList: true },
     (call) => call.values.jobs ? showJobs(call) : show(call))
 
@@ -28,7 +31,12 @@ function show (call) {
         throw usage(`${target.serverName} stores no names of locks, so they cannot be listed: give --name`)
     if (semaphore)
         checkNamed(subject.name)
-    const render = (reports, inJson = asJson) => reports.map(inJson ? json : text).join("") || (inJson ? "" : "no lock is held\n")
+    const render = renderer(call, {
+        none: `no lock${under(call)} is held\n`,
+        asJson: (reports) => reports.map(json).join(""),
+        asText: (reports) => reports.map((report) => text(report)).join(""),
+        asLines: isOne ? ([ report ]) => linesOf(text(report, true)) : lockTable
+    })
     return inspectAny(call, async (inspector, elsewhere) => {
         const look = semaphore ? () => lookAtSemaphore(inspector, elsewhere) : isOne ? lookAtName(inspector, elsewhere, call) : list(inspector, call)
         if (watch)
@@ -39,8 +47,8 @@ function show (call) {
             throw error
         })
         await write(render(reports))
-        if (isOne && !asJson && isUnused(reports[0]))
-            await showPrefixed(inspector, { target, write, speaker })
+        if (isOne && !asJson && speaker.isTerminal && isUnused(reports[0]))
+            await showPrefixed(inspector, call)
         return new Exit(EXIT.OK)
     })
 }
@@ -51,12 +59,12 @@ function showJobs (call) {
     if (semaphore)
         throw usage("--jobs and --semaphore exclude each other (see --help)")
     return inspectAny(call, async (inspector, elsewhere) => {
-        const none = isOne ? `job "${oneLine(inspector.name)}" has no mark\n` : "no job has a mark\n"
-        const asText = process.stdout.isTTY ? jobsAsTable : jobsAsText
-        const render = (jobs, inJson = asJson) => inJson ? jobsAsJson(jobs) : jobs.length === 0 ? none : asText(jobs)
+        const none = isOne ? `job "${oneLine(inspector.name)}" has no mark\n` : `no job${under(call)} has a mark\n`
+        const render = renderer(call, { none, asJson: jobsAsJson, asText: jobsAsText, asLines: markTable })
+        const read = isOne ? () => inspector.job() : listJobs(inspector, call)
         const look = async () => {
-            const jobs = await (isOne ? inspector.job() : inspector.jobs())
-            const [ other ] = jobs.length > 0 ? [] : await (isOne ? elsewhere.marks() : elsewhere.jobs())
+            const jobs = await read()
+            const [ other ] = jobs.length > 0 ? [] : await (isOne ? elsewhere.marks() : elsewhere.jobs(call.prefix))
             if (other !== undefined)
                 speaker.sayOnce(`${isOne ? "the job has a mark" : "jobs have marks"} under another URL: use ${other.url}`)
             return jobs.sort((a, b) => (a.name ?? a.storedId) < (b.name ?? b.storedId) ? -1 : 1)
@@ -65,10 +73,35 @@ function showJobs (call) {
             return await follow(look, render, { asJson, signals, speaker, write })
         const jobs = await look()
         await write(render(jobs))
-        if (isOne && !asJson && jobs.length === 0)
+        if (isOne && !asJson && speaker.isTerminal && jobs.length === 0)
             await showPrefixed(inspector, call)
         return new Exit(EXIT.OK)
     })
+}
+
+/** Continues "no lock" or "no job". */
+const under = ({ prefix }) => prefix === "" ? "" : ` with the prefix "${oneLine(prefix)}"`
+
+/** Chooses the form of the output: JSON, text for a pipe, or lines for a terminal. `none` is the text of an empty listing. */
+const renderer = ({ values }, { none, asJson, asText, asLines }) => (entries, inJson = values.json) => {
+    if (inJson)
+        return asJson(entries)
+    if (entries.length === 0)
+        return none
+    if (!process.stdout.isTTY)
+        return asText(entries)
+    const size = screenSize(), lines = asLines(entries, size.columns)
+    return textOf(values.watch ? fitted(lines, size) : lines)
+}
+
+/** @returns {() => Promise<import("../inspector.js").Job[]>} reads the jobs that have the prefix */
+function listJobs (inspector, { prefix, speaker }) {
+    return async () => {
+        const jobs = await inspector.jobs()
+        if (prefix !== "" && jobs.some(({ name }) => name === undefined))
+            speaker.sayOnce("--prefix leaves out the jobs whose names the store does not keep: give --name to see one")
+        return jobs.filter(({ name = "" }) => name.startsWith(prefix))
+    }
 }
 
 /** As `inspect()`, also for a URL that names no lock: any name leads to the listing. */
@@ -91,16 +124,17 @@ class Incomplete extends Exit {
 const sorted = (entries) => entries.sort((a, b) => a.name < b.name || a.name === b.name && b.semaphore ? -1 : 1)
 
 /** @returns {() => Promise<import("./report.js").Report[]>} reads the locks and semaphores that are in use, and the reservations */
-function list (inspector, { speaker, values }) {
+function list (inspector, { prefix, speaker, values }) {
+    const chosen = (entries) => sorted(entries.filter(({ name }) => name.startsWith(prefix)))
     // A script would take the reservations that an outage hides for ended.
     const readReservations = optional("the reservations", () => inspector.reservations(), speaker, { mayTimeOut: !values.json })
-    const reportsOf = (found = []) => sorted(found).map(({ name, storedId, state }) => ({ name, storedId, held: [], pending: [], reservation: state }))
+    const reportsOf = (found = []) => chosen(found).map(({ name, storedId, state }) => ({ name, storedId, held: [], pending: [], reservation: state }))
     return async () => {
         const locks = await inspector.list().catch(async (error) => {
             const rest = reportsOf(await inspector.reservations().catch(() => []))
             throw rest.length === 0 ? error : new Incomplete(rest, error)
         })
-        return [ ...sorted(locks.filter(isInUse)), ...reportsOf(await readReservations()) ]
+        return [ ...chosen(locks.filter(isInUse)), ...reportsOf(await readReservations()) ]
     }
 }
 

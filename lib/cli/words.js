@@ -30,6 +30,27 @@ function whoIs ({ host, pid, label }) {
     return place === "" ? label : `${label} (${place})`
 }
 
+/** The distinct processes of holders or waiters, and the number of entries that name none. */
+function census (infos) {
+    const known = infos.filter(({ pid }) => pid !== undefined)
+    return { processes: new Set(known.map(({ host, pid }) => `${pid} ${host}`)).size, unknown: infos.length - known.length }
+}
+
+/** `2 processes`, or "" for none. A server does not know how many calls of a process wait. */
+function processesOf (infos) {
+    const { processes, unknown } = census(infos)
+    return [ processes && `${processes} ${processes === 1 ? "process" : "processes"}`, unknown && `${unknown} unknown` ].filter(Boolean).join(", ")
+}
+
+/** `web-1, pid 4711` for one process, or else their count. */
+function holdersOf (held) {
+    const { processes, unknown } = census(held)
+    if (processes + unknown !== 1)
+        return processesOf(held)
+    const [ { host, pid } ] = held
+    return [ host, pid === undefined ? "" : `pid ${pid}` ].filter(Boolean).join(", ") || "unknown"
+}
+
 /**
  * Who is in the way, in a phrase: `held for 3 min 20 s by backup.sh (host db-7, pid 4711)`.
  * @param {{ held: object[] }} snapshot
@@ -54,4 +75,4 @@ function reserved ({ owner, end, expires }) {
 /** A command in messages and labels: in the place of its path may stand a URL, a variable or a whole command line, with a password. */
 const nameOf = (file) => file.replace(/(:\/\/|=|\s(?=-)|:(?=[^/\\]*@))[^]*/, "$1***")
 
-module.exports = { nameOf, span, ago, dateOf, beginningOf, periodOf, whoIs, inTheWay, reserved }
+module.exports = { nameOf, span, ago, dateOf, beginningOf, periodOf, whoIs, processesOf, holdersOf, inTheWay, reserved }

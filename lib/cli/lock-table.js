@@ -1,0 +1,47 @@
+// @ts-check
+"use strict"
+
+// The listing of `status` on a terminal.
+
+const { table } = require("./screen.js")
+const { ago, holdersOf, processesOf, span } = require("./words.js")
+
+/** @typedef {import("./report.js").Report} Report */
+
+/** @param {Report} report */
+function kindOf ({ semaphore, reservation, held, pending }) {
+    if (reservation !== undefined)
+        return "reserved"
+    if (!semaphore)
+        return held[0]?.mode === "shared" ? "shared" : "lock"
+    // Callers may disagree about the limit, and an entry that cannot be read has none.
+    const [ limit, ...others ] = new Set((held.length > 0 ? held : pending).map(({ permits }) => permits))
+    return limit === undefined || others.length > 0 ? "permits" : `${held.reduce((sum, { weight }) => sum + weight, 0)} of ${limit}`
+}
+
+/** @param {import("./report.js").State} reservation */
+const ownerOf = ({ owner, end, expires }) => `${owner || "unknown"}, ${end === Infinity ? "no end" : `${span(expires)} left`}`
+
+/** @param {Report[]} reports the lock, the semaphore and the reservation of one name */
+function rowOf (reports) {
+    const held = reports.flatMap((report) => report.held), pending = reports.flatMap((report) => report.pending)
+    const start = held.reduce((first, { since }) => Math.min(first, since?.getTime() ?? Infinity), Infinity)
+    const holders = [ ...reports.map(({ reservation }) => reservation && ownerOf(reservation)), holdersOf(held) ].filter(Boolean).join("; ")
+    return { start, cells: [ reports[0].name, reports.map(kindOf).join(", "), start === Infinity ? "" : ago(new Date(start)), holders, processesOf(pending) ] }
+}
+
+/**
+ * One row for each name. The longest hold is first, and those of unknown age are last.
+ * @param {Report[]} reports
+ * @param {number} columns of the terminal
+ */
+function lockTable (reports, columns) {
+    /** @type {Map<string, Report[]>} */
+    const byName = new Map()
+    for (const report of reports)
+        byName.set(report.name, [ ...byName.get(report.name) ?? [], report ])
+    const rows = [ ...byName.values() ].map(rowOf).sort((a, b) => a.start === b.start ? 0 : a.start - b.start)
+    return table([ "NAME", "KIND", "FOR", "HOLDER", "WAITING" ], rows.map(({ cells }) => cells), { columns, elastic: 3, least: 20 })
+}
+
+module.exports = { lockTable }

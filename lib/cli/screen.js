@@ -1,0 +1,88 @@
+// @ts-check
+"use strict"
+
+// Lays out tables for a terminal.
+
+const { oneLine } = require("./say.js")
+
+/** @typedef {{ text: string, isRow?: boolean }} Line a heading or a note is no row */
+/** @typedef {{ columns: number, rows: number }} Size */
+
+const GAP = "  "
+/** Characters that take two columns of a terminal: East Asian scripts, full-width forms and emoji. */
+const WIDE = /[\u1100-\u115f\u2e80-\ua4cf\uac00-\ud7a3\uf900-\ufaff\ufe30-\ufe6f\uff00-\uff60\uffe0-\uffe6\u{20000}-\u{3fffd}\p{Emoji_Presentation}]/gu
+
+/** @returns {Size} that of standard output. A terminal that does not know its size reports 0 */
+const screenSize = () => ({ columns: process.stdout.columns || 80, rows: process.stdout.rows || 24 })
+
+/** @param {string} text */
+const widthOf = (text) => /^[ -~]*$/.test(text) ? text.length : [ ...text.replace(/\p{Mn}/gu, "").replace(WIDE, "  ") ].length
+
+/** @param {number[]} numbers too many for the arguments of a call */
+const largest = (numbers) => numbers.reduce((most, number) => Math.max(most, number), 0)
+
+/**
+ * Cuts out the middle, and keeps more of the end: the names of pods differ there, and a pid stands there.
+ * @param {string} text
+ * @param {number} width
+ */
+function shortened (text, width) {
+    if (widthOf(text) <= width)
+        return text
+    const characters = [ ...text ], start = characters.slice(0, Math.floor(width / 4)).join(""), end = characters.slice(-width)
+    while (widthOf(`${start}…${end.join("")}`) > width)
+        end.shift()
+    return `${start}…${end.join("")}`
+}
+
+/**
+ * The first column has names, which are never cut. A name that is too long widens only its own row.
+ * @param {string[]} headings
+ * @param {string[][]} rows
+ * @param {{ columns: number, elastic: number, least: number }} layout the column with the index `elastic` may shrink to the width `least`
+ * @returns {Line[]}
+ */
+function table (headings, rows, { columns, elastic, least }) {
+    const all = [ headings, ...rows.map((cells) => cells.map(oneLine)) ]
+    const widths = headings.map((_, column) => largest(all.map((cells) => widthOf(cells[column]))))
+    const room = columns - widths.reduce((sum, width) => sum + GAP.length + width) + widths[0] + widths[elastic]
+    const roomForNames = room - Math.min(widths[elastic], least)
+    widths[0] = largest(all.slice(1).map(([ name ]) => widthOf(name)).filter((width) => width <= roomForNames)) || roomForNames
+    widths[0] = Math.max(widths[0], headings[0].length)
+    widths[elastic] = Math.min(widths[elastic], Math.max(room - widths[0], least))
+    /** @type {(cell: string, column: number) => string} */
+    const padded = (cell, column) => {
+        const text = column === elastic ? shortened(cell, widths[column]) : cell
+        return text + " ".repeat(Math.max(0, widths[column] - widthOf(text)))
+    }
+    return all.map((cells, index) => ({ text: cells.map(padded).join(GAP).trimEnd(), isRow: index > 0 }))
+}
+
+/**
+ * The first lines that fit a screen above the cursor, and a count of the other rows.
+ * @param {Line[]} lines
+ * @param {Size} size
+ * @returns {Line[]}
+ */
+function fitted (lines, { columns, rows }) {
+    let height = 0
+    const bottoms = lines.slice(0, rows).map(({ text }) => height += Math.ceil(widthOf(text) / columns) || 1)
+    if (height < rows)
+        return lines
+    const shown = lines.slice(0, bottoms.findIndex((bottom) => bottom > rows - 2))
+    while (shown.length > 0 && !shown[shown.length - 1].isRow)
+        shown.pop()
+    const rest = lines.slice(shown.length).filter(({ isRow }) => isRow).length
+    return rest === 0 ? shown : [ ...shown, { text: `and ${rest} more` } ]
+}
+
+/**
+ * @param {string} text whole lines
+ * @returns {Line[]}
+ */
+const linesOf = (text, isRow = true) => text.split("\n").slice(0, -1).map((line) => ({ text: line, isRow }))
+
+/** @param {Line[]} lines */
+const textOf = (lines) => lines.map(({ text }) => `${text}\n`).join("")
+
+module.exports = { fitted, linesOf, screenSize, table, textOf }
