@@ -12,7 +12,7 @@ use super::client::connection::Rows;
 use super::client::definition::{quoted, with_grants};
 use super::client::fault;
 use super::client::login::Login;
-use super::session::pool::Pool;
+use super::session::pool::{Pool, closed};
 use crate::options::Options;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
@@ -28,6 +28,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use tokio::time::timeout;
+use tokio_postgres::SimpleQueryRow;
 use tokio_postgres::error::SqlState;
 
 /// The most calls in one statement, and the most rows in one page of a listing.
@@ -55,7 +56,7 @@ pub fn schema(options: &RemoteOptions, credentials: &Credentials) -> Schema {
 }
 
 /// Where the statements about marks run.
-pub trait Database: 'static {
+pub trait Database: Clone + 'static {
     fn login(&self) -> &Login;
 
     /// Executes the statements of `sql` in one transaction.
@@ -79,11 +80,17 @@ impl Database for Rc<Pool> {
     }
 }
 
-pub struct Marks<D: Database>(Rc<Batcher<Table<D>>>);
+pub struct Marks<D: Database> {
+    raises: Rc<Batcher<Table<D>>>,
+    checks: Rc<Batcher<Checks<D>>>,
+}
 
 impl<D: Database> Marks<D> {
     pub fn new(database: D) -> Self {
-        Self(Batcher::new(Table(database), 1))
+        Self {
+            raises: Batcher::new(Table(database.clone()), 1),
+            checks: Batcher::new(Checks(Table(database)), 1),
+        }
     }
 
     /// See [`ipc_mutex_backend::Backend::claim_mark`]. Earlier releases know no digests, so a digest replaces only an id that the index refuses.
@@ -102,26 +109,13 @@ impl<D: Database> Marks<D> {
     }
 
     /// See [`ipc_mutex_backend::Backend::owns_mark`].
-    pub async fn owns(&self, id: &str, receipts: &[String]) -> Result<bool> {
-        let table = &self.0.exchange;
-        let (name, id, digest) = (table.name(), text(id), text(&digest(id)));
-        let sql = format!("SELECT xmin, xmax, {SERVER_TIMES} FROM {name} WHERE id IN ({id}, {digest}) AND period > 0");
-        let rows = match table.execute(&sql).await {
-            Ok(rows) => rows,
-            Err(error) if error.kind == Kind::Connect => return Err(error),
-            // A view has no system columns, and rights on single columns do not cover them.
-            Err(_) => return Ok(false),
-        };
-        let [Some(xmin), Some(xmax), Some(started), Some(reset)] = [0, 1, 2, 3].map(|at| column(&rows, at)) else {
-            return Ok(false);
-        };
-        let own = Vec::from_iter(receipts.iter().filter_map(|own| lasting_id(own, started, reset)));
-        Ok(own.contains(&xmin) && own.contains(&xmax))
+    pub async fn owns(&self, id: Arc<str>, receipts: Vec<String>) -> Result<bool> {
+        self.checks.submit(Check { id, receipts }).await.map_err(closed)?
     }
 
     /// Sets the mark to 0, because a role need not have the right to delete.
     pub async fn clear(&self, id: &str) -> Result<()> {
-        let table = &self.0.exchange;
+        let table = &self.raises.exchange;
         let (name, id, digest) = (table.name(), text(id), text(&digest(id)));
         let sql = format!("UPDATE {name} SET period = 0 WHERE id IN ({id}, {digest})");
         table.execute(&sql).await.map(drop)
@@ -131,7 +125,11 @@ impl<D: Database> Marks<D> {
     pub async fn list(&self) -> Result<Vec<Listed>> {
         let mut marks = Vec::<Listed>::new();
         loop {
-            let page = self.0.exchange.page(marks.last().map_or("", |last| &last.id)).await?;
+            let page = self
+                .raises
+                .exchange
+                .page(marks.last().map_or("", |last| &last.id))
+                .await?;
             let is_last = page.len() < BATCH;
             marks.extend(page.into_iter().map(|(id, period)| Listed {
                 is_digest: id.starts_with(DIGEST),
@@ -145,8 +143,10 @@ impl<D: Database> Marks<D> {
     }
 
     async fn raise_row(&self, id: Arc<str>, period: u64, receipt: Option<Receipt>) -> Result<u64> {
-        let answer = self.0.submit(Raise { id, period, receipt }).await;
-        answer.map_err(|_| Error::new(Kind::Connect, "the connection was closed"))?
+        self.raises
+            .submit(Raise { id, period, receipt })
+            .await
+            .map_err(closed)?
     }
 }
 
@@ -296,6 +296,59 @@ impl<D: Database> Table<D> {
             message,
             condition,
             ..error
+        }
+    }
+}
+
+/// Asks whether the mark of `id` was written with one of the `receipts`.
+struct Check {
+    id: Arc<str>,
+    receipts: Vec<String>,
+}
+
+impl Check {
+    fn is_proved_by(&self, row: &SimpleQueryRow) -> bool {
+        let [Some(xmin), Some(xmax), Some(started), Some(reset)] = [1, 2, 3, 4].map(|at| row.try_get(at).ok()?) else {
+            return false;
+        };
+        let own = Vec::from_iter(self.receipts.iter().filter_map(|own| lasting_id(own, started, reset)));
+        own.contains(&xmin) && own.contains(&xmax)
+    }
+}
+
+/// After a cut, all jobs of a burst check their marks. Fencing tokens wait behind these statements.
+struct Checks<D>(Table<D>);
+
+impl<D: Database> Exchange for Checks<D> {
+    type Item = Check;
+    type Answer = Result<bool>;
+
+    fn fitting<'a>(&self, waiting: impl Iterator<Item = &'a Check>) -> usize {
+        waiting.take(BATCH).count()
+    }
+
+    async fn send(&self, parts: Vec<Part<Self>>) {
+        let spellings = |part: &Part<Self>| [part.item.id.to_string(), digest(&part.item.id).to_string()];
+        let ids = Vec::from_iter(parts.iter().flat_map(spellings));
+        let (table, ids) = (self.0.name(), text(&json!(ids).to_string()));
+        let sql = format!(
+            "SELECT (wanted.place - 1) / 2, mark.xmin, mark.xmax, {SERVER_TIMES} \
+             FROM pg_catalog.json_array_elements_text({ids}::json) WITH ORDINALITY wanted(id, place) \
+             JOIN {table} mark ON mark.id = wanted.id WHERE mark.period > 0"
+        );
+        let rows = match self.0.execute(&sql).await {
+            Ok(rows) => rows,
+            Err(error) if error.kind == Kind::Connect => {
+                return parts.into_iter().for_each(|part| part.answer(Err(error.clone())));
+            }
+            // A view has no system columns, and rights on single columns do not cover them.
+            Err(_) => Rows::new(),
+        };
+        let placed = |row: SimpleQueryRow| Some((row.try_get(0).ok()??.parse::<usize>().ok()?, row));
+        let rows = BTreeMap::from_iter(rows.into_iter().filter_map(placed));
+        for (place, part) in parts.into_iter().enumerate() {
+            let is_own = rows.get(&place).is_some_and(|row| part.item.is_proved_by(row));
+            part.answer(Ok(is_own));
         }
     }
 }

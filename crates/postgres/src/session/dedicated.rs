@@ -73,6 +73,8 @@ pub struct Session {
     statements: RefCell<Vec<([u8; 3], Statement)>>,
     /// Keeps later statements behind one that has to be prepared first.
     preparing: Mutex<()>,
+    /// Locked while a transaction block is open. Another caller's statement would become part of the block, and fail with it.
+    block: Mutex<()>,
     /// When the last new name was sent.
     renamed: Cell<Option<Moment>>,
     /// What it is called in `pg_stat_activity`, and the topic of that name.
@@ -129,6 +131,7 @@ impl Session {
             share: Cell::new(1),
             statements: RefCell::default(),
             preparing: Mutex::default(),
+            block: Mutex::default(),
             renamed: Cell::new(None),
             named_for: RefCell::default(),
             end: OnceCell::new(),
@@ -296,7 +299,7 @@ impl Session {
         self.exchange(async |client| client.batch_execute(sql).await).await
     }
 
-    /// Executes statements without parameters, in one transaction.
+    /// Executes statements without parameters, in one transaction. Behind a pooler, each call takes a round trip of its own.
     pub async fn simple_rows(&self, sql: &str) -> Result<Rows, Fault> {
         self.exchange(async |client| client.simple_query(sql).await.map(rows_of))
             .await
@@ -308,7 +311,37 @@ impl Session {
             .await
     }
 
+    /// Executes `first` and then `sql` in one transaction. `between` gets the rows of `first` before `sql` leaves. The caller must await the end.
+    ///
+    /// No row lock of `sql` waits for a further message: the commit is in the same message, and a failure frees the locks before the rollback.
+    pub async fn commit_after(&self, first: &str, between: &dyn Fn(&Rows), sql: &str) -> Result<Rows, Fault> {
+        let _block = self.block.lock().await;
+        let send = async |sql: &str| {
+            self.exchange_now(async |client| client.simple_query(sql).await.map(rows_of))
+                .await
+        };
+        let transaction = async {
+            between(&send(&format!("BEGIN; {first}")).await?);
+            send(&format!("{sql}; COMMIT")).await
+        };
+        let outcome = transaction.await;
+        if outcome.is_err()
+            && self.is_open()
+            && let Err(fault) = uncancelled(async |_| send("ROLLBACK").await).await
+        {
+            self.cut(fault.into());
+        }
+        outcome
+    }
+
     async fn exchange<T>(&self, work: impl AsyncFnOnce(&Client) -> Result<T, Failure>) -> Result<T, Fault> {
+        if self.block.try_lock().is_err() {
+            drop(self.block.lock().await);
+        }
+        self.exchange_now(work).await
+    }
+
+    async fn exchange_now<T>(&self, work: impl AsyncFnOnce(&Client) -> Result<T, Failure>) -> Result<T, Fault> {
         let sent = clock::now();
         let client = self.client.borrow().clone();
         let client = client.ok_or_else(|| Fault::Gone(self.lost()))?;

@@ -229,6 +229,6 @@ impl Pool {
     }
 }
 
-pub(super) fn closed<E>(_: E) -> Error {
+pub fn closed<E>(_: E) -> Error {
     Error::new(Kind::Connect, "the connection was closed")
 }

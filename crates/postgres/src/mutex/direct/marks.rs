@@ -4,7 +4,6 @@ use super::locks::Locks;
 use crate::client::connection::Rows;
 use crate::client::login::Login;
 use crate::mark::{Database, NUMBER};
-use futures_util::future::join;
 use ipc_mutex_core::error::Result;
 use std::pin::pin;
 use std::rc::Rc;
@@ -24,15 +23,9 @@ impl Database for Rc<Locks> {
     }
 
     async fn commit_numbered(&self, sql: &str, begun: Rc<dyn Fn(&Rows)>) -> Result<Rows> {
-        let commit = self.control.commit_alone(async |session| {
-            match session.simple_rows(&format!("BEGIN; {NUMBER}")).await {
-                Ok(rows) => begun(&rows),
-                Err(fault) => return session.simple_rows("ROLLBACK").await.and(Err(fault)),
-            }
-            // Both leave together. After a failure, COMMIT rolls back.
-            let (rows, committed) = join(session.simple_rows(sql), session.simple_rows("COMMIT")).await;
-            rows.and_then(|rows| committed.map(|_| rows))
-        });
+        let commit = self
+            .control
+            .commit_alone(async |session| session.commit_after(NUMBER, &*begun, sql).await);
         attend(self, commit).await
     }
 }

@@ -274,7 +274,7 @@ impl Backend for Direct {
     }
 
     async fn owns_mark(&self, id: Arc<str>, receipts: Vec<String>) -> Result<bool> {
-        self.marks.owns(&id, &receipts).await
+        self.marks.owns(id, receipts).await
     }
 
     async fn list_marks(&self) -> Result<Vec<Listed>> {

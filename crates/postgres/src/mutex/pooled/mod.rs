@@ -195,7 +195,7 @@ impl Backend for Pooled {
     }
 
     async fn owns_mark(&self, id: Arc<str>, receipts: Vec<String>) -> Result<bool> {
-        self.marks.owns(&id, &receipts).await
+        self.marks.owns(id, receipts).await
     }
 
     async fn list_marks(&self) -> Result<Vec<Listed>> {

@@ -425,7 +425,7 @@ impl Line {
         if listener.borrow().upgrade().is_none_or(|session| !session.is_open()) {
             let session = control.tokens.session().await?;
             control
-                .patiently(&session, session.execute(&format!("LISTEN {CHANNEL}")))
+                .patiently(&session, session.execute_one(&format!("LISTEN {CHANNEL}")))
                 .await?;
             listener.replace(Rc::downgrade(&session));
         }
