@@ -126,3 +126,6 @@ impl<S, T: TlsConnect<S, Future: Send + 'static>> TlsConnect<Lockstep<S>> for Be
         self.0.connect(stream).map_ok(|tls| Lockstep::new(tls, switch)).boxed()
     }
 }
+
+#[cfg(test)]
+mod tests;
