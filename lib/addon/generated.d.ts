@@ -204,6 +204,9 @@ export declare function localRaiseMark(id: string, period: number): number
 /** Performs an operation on the reservations of `spm:`, or on those that a primary keeps for its workers. Returns the answer. */
 export declare function localReservations(call: string, ofCluster: boolean): string
 
+/** As `localReservations`, for the records of runs. */
+export declare function localRuns(call: string, ofCluster: boolean): string
+
 /** The holders and waiters of a lock, as the text that `lib/addon/snapshot.js` reads. */
 export declare function localSnapshot(id: string): string
 
@@ -257,6 +260,9 @@ export declare function machinePrivate(): string | undefined
 
 /** As `machineChangeMarks`, for operations on reservations, each with a `number` that later receives its answer. */
 export declare function machineReservations(session: number, calls: string): boolean | Failure
+
+/** As `machineReservations`, for the records of runs. */
+export declare function machineRuns(session: number, calls: string): boolean | Failure
 
 /** Where the words say whose requests are served, and what they say there as long as this thread's are. See `lib/models/machine/word.js`. */
 export declare function machineSign(session: number): Array<number> | undefined
@@ -341,6 +347,9 @@ export declare function remoteReservations(env: number, mutex: number, calls: st
 
 /** Takes the CA certificates of Node.js, if they are given. Returns whether they are still needed, because the system has none. */
 export declare function remoteRoots(pem?: string | undefined | null): boolean
+
+/** As `remoteReservations`, for the records of runs. */
+export declare function remoteRuns(env: number, mutex: number, calls: string): void
 
 /**
  * Replaces this process. `start` is Node.js, its options and the script, `words` the script's arguments, each separated by NUL.

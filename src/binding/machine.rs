@@ -342,6 +342,12 @@ pub fn machine_reservations(session: u32, calls: String) -> guard::Result<Either
     guard::run(|| or_failure(file_batches::start(session, &calls, file_batches::reservations).map(|()| true)))
 }
 
+/// As `machineReservations`, for the records of runs.
+#[napi]
+pub fn machine_runs(session: u32, calls: String) -> guard::Result<Either<bool, Failure>> {
+    guard::run(|| or_failure(file_batches::start(session, &calls, file_batches::runs).map(|()| true)))
+}
+
 /// Where the session's table is.
 #[napi]
 pub fn machine_path(session: u32) -> guard::Result<Either<String, Undefined>> {

@@ -1,8 +1,8 @@
-//! The records of reservations: operations and answers as the JSON of `lib/models/model.d.ts`, and the stores in this process's memory.
+//! The records of reservations and runs: operations and answers as the JSON of `lib/models/model.d.ts`, and the stores in this process's memory.
 
 use super::environment;
 use super::guard;
-use ipc_mutex_core::reservation::{Answer, Operation, Record, Swap, Version};
+use ipc_mutex_core::reservation::{Answer, Operation, Record, Space, Swap, Version};
 use ipc_mutex_local::reservations::Reservations;
 use ipc_mutex_runtime::{Call, Command, MutexId};
 use napi_derive::napi;
@@ -12,6 +12,8 @@ use std::sync::Arc;
 
 static LOCAL: Mutex<Reservations> = Mutex::new(Reservations::new());
 static CLUSTER: Mutex<Reservations> = Mutex::new(Reservations::new());
+static LOCAL_RUNS: Mutex<Reservations> = Mutex::new(Reservations::new());
+static CLUSTER_RUNS: Mutex<Reservations> = Mutex::new(Reservations::new());
 
 /// A worker's frame may hold any text. One that is no JSON becomes `null`, an operation that only lists.
 fn parse(text: &str) -> Value {
@@ -60,28 +62,44 @@ pub fn answer_json(answer: &Answer) -> String {
 /// Performs an operation on the reservations of `spm:`, or on those that a primary keeps for its workers. Returns the answer.
 #[napi]
 pub fn local_reservations(call: String, of_cluster: bool) -> guard::Result<String> {
-    guard::run(|| {
-        let store = if of_cluster { &CLUSTER } else { &LOCAL };
-        answer_json(&store.lock().perform(operation(&parse(&call))))
-    })
+    guard::run(|| perform(if of_cluster { &CLUSTER } else { &LOCAL }, &call))
+}
+
+/// As `localReservations`, for the records of runs.
+#[napi]
+pub fn local_runs(call: String, of_cluster: bool) -> guard::Result<String> {
+    guard::run(|| perform(if of_cluster { &CLUSTER_RUNS } else { &LOCAL_RUNS }, &call))
+}
+
+fn perform(store: &Mutex<Reservations>, call: &str) -> String {
+    answer_json(&store.lock().perform(operation(&parse(call))))
 }
 
 /// `calls` is a JSON array of operations on the reservations of the mutex's server, each with a `number` that later receives its answer.
 #[napi]
 pub fn remote_reservations(env: u32, mutex: u32, calls: String) -> guard::Result<()> {
-    guard::run(|| {
-        let command = |json: &Value| Command::Reservations {
-            mutex: MutexId(mutex),
-            call: Call {
-                env,
-                cookie: number_of(json),
-            },
-            operation: Box::new(operation(json)),
-        };
-        // All are ready before the first one wakes the runtime's thread.
-        let commands = Vec::from_iter(parse(&calls).as_array().into_iter().flatten().map(command));
-        if let Some(runtime) = environment::running() {
-            commands.into_iter().for_each(|command| runtime.send(command));
-        }
-    })
+    guard::run(|| send(env, mutex, Space::Reservation, &calls))
+}
+
+/// As `remoteReservations`, for the records of runs.
+#[napi]
+pub fn remote_runs(env: u32, mutex: u32, calls: String) -> guard::Result<()> {
+    guard::run(|| send(env, mutex, Space::Run, &calls))
+}
+
+fn send(env: u32, mutex: u32, space: Space, calls: &str) {
+    let command = |json: &Value| Command::Reservations {
+        mutex: MutexId(mutex),
+        call: Call {
+            env,
+            cookie: number_of(json),
+        },
+        space,
+        operation: Box::new(operation(json)),
+    };
+    // All are ready before the first one wakes the runtime's thread.
+    let commands = Vec::from_iter(parse(calls).as_array().into_iter().flatten().map(command));
+    if let Some(runtime) = environment::running() {
+        commands.into_iter().for_each(|command| runtime.send(command));
+    }
 }

@@ -34,7 +34,7 @@ use ipc_mutex_core::error::{Condition, Error, Kind, Result};
 use ipc_mutex_core::lease::LeaseConfig;
 use ipc_mutex_core::mark::Listed;
 use ipc_mutex_core::mode::Mode;
-use ipc_mutex_core::reservation::{Answer, Operation};
+use ipc_mutex_core::reservation::{Answer, Operation, Space};
 use ipc_mutex_core::time::Moment;
 use serde::{Deserialize, Serialize};
 use std::cell::Cell;
@@ -357,7 +357,7 @@ pub trait Backend {
     /// Reads, swaps or lists the records of [reservations](ipc_mutex_core::reservation). Concurrent calls share round trips. The caller bounds a read
     /// and a swap, and the store each exchange of a listing, as in [`Backend::list`]. Must be safe to drop.
     /// A store that [hashes names](Capabilities::order_key) keeps none: JavaScript turns to the table beside it.
-    async fn reservations(&self, _operation: Operation) -> Result<Answer> {
+    async fn reservations(&self, _space: Space, _operation: Operation) -> Result<Answer> {
         Err(Error::new(Kind::Server, "this kind of URL keeps no reservations"))
     }
 

@@ -58,7 +58,7 @@ use ipc_mutex_core::clock;
 use ipc_mutex_core::error::Result;
 use ipc_mutex_core::lease::LeaseConfig;
 use ipc_mutex_core::mark::Listed;
-use ipc_mutex_core::reservation::{Answer, Operation};
+use ipc_mutex_core::reservation::{Answer, Operation, Space};
 use mutex::state::Mutexes;
 use mutex::{acquire, legacy, permits, query, release, renewal, watch};
 use session::api;
@@ -172,8 +172,8 @@ impl Backend for Consul {
         mark::clear(&self.plain_keys, &id).await
     }
 
-    async fn reservations(&self, operation: Operation) -> Result<Answer> {
-        reservation::perform(&self.plain_keys, operation).await
+    async fn reservations(&self, space: Space, operation: Operation) -> Result<Answer> {
+        reservation::perform(&self.plain_keys, space, operation).await
     }
 
     async fn list(&self, _known: BTreeSet<Arc<str>>) -> Result<Snapshots> {

@@ -1,6 +1,6 @@
-//! The record of a reservation: a key without a session. Consul dates no key, so the writer does, by the `Date` header of the agent.
+//! The record of a reservation or a run: a key without a session. Consul dates no key, so the writer does, by the `Date` header of the agent.
 
-use super::client::kv::{self, RESERVED as FOLDER};
+use super::client::kv::{self, RESERVED};
 use super::client::link::Link;
 use super::client::plain_keys::PlainKeys;
 use super::client::reply::Dated;
@@ -8,7 +8,7 @@ use super::client::route::Priority;
 use super::client::txn::Pair;
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::Result;
-use ipc_mutex_core::reservation::{Answer, Operation, Record, Swap, Terms};
+use ipc_mutex_core::reservation::{Answer, Operation, Record, Space, Swap, Terms};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,29 +19,28 @@ const TERMS: Terms = Terms {
 };
 /// Within this time, the clocks of process and agent drift apart by less than an exchange takes.
 const FRESH: Duration = Duration::from_secs(30);
-/// Ends a key. A read fetches all keys that begin like its own, and no id has this character.
-const END: char = '#';
 
-pub async fn perform(keys: &PlainKeys, operation: Operation) -> Result<Answer> {
+pub async fn perform(keys: &PlainKeys, space: Space, operation: Operation) -> Result<Answer> {
     match operation {
-        Operation::Read(id) => read(keys, id).await,
-        Operation::Swap(id, change) => swap(keys, id, change).await,
+        Operation::Read(id) => read(keys, space, id).await,
+        Operation::Swap(id, change) => swap(keys, space, id, change).await,
         Operation::List(_) => {
-            let pairs = keys.link.read(Priority::Listing, &kv::path(FOLDER)).await?;
-            let entry = |pair: &Pair| Some((pair.key.strip_prefix(FOLDER)?.strip_suffix(END)?.into(), record(pair)));
+            let (folder, end) = around_id(space);
+            let pairs = keys.link.read(Priority::Listing, &kv::path(&folder)).await?;
+            let entry = |pair: &Pair| Some((pair.key.strip_prefix(&folder)?.strip_suffix(end)?.into(), record(pair)));
             let records = pairs.iter().filter_map(entry).collect();
             Ok(Answer::page(records, None, date(&keys.link)?.millis, TERMS))
         }
     }
 }
 
-async fn read(keys: &PlainKeys, id: Arc<str>) -> Result<Answer> {
-    let record = keys.read(&key(&id)).await?.as_ref().map(record);
+async fn read(keys: &PlainKeys, space: Space, id: Arc<str>) -> Result<Answer> {
+    let record = keys.read(&key(space, &id)).await?.as_ref().map(record);
     Ok(Answer::one(id, false, record, date(&keys.link)?.millis, TERMS))
 }
 
-async fn swap(keys: &PlainKeys, id: Arc<str>, swap: Swap) -> Result<Answer> {
-    let (link, key) = (&keys.link, key(&id));
+async fn swap(keys: &PlainKeys, space: Space, id: Arc<str>, swap: Swap) -> Result<Answer> {
+    let (link, key) = (&keys.link, key(space, &id));
     if link.date.get().is_none_or(|date| clock::now().since(date.sent) > FRESH) {
         keys.read(&key).await?;
     }
@@ -50,7 +49,7 @@ async fn swap(keys: &PlainKeys, id: Arc<str>, swap: Swap) -> Result<Answer> {
     let written_at = millis + clock::now().since(sent).as_millis() as u64 + 1;
     let value = (swap.body.as_deref()).map(|body| Record::encode(written_at, body).into_bytes());
     let Some(index) = keys.swap(&key, swap.expected_number(), value).await? else {
-        return read(keys, id).await;
+        return read(keys, space, id).await;
     };
     let record = swap.body.map(|body| Record {
         version: index.into(),
@@ -65,8 +64,19 @@ fn date(link: &Link) -> Result<Dated> {
     link.date.get().ok_or_else(missing)
 }
 
-fn key(id: &str) -> String {
-    format!("{FOLDER}{id}{END}")
+/// What precedes and follows the id in a key. A read fetches all keys that begin like its own, so the end has a character that no id has.
+///
+/// Runs are inside the folder of reservations, which the recovery of a session skips. A listing of reservations ignores them by their end.
+fn around_id(space: Space) -> (String, &'static str) {
+    match space {
+        Space::Reservation => (RESERVED.to_owned(), "#"),
+        Space::Run => (format!("{RESERVED}%runs/"), "#run"),
+    }
+}
+
+fn key(space: Space, id: &str) -> String {
+    let (folder, end) = around_id(space);
+    format!("{folder}{id}{end}")
 }
 
 fn record(pair: &Pair) -> Record {

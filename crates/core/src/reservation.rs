@@ -1,8 +1,27 @@
 //! What a store does for reservations: it reads, swaps and lists one record per name. The rules are in `lib/reservations/`, and no store reads a body.
 //!
+//! The last runs of jobs are records too, in a [`Space`] of their own. Their rules are in `lib/jobs/run-record.js`.
+//!
 //! All times are milliseconds on the store's clock.
 
 use std::sync::Arc;
+
+/// A kind of record. No operation on one space shows or changes a record of another, also in releases that know only reservations.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Space {
+    Reservation,
+    Run,
+}
+
+impl Space {
+    /// The word in the names of keys and files.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Reservation => "reservation",
+            Self::Run => "run",
+        }
+    }
+}
 
 /// One state of a record.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -47,7 +47,7 @@ use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind, Result};
 use ipc_mutex_core::lease::LeaseConfig;
 use ipc_mutex_core::mark::Listed;
-use ipc_mutex_core::reservation::{Answer, Operation};
+use ipc_mutex_core::reservation::{Answer, Operation, Space};
 use mark::Marks;
 use mutex::state::Mutexes;
 use mutex::{acquire, permits, query, release, renewal};
@@ -175,8 +175,8 @@ impl Backend for Etcd {
         self.marks.clear(&id).await
     }
 
-    async fn reservations(&self, operation: Operation) -> Result<Answer> {
-        self.reservations.perform(operation).await
+    async fn reservations(&self, space: Space, operation: Operation) -> Result<Answer> {
+        self.reservations.perform(space, operation).await
     }
 
     async fn list(&self, _known: BTreeSet<Arc<str>>) -> Result<Snapshots> {

@@ -1,4 +1,4 @@
-//! The record of a reservation: a key without a lease, among the keys of the lock with the same name. etcd tells no time, so the caller's clock decides.
+//! The record of a reservation or a run: a key without a lease, among the keys of the lock with the same name. etcd tells no time, so the caller's clock decides.
 //!
 //! Concurrent calls share one flat transaction, because etcd 3.4 does not check a user's rights inside nested ones.
 
@@ -12,7 +12,7 @@ use ipc_mutex_backend::task::write_order::{WriteOrder, WriteTurn};
 use ipc_mutex_backend::{Batcher, Exchange, Part};
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind, Result};
-use ipc_mutex_core::reservation::{Answer, Operation, Record, Swap, Terms};
+use ipc_mutex_core::reservation::{Answer, Operation, Record, Space, Swap, Terms};
 use std::collections::HashSet;
 use std::mem::take;
 use std::rc::Rc;
@@ -23,7 +23,6 @@ const TERMS: Terms = Terms {
     sweep_after: Some(10 * 60 * 1000),
     ..Terms::PLAIN
 };
-const SUFFIX: &str = "-reservation";
 /// etcd takes 128 operations in one transaction by default.
 const MOST: usize = 128;
 /// Batches under way at a time.
@@ -36,6 +35,7 @@ struct Calls(Rc<Cluster>);
 
 /// A read, or a swap.
 struct Call {
+    space: Space,
     id: Arc<str>,
     swap: Option<Swap>,
     _turn: Option<WriteTurn>,
@@ -46,25 +46,35 @@ impl Reservations {
         Self(Batcher::new(Calls(cluster), AT_ONCE), WriteOrder::default())
     }
 
-    pub async fn perform(&self, operation: Operation) -> Result<Answer> {
+    pub async fn perform(&self, space: Space, operation: Operation) -> Result<Answer> {
         let cluster = &self.0.exchange.0;
         let (id, swap, turn) = match operation {
             Operation::Read(id) => (id, None, None),
             Operation::Swap(id, swap) => (id.clone(), Some(swap), Some(self.1.turn(id).await)),
-            Operation::List(cursor) => return list(cluster, cursor).await,
+            Operation::List(cursor) => return list(cluster, space, cursor).await,
         };
-        let call = Call { id, swap, _turn: turn };
+        let call = Call {
+            space,
+            id,
+            swap,
+            _turn: turn,
+        };
         self.0.submit(call).await.map_err(|_| cluster.closed())?
     }
 }
 
-async fn list(cluster: &Cluster, cursor: Option<String>) -> Result<Answer> {
+async fn list(cluster: &Cluster, space: Space, cursor: Option<String>) -> Result<Answer> {
     let from = cursor.unwrap_or_else(|| PROBE.to_owned()).into_bytes();
     let answer = cluster.read(Txn::new().and_then([keys::every(from, 0, PAGE)])).await?;
     let answers = answer.response.op_responses();
     let found = pairs(&answers, 0);
     let entry = |pair: &KeyValue| {
-        let id = pair.key_str().ok()?.strip_prefix(PROBE)?.strip_suffix(SUFFIX)?;
+        let id = pair
+            .key_str()
+            .ok()?
+            .strip_prefix(PROBE)?
+            .strip_suffix(space.name())?
+            .strip_suffix('-')?;
         Some((id.into(), record(pair)))
     };
     let last = found.get(PAGE as usize - 1);
@@ -79,7 +89,7 @@ fn record(pair: &KeyValue) -> Record {
 
 impl Call {
     fn key(&self) -> String {
-        format!("{PROBE}{}{SUFFIX}", self.id)
+        format!("{PROBE}{}-{}", self.id, self.space.name())
     }
 
     /// 0 for an absent key, as etcd has it. `None` for a read.
@@ -122,10 +132,7 @@ impl Calls {
         let answer = answer?;
         let (succeeded, found) = (answer.response.succeeded(), answer.response.op_responses());
         if is_repeated && !succeeded {
-            let message = format!(
-                "etcd at {} did not confirm the write of a reservation",
-                self.0.link.peer()
-            );
+            let message = format!("etcd at {} did not confirm the write of a record", self.0.link.peer());
             return Err(Fault::Unusable(Error::new(Kind::Connect, message)));
         }
         for (at, part) in take(parts).into_iter().enumerate() {

@@ -1,4 +1,4 @@
-//! The records of reservations in the memory of this process.
+//! The records of reservations, or those of runs, in the memory of this process.
 
 use ipc_mutex_core::clock;
 use ipc_mutex_core::reservation::{Answer, Operation, Record, Terms};

@@ -47,7 +47,7 @@ use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind, Result};
 use ipc_mutex_core::lease::LeaseConfig;
 use ipc_mutex_core::mark::Listed;
-use ipc_mutex_core::reservation::{Answer, Operation};
+use ipc_mutex_core::reservation::{Answer, Operation, Space};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -242,9 +242,9 @@ impl Backend for Engine {
         mark::clear(&self.session.work, id).await
     }
 
-    async fn reservations(&self, operation: Operation) -> Result<Answer> {
+    async fn reservations(&self, space: Space, operation: Operation) -> Result<Answer> {
         let _use = self.session.activity.begin();
-        reservation::perform(&self.session, operation).await
+        reservation::perform(&self.session, space, operation).await
     }
 
     async fn close(&self) {

@@ -1,27 +1,31 @@
-//! The records of reservations, which the engine only passes on.
+//! The records of reservations and runs, which the engine only passes on.
 
 use super::session::Session;
 use super::store::{Space, Swap};
 use ipc_mutex_core::error::Result;
-use ipc_mutex_core::reservation::{Answer, Operation, Terms};
+use ipc_mutex_core::reservation::{self, Answer, Operation, Terms};
 
-pub async fn perform(session: &Session, operation: Operation) -> Result<Answer> {
+pub async fn perform(session: &Session, space: reservation::Space, operation: Operation) -> Result<Answer> {
+    let space = match space {
+        reservation::Space::Reservation => Space::Reservation,
+        reservation::Space::Run => Space::Run,
+    };
     let terms = Terms {
         resolution: session.store.terms().resolution.as_millis() as u64,
         ..Terms::PLAIN
     };
     let (reply, id) = match operation {
-        Operation::Read(id) => (session.work.read(Space::Reservation.key(id.clone())).await?, id),
+        Operation::Read(id) => (session.work.read(space.key(id.clone())).await?, id),
         Operation::Swap(id, swap) => {
             let swap = Swap {
                 expect: swap.expect,
                 body: swap.body,
                 caption: None,
             };
-            (session.work.swap(Space::Reservation.key(id.clone()), swap).await?, id)
+            (session.work.swap(space.key(id.clone()), swap).await?, id)
         }
         Operation::List(cursor) => {
-            let page = session.store.list(Space::Reservation, cursor).await?;
+            let page = session.store.list(space, cursor).await?;
             return Ok(Answer::page(page.records, page.next, page.now, terms));
         }
     };

@@ -14,10 +14,11 @@ pub enum Space {
     Lock,
     Mark,
     Reservation,
+    Run,
 }
 
 impl Space {
-    /// The stored name.
+    /// The stored name. The tables take each record whose space sorts before `mark` for a possible leftover.
     pub const fn name(self) -> &'static str {
         match self {
             Space::Beat => "beat",
@@ -25,6 +26,7 @@ impl Space {
             Space::Lock => "lock",
             Space::Mark => "mark",
             Space::Reservation => "reservation",
+            Space::Run => "run",
         }
     }
 
@@ -183,7 +185,7 @@ pub trait Store {
         Ok(false)
     }
 
-    /// Whether the driver has found a *leftover* while it connected: the oldest record apart from marks and reservations is older than `ttl` and the slack, and
+    /// Whether the driver has found a *leftover* while it connected: the oldest record apart from marks, reservations and runs is older than `ttl` and the slack, and
     /// its body has the id of no younger heartbeat. This is only a hint that a sweep is worth its round trips.
     fn has_leftover(&self) -> bool {
         false

@@ -20,7 +20,7 @@ use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Kind, Result};
 use ipc_mutex_core::lease::LeaseConfig;
 use ipc_mutex_core::mark::Listed;
-use ipc_mutex_core::reservation::{Answer, Operation};
+use ipc_mutex_core::reservation::{Answer, Operation, Space};
 use ipc_mutex_core::time::Moment;
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -144,8 +144,8 @@ impl Backend for Locks {
         again_if_cut(self, async || mark::clear(&self.client, &id).await).await
     }
 
-    async fn reservations(&self, operation: Operation) -> Result<Answer> {
-        mutex::reservation::perform(self, operation).await
+    async fn reservations(&self, space: Space, operation: Operation) -> Result<Answer> {
+        mutex::reservation::perform(self, space, operation).await
     }
 
     async fn list(&self, _known: BTreeSet<Arc<str>>) -> Result<Snapshots> {

@@ -8,7 +8,7 @@ use ipc_mutex_core::error::Error;
 use ipc_mutex_core::lease::Lease;
 use ipc_mutex_core::mark::Listed;
 use ipc_mutex_core::mode::Mode;
-use ipc_mutex_core::reservation::{Answer, Operation};
+use ipc_mutex_core::reservation::{Answer, Operation, Space};
 use ipc_mutex_core::time::Moment;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
@@ -129,6 +129,7 @@ pub enum Command {
     Reservations {
         mutex: MutexId,
         call: Call,
+        space: Space,
         operation: Box<Operation>,
     },
     /// The mutex's event loop has turned. Its holds are lost unless the next heartbeat comes within `limit`. No answer.

@@ -1,11 +1,11 @@
-//! Reads and writes what outlives a process: the marks of `once()`, and the records of reservations.
+//! Reads and writes what outlives a process: the marks of `once()`, and the records of reservations and runs.
 
 use super::commands::{Call, Notice};
 use super::query::{repeat_if_cut, still_open};
 use super::server::{RemoteServer, no_answer};
 use ipc_mutex_backend::{Receipt, catch_panic};
 use ipc_mutex_core::error::{Error, Kind, Result};
-use ipc_mutex_core::reservation::Operation;
+use ipc_mutex_core::reservation::{Operation, Space};
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -46,12 +46,12 @@ pub async fn clear(server: &RemoteServer, id: Arc<str>) -> Result<Notice> {
         .map(|()| Notice::Done)
 }
 
-pub async fn reservations(server: &RemoteServer, operation: Operation) -> Result<Notice> {
-    let read = || server.backend.reservations(operation.clone());
+pub async fn reservations(server: &RemoteServer, space: Space, operation: Operation) -> Result<Notice> {
+    let read = || server.backend.reservations(space, operation.clone());
     let answer = match operation {
         Operation::List(_) => listing(server, repeat_if_cut(server, read)).await?,
         Operation::Read(_) => bounded(server, repeat_if_cut(server, read)).await?,
-        _ => bounded(server, server.backend.reservations(operation)).await?,
+        _ => bounded(server, server.backend.reservations(space, operation)).await?,
     };
     Ok(Notice::Reservations(Box::new(answer)))
 }

@@ -141,8 +141,13 @@ impl Registry {
             Command::ListMarks { mutex, call } => {
                 self.answer(mutex.into(), call, async |server, _| marks::list(server).await)
             }
-            Command::Reservations { mutex, call, operation } => self.answer(mutex.into(), call, async |server, _| {
-                marks::reservations(server, *operation).await
+            Command::Reservations {
+                mutex,
+                call,
+                space,
+                operation,
+            } => self.answer(mutex.into(), call, async move |server, _| {
+                marks::reservations(server, space, *operation).await
             }),
             Command::Heartbeat { mutex, limit } => {
                 if let Some(open) = self.mutexes.borrow().get(&mutex) {

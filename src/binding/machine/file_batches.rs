@@ -5,6 +5,7 @@ use crate::binding::environment::find;
 use crate::binding::event::Event;
 use crate::binding::reservations;
 use ipc_mutex_core::error::{Error, Kind, Result};
+use ipc_mutex_core::reservation::Space;
 use ipc_mutex_local::shared_table::{MarkChange, Member, change_marks, list_marks, perform_on_reservations};
 use serde_json::Value;
 use std::sync::Arc;
@@ -53,7 +54,15 @@ pub fn mark_listings(member: &Member, calls: &[Value]) -> Vec<Event> {
 }
 
 pub fn reservations(member: &Member, calls: &[Value]) -> Vec<Event> {
-    let answers = perform_on_reservations(member, calls.iter().map(reservations::operation).collect());
+    records(member, Space::Reservation, calls)
+}
+
+pub fn runs(member: &Member, calls: &[Value]) -> Vec<Event> {
+    records(member, Space::Run, calls)
+}
+
+fn records(member: &Member, space: Space, calls: &[Value]) -> Vec<Event> {
+    let answers = perform_on_reservations(member, space, calls.iter().map(reservations::operation).collect());
     events(calls, answers, |number, answer| {
         Event::Reservations(number, Box::new(answer))
     })

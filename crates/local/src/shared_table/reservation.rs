@@ -1,34 +1,47 @@
-//! The record of a reservation: a file per name beside the table. Its first line is `<id> <version> <time of writing> <body>`, and an empty file is no record.
+//! The record of a reservation or a run: a file per name beside the table. Its first line is `<id> <version> <time of writing> <body>`, and an empty file is no record.
 //!
-//! Each read and swap holds the lock of one further file, the *counter*, which has the last version. So a file can be deleted without a race.
+//! Each read and swap holds the lock of one further file of its space, the *counter*, which has the last version. So a file can be deleted without a race.
 
 use super::member::Member;
 use super::system::{self, Folder};
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind, Result};
-use ipc_mutex_core::reservation::{Answer, Operation, Record, Swap, Terms, split_number};
+use ipc_mutex_core::reservation::{Answer, Operation, Record, Space, Swap, Terms, split_number};
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use uuid::Uuid;
 
-const COUNTER: &str = "reservations";
-const PREFIX: &str = "reservation-";
 /// Of the counter. Its lock lies on the next byte, since a lock on Windows also blocks reading.
 const DIGITS: usize = 16;
 /// How many bytes of a record's file are read.
 const LONGEST: u64 = 16 << 10;
 
 /// Performs the operations in order, and blocks until the disk has all records that they wrote. A file that cannot be used gives a `Server` error.
-pub fn perform_on_reservations(member: &Member, operations: Vec<Operation>) -> Vec<Result<Answer>> {
+pub fn perform_on_reservations(member: &Member, space: Space, operations: Vec<Operation>) -> Vec<Result<Answer>> {
     let folder = &member.files.folder;
     let failed = |error: &io::Error| {
-        let message = format!("reservations cannot use their files in {}", folder.path.display());
+        let message = format!("{}s cannot use their files in {}", space.name(), folder.path.display());
         Error::new(Kind::Server, message).because(error)
     };
-    let files = match folder.file(&folder.path.join(COUNTER)) {
-        Ok(counter) => Files { folder, counter },
+    let (counter, prefix) = (
+        folder.path.join(format!("{}s", space.name())),
+        format!("{}-", space.name()),
+    );
+    let only_reads = !operations
+        .iter()
+        .any(|operation| matches!(operation, Operation::Swap(..)));
+    // A look at runs creates no file. The first swap creates the counter.
+    if space == Space::Run && only_reads && matches!(counter.try_exists(), Ok(false)) {
+        return vec![Ok(Answer::page(Vec::new(), None, clock::wall_ms(), Terms::PLAIN)); operations.len()];
+    }
+    let files = match folder.file(&counter) {
+        Ok(counter) => Files {
+            folder,
+            counter,
+            prefix,
+        },
         Err(error) => return vec![Err(failed(&error)); operations.len()],
     };
     let answers = Vec::from_iter(operations.into_iter().map(|operation| files.perform(operation)));
@@ -41,6 +54,8 @@ pub fn perform_on_reservations(member: &Member, operations: Vec<Operation>) -> V
 struct Files<'a> {
     folder: &'a Folder,
     counter: File,
+    /// Begins the name of each record's file.
+    prefix: String,
 }
 
 impl Files<'_> {
@@ -68,7 +83,7 @@ impl Files<'_> {
             let path = entry?.path();
             let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
             // A file with an extension is still being made.
-            if name.starts_with(PREFIX) && path.extension().is_none() {
+            if name.starts_with(&self.prefix) && path.extension().is_none() {
                 let found = self.locked(|| self.read(&path))?;
                 records.extend(found.filter(|(id, _)| self.path_of(id) == path));
             }
@@ -79,7 +94,7 @@ impl Files<'_> {
     /// An id may be longer than a file name, and some file systems ignore case.
     fn path_of(&self, id: &str) -> PathBuf {
         let name = Uuid::new_v5(&Uuid::NAMESPACE_URL, id.as_bytes());
-        self.folder.path.join(format!("{PREFIX}{name}"))
+        self.folder.path.join(format!("{}{name}", self.prefix))
     }
 
     fn locked<T>(&self, work: impl FnOnce() -> io::Result<T>) -> io::Result<T> {

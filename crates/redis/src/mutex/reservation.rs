@@ -1,11 +1,11 @@
-//! The record of a reservation: a key in the slot of the lock with the same name, whose tokens it shares.
+//! The record of a reservation or a run: a key in the slot of the lock with the same name, whose tokens it shares.
 
 use super::locks::Locks;
-use super::scripts::{self, RESERVATION};
+use super::scripts::{self, RESERVATION, RUN};
 use crate::client::scan;
 use futures_util::future::try_join_all;
 use ipc_mutex_core::error::Result;
-use ipc_mutex_core::reservation::{Answer, Operation, Record, Swap, Terms, split_number};
+use ipc_mutex_core::reservation::{Answer, Operation, Record, Space, Swap, Terms, split_number};
 use std::sync::Arc;
 
 const TERMS: Terms = Terms {
@@ -15,11 +15,11 @@ const TERMS: Terms = Terms {
 /// Milliseconds. Redis counts a key's life from a moment before the one that dates the record.
 const AFTERLIFE: u64 = 1000;
 
-pub async fn perform(locks: &Locks, operation: Operation) -> Result<Answer> {
+pub async fn perform(locks: &Locks, space: Space, operation: Operation) -> Result<Answer> {
     match operation {
-        Operation::Read(id) => call(locks, id, &[]).await,
-        Operation::Swap(id, swap) => call(locks, id, &arguments(&swap).each_ref().map(String::as_str)).await,
-        Operation::List(_) => list(locks).await,
+        Operation::Read(id) => call(locks, space, id, &[]).await,
+        Operation::Swap(id, swap) => call(locks, space, id, &arguments(&swap).each_ref().map(String::as_str)).await,
+        Operation::List(_) => list(locks, space).await,
     }
 }
 
@@ -33,12 +33,14 @@ fn arguments(swap: &Swap) -> [String; 3] {
     ]
 }
 
-async fn call(locks: &Locks, id: Arc<str>, arguments: &[&str]) -> Result<Answer> {
+async fn call(locks: &Locks, space: Space, id: Arc<str>, arguments: &[&str]) -> Result<Answer> {
     let (client, key) = (&locks.client, scripts::main_key(&id));
     let is_cluster = client.cluster().is_some();
-    let reply = client
-        .call(&key, |_| RESERVATION.call(&id, is_cluster, arguments))
-        .await?;
+    let script = match space {
+        Space::Reservation => &RESERVATION,
+        Space::Run => &RUN,
+    };
+    let reply = client.call(&key, |_| script.call(&id, is_cluster, arguments)).await?;
     let (micros, swapped, value): (u64, bool, Option<Vec<u8>>) =
         redis::from_redis_value(reply.value).map_err(|_| reply.node.peer.unexpected())?;
     let record = value.map(|value| {
@@ -50,10 +52,10 @@ async fn call(locks: &Locks, id: Arc<str>, arguments: &[&str]) -> Result<Answer>
 }
 
 /// Everything in one page. The nodes have clocks of their own, so each record's time is given as of one of them.
-async fn list(locks: &Locks) -> Result<Answer> {
+async fn list(locks: &Locks, space: Space) -> Result<Answer> {
     let mut answers = Vec::new();
-    for ids in locks.ids_with("reservation").await?.chunks(scan::PAGE) {
-        answers.extend(try_join_all(ids.iter().map(|id| call(locks, id.as_str().into(), &[]))).await?);
+    for ids in locks.ids_with(space.name()).await?.chunks(scan::PAGE) {
+        answers.extend(try_join_all(ids.iter().map(|id| call(locks, space, id.as_str().into(), &[]))).await?);
     }
     let now = answers.iter().map(|answer| answer.now).max().unwrap_or_default();
     let mut records = Vec::new();

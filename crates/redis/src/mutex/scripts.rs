@@ -42,6 +42,7 @@ pub(super) static QUERY: LazyLock<LockScript> = script!(
 );
 pub(super) static RESERVATION: LazyLock<LockScript> =
     script!(&["reservation", "token"], "words.lua", "reservation.lua");
+pub(super) static RUN: LazyLock<LockScript> = script!(&["run", "token"], "words.lua", "reservation.lua");
 pub(super) static EXPRESS_TAKE_PERMITS: LazyLock<LockScript> =
     script!(&BESIDE, "words.lua", "express_take_permits.lua");
 pub(super) static EXPRESS_FREE_PERMITS: LazyLock<LockScript> =
