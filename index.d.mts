@@ -41,6 +41,7 @@ export type ShutdownOptions = Mutex.ShutdownOptions
 export type LeadOptions = Mutex.LeadOptions
 export type Term = Mutex.Term
 export type LeadMessage = Mutex.LeadMessage
+export type JobRun = Mutex.JobRun
 export type OnceOptions = Mutex.OnceOptions
 export type OnceResult<T> = Mutex.OnceResult<T>
 export type OnceOutcome<T> = Mutex.OnceOutcome<T>

@@ -472,6 +472,12 @@ declare namespace Mutex {
         lastPeriod (name: string): Promise<Date | null>
 
         /**
+         * The latest run of a job with the option `record`, in any process. Resolves to `null` if there is none, or if a call without `record` has
+         * run a later period. It creates nothing. Rejects with `ERR_CONNECT` during an outage.
+         */
+        lastRun (name: string): Promise<JobRun | null>
+
+        /**
          * Reserves a name for `ms` milliseconds, or resolves to `null` if another owner has it. The {@link Reservation} outlives this process.
          * If the same owner has the name, the reservation keeps its token and ends `ms` from now.
          * @param ms a positive whole number, or `Infinity`. Nothing renews a reservation
@@ -734,6 +740,8 @@ declare namespace Mutex {
          * A run whose function has read `lock.signal` or `lock.aborted` succeeds only if that signal has not aborted.
          */
         retry?: boolean | undefined
+        /** Store the start and the end of each run for {@link LockManager.lastRun}. If that fails, the job still runs, with a warning. Default `false`. */
+        record?: boolean | undefined
         /**
          * How many milliseconds to keep trying while the server is down. Then the call rejects with `ERR_TIMEOUT`. Neither `fn` nor the wait behind
          * other jobs counts. With `retry`, the call gets the same time again to mark the period after `fn`.
@@ -746,6 +754,25 @@ declare namespace Mutex {
         maxHold?: number | undefined
         /** As in {@link WithLockOptions}: reject at the loss of the lock, without waiting for `fn`. Default `false`. */
         rejectOnLoss?: boolean | undefined
+    }
+
+    /** The result of {@link LockManager.lastRun}. Times are those of the job's host. */
+    export interface JobRun {
+        /** An `"interrupted"` run has stored no outcome, and no longer holds its lock. A killed run is `"running"` until its lease ends. */
+        state: "running" | "succeeded" | "failed" | "interrupted"
+        /** The start of the run's period. */
+        period: Date
+        startedAt: Date
+        /** Set if the run has succeeded or failed. */
+        endedAt?: Date
+        /** The end of the latest run that succeeded. */
+        lastSuccess: Date | null
+        host: string
+        pid: number
+        /** The manager's option `label`, cut to 256 characters. */
+        label?: string
+        /** Runs of `ipc-mutex exec` only. */
+        exitCode?: number
     }
 
     /** The result of {@link LockManager.once}. If the job did not run, `reason` says why. */

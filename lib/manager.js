@@ -212,6 +212,13 @@ class LockManager extends ObservedEmitter {
         return await this.#parts.queries.lastPeriod(name)
     }
 
+    /** @param {string} name */
+    async lastRun (name, extra = undefined) {
+        settings.checkString(name)
+        settings.checkNoOptions("lastRun", extra)
+        return await this.#parts.queries.lastRun(name, this.#parts.jobs.runs)
+    }
+
     /**
      * @param {string} name
      * @param {import("../index.js").LeadOptions | Section | undefined} options

@@ -123,7 +123,7 @@ function ignoredOption (name, known) {
 /* The options of constructors and jobs. call-options.js has those of locks and permits. */
 const BOTH = [ "label", "detectDeadlocks", "credentials", "warnAfter" ], MUTEX = [ ...BOTH, "name" ]
 const MANAGER = [ ...BOTH, "maxPending", "maxStall", "prefix", "table", "reentrant" ]
-const ONCE = [ "every", "at", "timeZone", "retry", "timeout", "signal", "maxHold", "rejectOnLoss" ]
+const ONCE = [ "every", "at", "timeZone", "retry", "record", "timeout", "signal", "maxHold", "rejectOnLoss" ]
 const NONE = Object.freeze({ label: undefined, detectDeadlocks: false, credentials: undefined, warnAfter: undefined })
 
 /** @returns {{ name?: unknown, label?: string, detectDeadlocks: boolean, credentials?: Function, warnAfter?: number }} */
@@ -365,18 +365,21 @@ function leadOptions (options = {}, fn) {
     return { signal, onError, retry: retry === true }
 }
 
-/** @returns {{ retry: boolean, timeout?: number, signal?: AbortSignal, maxHold?: number, rejectOnLoss?: boolean }} those of `once()` besides its period */
+/** @returns {{ retry: boolean, record: boolean, timeout?: number, signal?: AbortSignal, maxHold?: number, rejectOnLoss?: boolean }} all but the period */
 function onceOptions (options) {
     if (options === null || typeof options !== "object")
         throw wrongType("options", "an object with \"every\" or \"at\"", options)
     checkNames(options, ONCE)
-    const { retry = false, timeout, signal } = options
+    const { retry = false, record = false, timeout, signal } = options
     if (typeof retry !== "boolean")
         throw wrongType("options.retry", "a boolean", retry)
     if (signal !== undefined && !isSignal(signal))
         throw wrongType("options.signal", "an AbortSignal", signal)
     const maxHold = maxHoldOption(options, ONCE), rejectOnLoss = rejectOnLossOption(options)
-    return { retry, signal, maxHold, rejectOnLoss, timeout: timeout === undefined ? undefined : milliseconds("timeout", timeout) }
+    // Only a warning: releases up to 2.3.0 ignore the option, whatever its value.
+    if (typeof record !== "boolean")
+        warnOnce(`option "record" is ignored: it must be a boolean, not ${record === null ? "null" : typeof record}`)
+    return { retry, record: record === true, signal, maxHold, rejectOnLoss, timeout: timeout === undefined ? undefined : milliseconds("timeout", timeout) }
 }
 
 /**

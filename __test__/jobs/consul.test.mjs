@@ -3,6 +3,7 @@ import { after } from "node:test"
 import { watchLeaks } from "../support/leaks.mjs"
 import { consul } from "../support/servers.mjs"
 import { outages } from "./outages.mjs"
+import { runs } from "./runs.mjs"
 import { service } from "./service.mjs"
 import { sizes } from "./sizes.mjs"
 import { worldOf } from "./world.mjs"
@@ -10,6 +11,7 @@ import { worldOf } from "./world.mjs"
 watchLeaks()
 const world = worldOf(await consul(after))
 outages(world)
+runs(world)
 service(world)
 // More than a manager claims at a time.
 sizes(world, 1500)

@@ -2,11 +2,13 @@
 import { describe } from "node:test"
 import { watchLeaks } from "../support/leaks.mjs"
 import { lockFolder } from "../support/lock-folder.mjs"
+import { runRules, runStates, runs } from "./runs.mjs"
 import { service } from "./service.mjs"
 import { sizes } from "./sizes.mjs"
 
 watchLeaks()
 const folder = lockFolder(), machine = { url: (id) => `lpm:${id}?dir=${encodeURIComponent(folder)}` }
-describe("spm", () => sizes({ url: (id) => `spm:${id}` }))
-describe("mpm", () => sizes({ url: (id) => `mpm:${id}` }))
-describe("lpm", () => [ service, sizes ].forEach((declare) => declare(machine)))
+for (const model of [ "spm", "mpm" ])
+    describe(model, () => [ runStates, runRules, sizes ].forEach((declare) => declare({ url: (id) => `${model}:${id}` })))
+describe("mpm by messages", () => runStates({ url: () => "mpm:" }, { IPC_MUTEX_SHARED_TABLE: "off" }))
+describe("lpm", () => [ runs, service, sizes ].forEach((declare) => declare(machine)))

@@ -3,6 +3,7 @@ import { after } from "node:test"
 import { watchLeaks } from "../support/leaks.mjs"
 import { redis } from "../support/servers.mjs"
 import { outages } from "./outages.mjs"
+import { runs } from "./runs.mjs"
 import { service } from "./service.mjs"
 import { sizes } from "./sizes.mjs"
 import { worldOf } from "./world.mjs"
@@ -10,5 +11,6 @@ import { worldOf } from "./world.mjs"
 watchLeaks()
 const world = worldOf(await redis(after))
 outages(world)
+runs(world)
 service(world)
 sizes(world)

@@ -1,5 +1,6 @@
 // time limit: 600 s
 import { after } from "node:test"
+import { runs } from "../jobs/runs.mjs"
 import { sizes } from "../jobs/sizes.mjs"
 import { worldOf } from "../jobs/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
@@ -9,4 +10,5 @@ import { suite, urlOf } from "./suite.mjs"
 watchLeaks()
 const server = await kubernetes(after)
 suite("kubernetes", urlOf(server))
+runs(worldOf(server))
 sizes(worldOf(server), 100)

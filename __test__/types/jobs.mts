@@ -6,7 +6,8 @@ const locks = new LockManager("redis://localhost", { maxStall: 30_000 }), mutex 
 const job = () => 1, at = new Date(), untyped = JSON.parse("{}")
 declare const declared: OnceOptions, names: string | string[]
 
-export const all: OnceOptions = { every: 1, at, timeZone: "UTC", timeout: 1, signal: AbortSignal.abort(), retry: true }
+export const all: OnceOptions = { every: 1, at, timeZone: "UTC", timeout: 1, signal: AbortSignal.abort(), retry: true, record: true }
+export const lastSuccess: Date | null | undefined = (await locks.lastRun("a"))?.lastSuccess
 const zoned = await locks.once("a", { every: 1, timeZone: "UTC" }, job), contained = await locks.once("a", { every: 1, at }, job)
 const plain: OnceOutcome<number> = await locks.once("a", { every: 1 }, job)
 void [ zoned.ran || zoned.reason === "closing", contained.ran || contained.reason === "closing", plain.ran || plain.reason === "closing" ]

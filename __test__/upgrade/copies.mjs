@@ -4,6 +4,7 @@ import { createRequire } from "node:module"
 import { test } from "node:test"
 import { startChild } from "../support/children.mjs"
 import { RELEASES } from "./releases.mjs"
+import { skipsRuns } from "./runs.mjs"
 
 const require = createRequire(RELEASES.earlier)
 const skip = !require(RELEASES.earlier).LockManager?.prototype.isLocked && "a process must not load a prerelease beside another release"
@@ -32,6 +33,11 @@ async function runOnServer (t, program, url, order) {
 
 /** Declares the tests that need no server. */
 export function testLocalCopies () {
+    for (const place of [ "spm:", "mpm:" ])
+        test(`on the earlier addon, a job with record runs and warns on ${place}`, { skip: skipsRuns }, async (t) =>
+            assert.deepEqual(await run(t, "runs", [ place, ...filesOf(ORDERS[0]) ]),
+                { ran: true, refused: "ERR_SERVER", reservation: null, warnings: [ "IPC_MUTEX_ONCE_RECORD" ] }))
+
     for (const order of ORDERS) {
         const title = (what) => `${what}: the ${order[0]} release first`
         for (const model of [ "spm", "mpm" ])

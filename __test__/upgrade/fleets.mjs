@@ -14,6 +14,7 @@ import { MARKS } from "./marks.mjs"
 import { RELEASES, mutexes as fleet } from "./releases.mjs"
 import { startStore } from "./recordings/stores.mjs"
 import { leavesReservations, sweepsBesideReservations } from "./reservations.mjs"
+import { besideRun, leavesRuns, skipsRuns } from "./runs.mjs"
 import { SEMAPHORES, contendForPermits } from "./semaphores.mjs"
 
 const only = process.argv.slice(3)
@@ -124,9 +125,11 @@ for (const name of only.length > 0 ? only : STORES)
                 await t.test(`${title}: the ${one} release first`, { skip }, (t) => scene(t, place, one, other))
         await t.test("under contention, permits reach the limit and never pass it", { skip }, (t) => contendForPermits(t, place))
         await t.test("reservations: the earlier release's locks, jobs and queries leave them alone", { skip }, (t) => leavesReservations(t, store, PATIENT))
+        await t.test("runs: the earlier release neither lists nor sweeps them", { skip: skipsRuns }, (t) => leavesRuns(t, place()))
         if (!hasRecords(name))
             return
-        await t.test("reservations: the earlier release's sweep leaves them alone", (t) => sweepsBesideReservations(t, store, PATIENT))
+        await t.test("reservations and runs: the earlier release's sweep leaves them alone", (t) =>
+            besideRun(t, place(), () => sweepsBesideReservations(t, store, PATIENT)))
         for (const [ title, scene ] of Object.entries(HAND_OVERS))
             for (const [ one, other ] of ORDERS)
                 await t.test(`${title}: the ${one} release first`, (t) => {

@@ -29,6 +29,14 @@ const calls = {
     reserve: async ({ name, ms, owner }) => (await locks.tryReserve(name, ms, { owner }))?.token ?? null,
     unreserve: async (name) => (await locks.reservation(name)).release(),
     once: async (options) => (await locks.once(subject, options, () => {})).reason ?? "ran",
+    fail: (options) => locks.once(subject, options, () => Promise.reject(new Error("failed"))).catch(({ message }) => message),
+    lastRun: () => locks.lastRun(subject),
+    /** A hundred writes start a sweep of reservations, and `close()` waits for it. */
+    async sweep () {
+        for (let write = 0; write < 100; write++)
+            await (await locks.tryReserve(`${subject}:swept`, 600_000)).release()
+        await locks.close()
+    },
     /** Starts a job that lasts until `finish`. */
     begin: (options) => new Promise((begun) => {
         running = locks.once(subject, options, () => new Promise((resolve) => {

@@ -24,5 +24,5 @@ export const mutexes = (t, url, ...releases) =>
     startFleet(t, "member.mjs", [ "lock", "acquire", "release", "query", "isFree", "relock", "wait", "giveUp", "tryRelease" ], url, releases)
 
 /** Processes of manager.mjs that all use `name`. */
-export const managers = (t, url, name, ...releases) =>
-    startFleet(t, "manager.mjs", [ "lock", "release", "fits", "query", "once", "begin", "finish", "list", "reserve", "unreserve" ], url, releases, name)
+export const managers = (t, url, name, ...releases) => startFleet(t, "manager.mjs",
+    [ "lock", "release", "fits", "query", "once", "begin", "finish", "list", "reserve", "unreserve", "fail", "lastRun", "sweep" ], url, releases, name)

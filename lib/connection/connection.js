@@ -31,8 +31,8 @@ class Connection {
     #opening
     /** @type {Startup | undefined} the calls that wait for the opening */
     #earlyCalls
-    /** @type {(() => Promise<void>) | undefined} */
-    #beforeClose
+    /** @type {Array<() => Promise<void>>} */
+    #beforeClose = []
 
     /**
      * @param {import("../manager/setup.js").Setup} setup
@@ -193,14 +193,14 @@ class Connection {
 
     /** @param {() => Promise<void>} end ends the work of a borrower of the model, which stays open until then */
     beforeClose (end) {
-        this.#beforeClose = end
+        this.#beforeClose.push(end)
     }
 
     /** Closes all sessions, and then the connection. */
     async close () {
         try {
-            const ended = this.#beforeClose?.()
-            await (ended === undefined ? this.sessions.close() : Promise.all([ ended, this.sessions.close() ]))
+            const ended = this.#beforeClose.map((end) => end())
+            await (ended.length === 0 ? this.sessions.close() : Promise.all([ ...ended, this.sessions.close() ]))
         }
         finally {
             if (this.#root !== undefined) {

@@ -47,6 +47,11 @@ class HoldLimit {
             this.#clock.clearTimeout(this.#timer)
     }
 
+    /** In milliseconds. */
+    get left () {
+        return this.#end - this.#clock.now()
+    }
+
     get isOver () {
         return this.#clock.now() >= this.#end
     }

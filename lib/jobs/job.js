@@ -26,6 +26,7 @@ const { clockOf } = require("../host/clock.js")
 const { onceOptions, warnOnce } = require("../settings.js")
 const { Attempts, isOutage } = require("./attempts.js")
 const { covers, periodOf } = require("./period.js")
+const { Recording } = require("./recording.js")
 const { Turns } = require("./turns.js")
 const { debug } = require("../messages.js")
 
@@ -42,6 +43,7 @@ const { debug } = require("../messages.js")
  * @typedef {object} Host
  * @property {string} name
  * @property {string} id
+ * @property {string | undefined} label the manager's
  * @property {Coordinator} coordinator
  * @property {() => boolean} isShutDown whether `shutdown()` has been called
  * @property {() => boolean} isLeading whether a term of the manager has the job's name
@@ -49,6 +51,7 @@ const { debug } = require("../messages.js")
  * @property {() => Promise<void>} open
  * @property {(given: Partial<import("../call-options.js").Given>) => Promise<Lock | null>} tryLock
  * @property {<T>(use: (model: import("../models/model.js").Model) => Promise<T>) => Promise<T>} withModel rejects once the manager is closed
+ * @property {import("./run-store.js").RunStore["perform"]} performOnRuns
  */
 
 /** @type {Record<Reason, string>} */
@@ -90,12 +93,15 @@ class Job {
     #host
     #options
     #attempts
+    /** @type {Recording | undefined} */
+    #recording
     /** Whether a write of this call has raised the mark, or may have: the server may store one whatever the reply. */
     #hasWritten = false
     /** @type {string[]} of those writes, where the store gives any */
     #receipts = []
     #ownsPeriod = false
     #hasStarted = false
+    #hasSucceeded = false
     /** @type {unknown} why the last attempt to claim has failed */
     #failure
 
@@ -107,6 +113,8 @@ class Job {
         this.#host     = host
         this.#options  = { ...onceOptions(options), name: host.name, period: periodOf(options) }
         this.#attempts = new Attempts(host.coordinator, this.#options)
+        if (this.#options.record)
+            this.#recording = new Recording(host, this.#options.period)
     }
 
     /** @param {(lock: object) => unknown} fn */
@@ -115,23 +123,46 @@ class Job {
         if (this.#host.isLeading())
             warnOnce(`once(${JSON.stringify(name)}) never gets its lock while lead() holds it; give the job a name of its own`, "IPC_MUTEX_ONCE_LEAD")
         return trace.spanning(trace.ONCE, { id, model, period: this.#options.period }, async () => {
-            for (;;) {
-                const claim = await this.#claimUnlessClosing()
-                if (typeof claim === "string") {
-                    debug("%s: job skipped (%s): %s", id, claim, WHY_SKIPPED[claim])
-                    return { ran: false, reason: claim }
-                }
-                try {
-                    return await withLock(() => /** @type {any} */ (claim), (lock) => this.#start(lock, fn), this.#options.rejectOnLoss)
-                }
-                catch (error) {
-                    if (this.#hasStarted || codeOf(error) !== "ERR_LOCK_LOST")
-                        throw error
-                    this.#failure = error
-                }
-                await this.#attempts.pauseAfter(this.#failure)
+            try {
+                return await this.#claimAndRun(fn)
+            }
+            finally {
+                if (!this.#hasStarted && !this.#hasWritten)
+                    this.#recording?.withdraw()
             }
         })
+    }
+
+    /** @param {(lock: object) => unknown} fn */
+    async #claimAndRun (fn) {
+        for (;;) {
+            const claim = await this.#claimUnlessClosing()
+            if (typeof claim === "string") {
+                debug("%s: job skipped (%s): %s", this.#host.id, claim, WHY_SKIPPED[claim])
+                return { ran: false, reason: claim }
+            }
+            try {
+                return await this.#runLocked(claim, fn)
+            }
+            catch (error) {
+                if (this.#hasStarted || codeOf(error) !== "ERR_LOCK_LOST")
+                    throw error
+                this.#failure = error
+            }
+            await this.#attempts.pauseAfter(this.#failure)
+        }
+    }
+
+    /**
+     * The end is recorded as part of the release. By then the result is settled, also with `rejectOnLoss`.
+     * @param {any} lock
+     * @param {(lock: object) => unknown} fn
+     */
+    #runLocked (lock, fn) {
+        const recording = this.#recording
+        const release = () => recording?.release(this.#hasSucceeded ? "succeeded" : this.#hasStarted ? "failed" : undefined)
+        const handle = recording === undefined ? lock : { get signal () { return lock.signal }, release }
+        return withLock(() => handle, () => this.#start(lock, fn), this.#options.rejectOnLoss, () => check(lock))
     }
 
     /**
@@ -159,6 +190,7 @@ class Job {
                 /** @type {{ signal: AbortSignal }} */ (lock).signal.throwIfAborted()
             await this.#markSuccess()
         }
+        this.#hasSucceeded = true
         return { ran: true, value }
     }
 
@@ -218,6 +250,9 @@ class Job {
             return "running"
         try {
             if (this.#ownsPeriod || await this.#mark(lock)) {
+                // A call that has taken the lock again has yet to record its new hold.
+                if (this.#recording !== undefined)
+                    await this.#recording.start(lock)
                 check(lock)
                 this.#ownsPeriod = !this.#options.retry
                 return lock
@@ -241,6 +276,8 @@ class Job {
         if (await this.#isDone(() => this.#raiseMark(0)))
             return this.#receipts.length > 0 && await this.#ownsMark(lock)
         attempts.checkSignal()
+        if (this.#recording !== undefined)
+            await this.#recording.start(lock)
         if (this.#options.retry || await attempts.repeat(() => this.#markStart(lock)))
             return true
         return this.#hasWritten && await this.#ownsMark(lock)

@@ -4,6 +4,7 @@
 const { withWarning } = require("../core/long-hold.js")
 const { Candidate } = require("./candidate.js")
 const { Job, coordinatorOf } = require("./job.js")
+const { RunStore } = require("./run-store.js")
 const { warnAtExit } = require("./unfinished.js")
 
 /** A manager's calls of `once()` and `lead()`. Gives each `Job` and `Candidate` what it needs of the manager. */
@@ -14,6 +15,8 @@ class Jobs {
     #coordinator
     /** @type {Set<{ name: string }>} the holds of the running terms */
     #terms = new Set()
+    /** @type {RunStore | undefined} */
+    #runs
 
     /**
      * @param {import("../manager/setup.js").Setup} setup
@@ -25,6 +28,10 @@ class Jobs {
         this.#connection  = connection
         this.#open        = open
         this.#coordinator = coordinatorOf(setup.place.target)
+    }
+
+    get runs () {
+        return this.#runs ??= new RunStore(this.#setup, this.#connection)
     }
 
     /**
@@ -41,6 +48,7 @@ class Jobs {
         const job = new Job({
             name,
             id: place.lockOf(name).id,
+            label: this.#setup.options.label,
             coordinator: this.#coordinator,
             isShutDown,
             isLeading: () => [ ...this.#terms ].some((term) => term.name === name),
@@ -48,7 +56,8 @@ class Jobs {
             warnAtExit: () => "createModel" in place.target ? undefined : warnAtExit({ name: place.fullName(name), isMarkKept, isShutDown }),
             open: this.#open,
             tryLock: (given) => connection.request(name, "TRY_LOCK", { ...ofCall, ...given }),
-            withModel: (use) => connection.withModel(use)
+            withModel: (use) => connection.withModel(use),
+            performOnRuns: (operation) => this.runs.perform(operation)
         }, options)
         return shutdown.work.during(() => job.run(fn))
     }

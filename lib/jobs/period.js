@@ -74,4 +74,4 @@ function covers (mark, { name, period }) {
     return mark >= period
 }
 
-module.exports = { covers, periodOf }
+module.exports = { covers, periodOf, timeOfDay }

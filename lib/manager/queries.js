@@ -2,6 +2,7 @@
 "use strict"
 
 const errors = require("../errors.js")
+const { lastRun } = require("../jobs/overview.js")
 const { readMark } = require("../models/marks.js")
 const { lacksTable } = require("./table-probe.js")
 const { snapshot } = require("./web-locks.js")
@@ -15,8 +16,8 @@ class Queries {
     #work
     #connection
     #open
-    /** @type {Promise<boolean> | undefined} shared by concurrent first calls */
-    #probe
+    /** @type {Map<import("./setup.js").Setup, Promise<boolean>>} shared by concurrent first calls */
+    #probes = new Map()
 
     /**
      * @param {import("./setup.js").Setup} setup
@@ -59,8 +60,7 @@ class Queries {
         const { id } = this.#place.lockOf(name)
         return this.#work.during(async () => {
             try {
-                const mustOpen = !this.#connection.isOpen && !this.#setup.shutdown.isClosed
-                if (mustOpen && await (this.#probe ??= lacksTable(this.#setup).finally(() => { this.#probe = undefined })))
+                if (!this.#connection.isOpen && await this.#lacksTable(this.#setup))
                     return null
                 await this.#open()
                 // The manager may have been closed meanwhile.
@@ -73,6 +73,34 @@ class Queries {
                 throw errors.retraced(error)
             }
         })
+    }
+
+    /**
+     * @param {string} name
+     * @param {import("../jobs/run-store.js").RunStore} store
+     */
+    lastRun (name, store) {
+        const { id } = this.#place.lockOf(name)
+        return this.#work.during(async () => {
+            try {
+                if (!store.isOpen && await this.#lacksTable(store.setup))
+                    return null
+                await this.#open()
+                return await lastRun(store, id, { mark: () => this.#connection.withModel((model) => readMark(model, id)), lock: () => this.one(name) })
+            }
+            catch (error) {
+                throw errors.retraced(error)
+            }
+        })
+    }
+
+    /** @param {import("./setup.js").Setup} setup */
+    #lacksTable (setup) {
+        if (setup.shutdown.isClosed)
+            return false
+        if (!this.#probes.has(setup))
+            this.#probes.set(setup, lacksTable(setup).finally(() => this.#probes.delete(setup)))
+        return this.#probes.get(setup)
     }
 
     /** @returns {Promise<import("../../index.js").LockManagerSnapshot>} */

@@ -2,7 +2,7 @@ import type { FastHold } from "../core/fast-hold.js"
 import type { Hold } from "../core/hold.js"
 import type { Request } from "../core/request.js"
 
-/** Reads the record of a reservation, or swaps it if `expect` or `body` is given. crates/core/src/reservation.rs says what each field promises. */
+/** Reads the record of a reservation or a run, or swaps it if `expect` or `body` is given. crates/core/src/reservation.rs says what each field promises. */
 export interface RecordSwap { id: string, expect?: StoredRecord["version"], body?: string, life?: number }
 /** With a cursor, lists records. */
 export type RecordOperation = RecordSwap | { cursor: string | null }
@@ -64,6 +64,8 @@ export interface Model {
 
     /** Reads, swaps or lists the records of reservations at this coordinator. */
     reservations (operation: RecordOperation): Promise<RecordAnswer>
+    /** The same for the records of runs. Undefined with an addon before 2.4.0. */
+    runs? (operation: RecordOperation): Promise<RecordAnswer> | undefined
 
     readonly fastHold?: FastHold
 }

@@ -1,14 +1,11 @@
 // @ts-check
 "use strict"
 
-const { EventEmitter } = require("node:events")
 const realm = require("../host/realm.js")
 const trace = require("../core/trace.js")
 const rules = require("./rules.js")
-const { tableUrl } = require("../clients/table.js")
-const { Connection } = require("../connection/connection.js")
+const { tableConnection } = require("../connection/table.js")
 const { retraced } = require("../errors.js")
-const { Place } = require("../place.js")
 const { reserveArguments, wantedOwner } = require("./arguments.js")
 const { Reservation, dateOf } = require("./reservation.js")
 const { Sweeper } = require("./sweeper.js")
@@ -22,15 +19,6 @@ const { Wait } = require("./wait.js")
 /** Loads `node:crypto` only now, because that takes milliseconds which a program with locks alone need not spend. */
 const randomOwner = () => require("node:crypto").randomUUID()
 
-/**
- * Advisory locks store nothing, so their reservations live in the table of the same database.
- * @param {Setup} setup
- */
-function tableConnection (setup) {
-    const place = new Place(tableUrl(setup.url))
-    return new Connection({ ...setup, place, detector: undefined }, { manager: new EventEmitter(), isObserved: () => false })
-}
-
 /** A manager's reservations. Gives each call its turn, a connection, a tracing span, and a place in the shutdown. */
 class Reservations {
     #setup
@@ -42,7 +30,7 @@ class Reservations {
 
     /**
      * @param {Setup} setup
-     * @param {Connection} connection the manager's
+     * @param {import("../connection/connection.js").Connection} connection the manager's
      * @param {() => Promise<void>} open the manager's
      */
     constructor (setup, connection, open) {

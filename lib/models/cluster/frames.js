@@ -29,7 +29,7 @@ const ASK = Object.freeze({
     REQUEST: 2, // mutex, request, flags
     CANCEL:  3, // request
     RELEASE: 4, // request
-    QUERY:   5, // call, id; null for all locks. "<id> <period>" raises a mark, "<id> clear" clears it, and JSON is an operation on reservations.
+    QUERY:   5, // call, id; null for all locks. "<id> <period>" raises a mark, "<id> clear" clears it, and "<JSON>" or "runs <JSON>" acts on records.
     //             "<id> holders <pid>" leaves out all waiters but the first of that process. An earlier primary would drop the frame at a new kind
     CLOSE:   6, // call, mutex
     END:     7  // frees everything of the client

@@ -102,11 +102,19 @@ class MpmModel {
         await this.#changeMark(`${id} clear`, "that cannot clear marks")
     }
 
-    async reservations (operation) {
-        const answer = await this.#look(JSON.stringify(operation), JSON.parse)
+    reservations (operation) {
+        return this.#onRecords(JSON.stringify(operation), "reservations")
+    }
+
+    runs (operation) {
+        return this.#onRecords(`runs ${JSON.stringify(operation)}`, "records of runs")
+    }
+
+    async #onRecords (question, kind) {
+        const answer = await this.#look(question, JSON.parse)
         // An earlier primary takes the question for an id.
         if (answer.records === undefined)
-            throw new errors.MutexError("ERR_PRIMARY", "the cluster primary runs a version of ipc-mutex without reservations: upgrade and restart it")
+            throw new errors.MutexError("ERR_PRIMARY", `the cluster primary runs a version of ipc-mutex without ${kind}: upgrade and restart it`)
         return answer
     }
 

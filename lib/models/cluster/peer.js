@@ -144,6 +144,8 @@ class Peer {
     #query (call, id) {
         if (typeof id === "string" && id.startsWith("{\""))
             return this.#answer([ ANSWER.SNAPSHOT, call, native.localReservations(id, true) ])
+        if (typeof id === "string" && id.startsWith("runs {") && native.localRuns !== undefined)
+            return this.#answer([ ANSWER.SNAPSHOT, call, native.localRuns(id.slice("runs ".length), true) ])
         const [ , marked, period ] = /^(\S+) (\d+|clear)$/.exec(id) ?? []
         if (period === "clear")
             return this.#answer([ ANSWER.SNAPSHOT, call, String(native.clusterClearMark(marked)) ])

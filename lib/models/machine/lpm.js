@@ -10,6 +10,7 @@ const { MachineLock } = require("./machine.js")
 class LpmModel extends MachineLock {
     #marks
     #reservations
+    #runs
 
     /**
      * @param {import("../../core/session.js").Session} session
@@ -133,6 +134,10 @@ class LpmModel extends MachineLock {
 
     async reservations (operation) {
         return JSON.parse(await (this.#reservations ??= this.createFileQueue("machineReservations")).submit(operation))
+    }
+
+    runs (operation) {
+        return native.machineRuns && (this.#runs ??= this.createFileQueue("machineRuns")).submit(operation).then(JSON.parse)
     }
 
     close (holds) {

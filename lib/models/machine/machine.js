@@ -343,8 +343,8 @@ class MachineLock {
     }
 
     /**
-     * A queue for the marks or the reservations of the folder. Close it before this lock.
-     * @param {"machineChangeMarks" | "machineListMarks" | "machineReservations"} start the addon's function for a batch
+     * A queue for the marks, the reservations or the runs of the folder. Close it before this lock.
+     * @param {"machineChangeMarks" | "machineListMarks" | "machineReservations" | "machineRuns"} start the addon's function for a batch
      */
     createFileQueue (start) {
         return new FileQueue((calls) => this.#call((table) => native[start](table, calls)), (error) => failure(this.#place, error))

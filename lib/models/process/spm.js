@@ -354,6 +354,10 @@ class SpmModel {
         return JSON.parse(native.localReservations(JSON.stringify(operation), false))
     }
 
+    runs (operation) {
+        return native.localRuns && Promise.resolve(JSON.parse(native.localRuns(JSON.stringify(operation), false)))
+    }
+
     withdrawBare () {
         while (this.line.length > 0) {
             this.line.shift().close?.()

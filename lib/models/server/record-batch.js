@@ -5,15 +5,20 @@ const native = require("../../addon/native.js")
 const port = require("../../addon/port.js")
 const { setImmediate } = require("../../host/timing.js")
 
-/** Passes the operations on reservations of one turn of the event loop to the addon together. One by one, each would wake its thread, and the server. */
+/** Passes the operations on records of one turn of the event loop to the addon together. One by one, each would wake its thread, and the server. */
 class RecordBatch {
     #mutex
+    #send
     /** @type {Array<import("../model.js").RecordOperation & { number: number }>} */
     #calls = []
 
-    /** @param {number} mutex the addon's number of an open one */
-    constructor (mutex) {
+    /**
+     * @param {number} mutex the addon's number of an open one
+     * @param {"remoteReservations" | "remoteRuns"} send the addon's function for a batch
+     */
+    constructor (mutex, send) {
         this.#mutex = mutex
+        this.#send  = send
     }
 
     /**
@@ -23,7 +28,7 @@ class RecordBatch {
     async submit (operation) {
         const answer = await port.call((number) => {
             if (this.#calls.push({ ...operation, number }) === 1)
-                setImmediate(() => native.remoteReservations(port.attach(), this.#mutex, JSON.stringify(this.#calls.splice(0))))
+                setImmediate(() => native[this.#send](port.attach(), this.#mutex, JSON.stringify(this.#calls.splice(0))))
         })
         return JSON.parse(String(answer))
     }

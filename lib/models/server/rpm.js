@@ -47,6 +47,7 @@ class RpmModel {
         /** Shared by the models of a manager's names. */
         this.order   = undefined
         this.records = undefined
+        this.runRecords = undefined
         this.maxStall      = maxStall
         this.stopHeartbeat = undefined
     }
@@ -227,7 +228,11 @@ class RpmModel {
     }
 
     reservations (operation) {
-        return (this.records ??= new RecordBatch(this.mutex)).submit(operation)
+        return (this.records ??= new RecordBatch(this.mutex, "remoteReservations")).submit(operation)
+    }
+
+    runs (operation) {
+        return native.remoteRuns && (this.runRecords ??= new RecordBatch(this.mutex, "remoteRuns")).submit(operation)
     }
 
     close (holds) {

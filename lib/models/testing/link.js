@@ -9,6 +9,7 @@ const { MutexError } = require("../../errors.js")
  * @property {string} prefix sets its ids apart in the lock table of the process
  * @property {import("./open-models.js").OpenModels} models
  * @property {import("./records.js").Records} records of its reservations
+ * @property {import("./records.js").Records} runs the last runs of its jobs
  */
 
 /** The connection between a test server and all mutexes and managers that use one URL. */

@@ -133,6 +133,12 @@ class TestModel extends SpmModel {
         return this.#link.store.records.perform(operation)
     }
 
+    /** @param {import("../model.js").RecordOperation} operation */
+    async runs (operation) {
+        this.#link.check()
+        return this.#link.store.runs.perform(operation)
+    }
+
     /** @param {Hold[]} holds */
     close (holds) {
         this.#link.clients.delete(this.session)

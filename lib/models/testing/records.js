@@ -8,7 +8,7 @@ const { REAL_TIME } = require("../../host/clock.js")
 /** The longest time that a timer of Node can wait. */
 const LONGEST = 2 ** 31 - 1
 
-/** The records of a test server's reservations, on the clock of that server. */
+/** The records of a test server's reservations or runs, on the clock of that server. */
 class Records {
     #clock
     /** @type {Map<string, { record: StoredRecord, timer: unknown }>} */

@@ -1,0 +1,37 @@
+// The current release records a run. An earlier release then works on the same store, and must neither list nor sweep the record.
+import assert from "node:assert/strict"
+import { spawnSync } from "node:child_process"
+import { createRequire } from "node:module"
+import { join } from "node:path"
+import { freshId } from "../conformance/world.mjs"
+import { waitFor } from "../support/waiting.mjs"
+import { RELEASES, managers } from "./releases.mjs"
+
+const { bin, version } = createRequire(RELEASES.earlier)("./package.json")
+
+export const skipsRuns = !/^2\.[23]\./.test(version) && "only 2.2 and 2.3 list and sweep reservations without knowing runs"
+
+/** Runs `work` between a failed run with `retry`, which leaves only its record, and the check of that record. */
+export async function besideRun (t, url, work) {
+    const name = freshId(), [ maker ] = await managers(t, url, name, "current")
+    await maker.fail({ at: new Date(1000), retry: true, record: true })
+    await waitFor(async () => (await maker.lastRun()).state === "failed", { what: "the record" })
+    const before = await maker.lastRun()
+    await maker.kill()
+
+    await work(name)
+
+    const [ reader ] = await managers(t, url, name, "current")
+    assert.deepEqual(await reader.lastRun(), before)
+}
+
+export const leavesRuns = (t, url) => besideRun(t, url, async (name) => {
+    for (const flags of version.startsWith("2.2.") ? [ [] ] : [ [], [ "--jobs" ] ]) {
+        const args = [ join(RELEASES.earlier, "..", bin["ipc-mutex"]), "status", "--json", ...flags, url ]
+        const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: "utf8" })
+        assert.deepEqual([ status, stdout.includes(name) ], [ 0, false ], stderr)
+    }
+    const [ earlier ] = await managers(t, url, name, "earlier")
+    assert.notEqual(await earlier.reserve({ name, ms: 1 }), null)
+    await earlier.sweep()
+})

@@ -1,0 +1,152 @@
+// @ts-check
+"use strict"
+
+/*
+ * Reads the last runs of jobs, for `lastRun()` and the commands. Record, mark and lock are read at different moments, and a run may start or end
+ * between them. So a record that seems interrupted or outdated is read again, after the mark and the lock.
+ */
+
+const { withoutTable } = require("../errors.js")
+const { digestLike, listMarks } = require("../models/marks.js")
+const { performOnRuns } = require("../models/runs.js")
+const { decode, describe, holdsLock, isOutdated } = require("./run-record.js")
+
+/** @typedef {import("../../index.js").JobRun} JobRun */
+/** @typedef {import("../../index.js").LockInfo} LockInfo */
+/** @typedef {import("../models/model.js").Model} Model */
+/** @typedef {import("./run-record.js").RunRecord} RunRecord */
+
+/** @typedef {{ records: () => Promise<Model>, hashesNames?: boolean }} Store `records` gives the open model that keeps the records */
+
+/**
+ * A job with a mark or a run. `period` is 0 without a mark. `digest` is what the mark is stored under, if only a record has told the `id`.
+ * Only a job without a `run` has a `holder`.
+ * @typedef {import("../models/model.js").ListedMark & { digest?: string, run?: JobRun, holder?: LockInfo }} ListedJob
+ */
+
+/** Beyond so many records, a listing replaces the single reads. */
+const MOST_READS = 100
+
+/**
+ * @param {Store} store
+ * @param {string} [id] without one, all records are listed
+ */
+async function readRecords (store, id) {
+    /** @type {Map<string, RunRecord>} */
+    const runs = new Map()
+    await store.records().then(async (model) => {
+        let cursor = /** @type {string | null} */ (null)
+        do {
+            const page = await performOnRuns(model, id === undefined ? { cursor } : { id })
+            for (const stored of page.records) {
+                const run = decode(stored)
+                if (run !== undefined)
+                    runs.set(stored.id, run)
+            }
+            cursor = page.next
+        } while (cursor !== null)
+    }).catch(withoutTable(undefined))
+    return runs
+}
+
+/**
+ * @param {Store} store
+ * @param {RunRecord} run
+ * @param {number} mark
+ * @param {LockInfo[]} holders
+ * @returns {JobRun | undefined} undefined if the record must be read again
+ */
+const afterFirstRead = ({ hashesNames }, run, mark, holders) =>
+    !isOutdated(run, mark) && (run.outcome !== undefined || holdsLock(run, holders, hashesNames)) ? describe(run, true) : undefined
+
+/**
+ * A run that has started between the reads held the lock at that moment.
+ * @param {RunRecord | undefined} first
+ * @param {RunRecord | undefined} second
+ * @param {number} mark
+ */
+const afterSecondRead = (first, second, mark) =>
+    second === undefined || isOutdated(second, mark) ? undefined : describe(second, second.token !== first?.token)
+
+/**
+ * @param {Store} store
+ * @param {string} id
+ * @param {{ mark: () => Promise<number>, lock: () => Promise<{ held: LockInfo[] }> }} read those of the job
+ * @returns {Promise<JobRun | null>}
+ */
+async function lastRun (store, id, read) {
+    const first = (await readRecords(store, id)).get(id)
+    if (first === undefined)
+        return null
+    const [ mark, { held } ] = await Promise.all([ read.mark().catch(withoutTable(0)), first.outcome === undefined ? read.lock() : { held: [] } ])
+    return afterFirstRead(store, first, mark, held) ?? afterSecondRead(first, (await readRecords(store, id)).get(id), mark) ?? null
+}
+
+/**
+ * @param {import("../models/model.js").ListedMark[]} marks
+ * @param {Iterable<string>} recorded the ids of the records
+ * @param {(id: string) => string} digestOf
+ * @returns {ListedJob[]}
+ */
+function joinMarks (marks, recorded, digestOf) {
+    /** @type {Map<string, ListedJob>} */
+    const jobs = new Map(marks.filter(({ period }) => period !== 0).map((mark) => [ mark.id, mark ]))
+    for (const id of recorded)
+        if (!jobs.has(id)) {
+            const digest = digestOf(id), mark = jobs.get(digest)
+            jobs.set(digest, mark === undefined ? { id, isDigest: false, period: 0 } : { ...mark, id, isDigest: false, digest })
+        }
+    return [ ...jobs.values() ]
+}
+
+/**
+ * Sets `run` or `holder` of the jobs whose record alone does not tell their state.
+ * @param {Store & { model: Model }} store
+ * @param {ListedJob[]} jobs
+ * @param {Map<string, RunRecord>} records
+ * @param {(id: string) => string} digestOf
+ */
+async function addStates (store, jobs, records, digestOf) {
+    const locks = await store.model.queryAll(jobs.filter(({ isDigest }) => !isDigest).map(({ id }) => id))
+    /** @type {Map<string, LockInfo[]>} */
+    const holders = new Map()
+    for (const [ id, { held } ] of /** @type {Array<[ string, { held: LockInfo[] } ]>} */ (locks))
+        holders.set(id, held).set(digestOf(id), held)
+    for (const job of jobs) {
+        const record = records.get(job.id)
+        job.run = record && afterFirstRead(store, record, job.period ?? 0, holders.get(job.id) ?? [])
+    }
+    const doubtful = jobs.filter(({ id, run }) => run === undefined && records.has(id))
+    const listed = doubtful.length > MOST_READS ? await readRecords(store) : undefined
+    await Promise.all(doubtful.map(async (job) => {
+        job.run = afterSecondRead(records.get(job.id), (listed ?? await readRecords(store, job.id)).get(job.id), job.period ?? 0)
+    }))
+    for (const job of jobs.filter(({ run }) => run === undefined))
+        job.holder = holders.get(job.id)?.find(({ mode }) => mode === "exclusive")
+}
+
+/**
+ * Lists jobs in no order. Rejects only if the marks cannot be listed.
+ * @param {Store & { model: Model }} store `model` has the marks and the locks
+ * @param {{ wanted?: (id: string) => boolean, holders?: boolean, onError: (error: any) => void }} options `wanted` does not see digests.
+ *   With `holders: false`, only a record can cause a listing of locks. `onError` hears why runs or holders are missing
+ * @returns {Promise<ListedJob[]>}
+ */
+async function listJobs (store, { wanted = () => true, holders = true, onError }) {
+    const reading = readRecords(store)
+    // A failure of the marks says more.
+    reading.catch(() => {})
+    const marks = await listMarks(store.model).catch(withoutTable([])), records = await reading.catch((error) => void onError(error)) ?? new Map()
+    const digestOf = digestLike(marks.find(({ isDigest }) => isDigest)?.id)
+    const jobs = joinMarks(marks, records.keys(), digestOf).filter(({ id, isDigest }) => isDigest || wanted(id))
+    for (const job of jobs) {
+        const record = records.get(job.id)
+        job.run = record && afterFirstRead(store, record, job.period ?? 0, [])
+    }
+    const open = jobs.filter(({ id, run }) => run === undefined && (holders || records.has(id)))
+    if (open.length > 0)
+        await addStates(store, open, records, digestOf).catch(onError)
+    return jobs.filter(({ period, run }) => period !== 0 || run !== undefined)
+}
+
+module.exports = { lastRun, listJobs }

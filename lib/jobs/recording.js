@@ -1,0 +1,146 @@
+// @ts-check
+"use strict"
+
+/*
+ * Writes the record of one call of `once()`: a read and a swap at the start, and a swap at the end.
+ *
+ * The start precedes the write of the mark. So the wait for it cannot lose a marked job, and no reader finds the mark ahead of the record.
+ * The end precedes the release, because a reader takes a record without an outcome and without the lock for an interrupted run.
+ */
+
+const { hostname } = require("node:os")
+const { within } = require("../core/drain.js")
+const { holdOf } = require("../lock.js")
+const { warnOnce } = require("../settings.js")
+const { Attempts } = require("./attempts.js")
+const { timeOfDay } = require("./period.js")
+const { decode, encode, isSuccessor } = require("./run-record.js")
+
+/** @typedef {import("../core/hold.js").Hold} Hold */
+/** @typedef {import("../models/model.js").StoredRecord} StoredRecord */
+/** @typedef {import("./run-record.js").RunRecord} RunRecord */
+
+/** How many milliseconds a job waits for its start or its end to be written. The write goes on afterwards. */
+const LONGEST_WAIT = 1000
+/** How many milliseconds of `maxHold` a run has at least, when it begins to wait for its end to be written. */
+const SPARE_HOLD = 5 * LONGEST_WAIT
+/** Only a late write of another run makes a swap fail. */
+const MOST_SWAPS = 5
+
+/** @type {WeakMap<object, number>} */
+const exitCodes = new WeakMap()
+
+/**
+ * Adds a command's exit code to the end of a run.
+ * @param {object} lock as the job's function has received it
+ * @param {number} code
+ */
+function setExitCode (lock, code) {
+    exitCodes.set(lock, code)
+}
+
+/** No failure of a write reaches the caller. The first one gives a warning. */
+class Recording {
+    #host
+    #period
+    /** @type {{ run: RunRecord, hold: Hold } | undefined} */
+    #started
+    /** @type {StoredRecord[] | undefined} the store's last answer: the record, or none */
+    #seen
+    /** @type {{ body?: string } | undefined} what the first swap has replaced */
+    #replaced
+    /** The end of all writes so far. Each waits for the one before. */
+    #writes = Promise.resolve()
+    #hasWarned = false
+
+    /**
+     * @param {import("./job.js").Host} host
+     * @param {number} period
+     */
+    constructor (host, period) {
+        this.#host   = host
+        this.#period = period
+    }
+
+    /** @param {object} lock a second call with the same lock does nothing */
+    async start (lock) {
+        const hold = /** @type {Hold} */ (holdOf(lock)), { label } = this.#host
+        if (hold === this.#started?.hold)
+            return
+        const run = { period: this.#period, startedAt: timeOfDay(), token: String(hold.token), host: hostname(), pid: process.pid, label }
+        this.#started = { run, hold }
+        await within(this.#enqueue(() => this.#write(run, hold)), LONGEST_WAIT)
+    }
+
+    /**
+     * Writes the end, and releases the lock.
+     * @param {RunRecord["outcome"]} outcome undefined if the function has not been called
+     * @returns {Promise<void>} as the release
+     */
+    async release (outcome) {
+        const { run, hold } = /** @type {{ run: RunRecord, hold: Hold }} */ (this.#started)
+        if (outcome === undefined)
+            return await hold.release()
+        const ended = { ...run, outcome, endedAt: timeOfDay(), exitCode: exitCodes.get(hold.handle) }, left = hold.limit?.left ?? Infinity
+        let isSettled = false
+        const written = this.#enqueue(() => this.#write(ended, hold)).then(() => { isSettled = true })
+        // The wait must neither use up `maxHold` nor let an overdue timer fire. The release below reports a loss.
+        if (left < SPARE_HOLD)
+            (left > 0 ? hold.extend(SPARE_HOLD) : hold.release()).catch(() => {})
+        await within(written, LONGEST_WAIT)
+        if (!isSettled)
+            this.#warn(`the store has not answered within ${LONGEST_WAIT} ms`)
+        await hold.release()
+    }
+
+    /** Puts the earlier record back, in the background. For a call that has neither run nor marked its period. */
+    withdraw () {
+        this.#enqueue(async () => {
+            const [ stored ] = this.#seen ?? []
+            if (this.#replaced !== undefined && decode(stored)?.token === this.#started?.run.token)
+                await this.#perform({ expect: stored.version, body: this.#replaced.body })
+        })
+    }
+
+    /** @param {() => Promise<void>} write */
+    #enqueue (write) {
+        return this.#writes = this.#writes.then(write).catch((error) => this.#warn(error.message))
+    }
+
+    /**
+     * @param {RunRecord} run
+     * @param {Hold} hold
+     */
+    async #write (run, hold) {
+        for (let swaps = 0; swaps < MOST_SWAPS; swaps++) {
+            const [ stored ] = this.#seen ?? (await this.#perform({})).records, found = decode(stored)
+            // A record that has replaced this run's own is a successor's, whatever this run believes of its lock.
+            if (found !== undefined && isSuccessor(found, run, hold.isHeld && this.#replaced === undefined))
+                return
+            if ((await this.#perform({ expect: stored?.version, body: encode(run, found) })).swapped) {
+                this.#replaced ??= { body: found && stored.body }
+                return
+            }
+        }
+        this.#warn("other processes keep changing its record")
+    }
+
+    /** @param {Omit<import("../models/model.js").RecordSwap, "id">} swap without fields, a read */
+    async #perform (swap) {
+        const { name, id, coordinator, performOnRuns } = this.#host
+        // A copy, because an answer about a record must not put off the `timeout` of a job.
+        const attempts = new Attempts({ ...coordinator }, { name })
+        const answer = await attempts.repeat(() => attempts.complete(performOnRuns({ id, ...swap })))
+        this.#seen = answer.records
+        return answer
+    }
+
+    /** @param {string} cause */
+    #warn (cause) {
+        if (!this.#hasWarned)
+            warnOnce(`job ${JSON.stringify(this.#host.name)} cannot record its run: ${cause}`, "IPC_MUTEX_ONCE_RECORD")
+        this.#hasWarned = true
+    }
+}
+
+module.exports = { Recording, setExitCode }

@@ -1,0 +1,52 @@
+// @ts-check
+"use strict"
+
+const { tableConnection, tableSetup } = require("../connection/table.js")
+const { performOnRuns } = require("../models/runs.js")
+
+/** A manager's way to the records of runs: its own connection, or for advisory locks one to the table. */
+class RunStore {
+    #connection
+
+    /**
+     * @param {import("../manager/setup.js").Setup} setup
+     * @param {import("../connection/connection.js").Connection} connection the manager's
+     */
+    constructor (setup, connection) {
+        this.hashesNames = setup.place.target.hashesNames
+        /** Says where the records are. */
+        this.setup       = this.hashesNames ? tableSetup(setup) : setup
+        this.#connection = this.hashesNames ? tableConnection(setup) : connection
+        if (this.hashesNames)
+            connection.beforeClose(() => this.#closeTable())
+    }
+
+    get isOpen () {
+        return this.#connection.isOpen
+    }
+
+    /** Opens the model that keeps the records, which creates a missing table. An open one also serves while the manager drains. */
+    async records () {
+        if (!this.isOpen)
+            await this.#connection.connect()
+        return await this.#connection.withModel(async (model) => model)
+    }
+
+    /** @param {import("../models/model.js").RecordOperation} operation */
+    async perform (operation) {
+        await this.records()
+        // The manager may have been closed meanwhile.
+        return await this.#connection.withModel((model) => performOnRuns(model, operation))
+    }
+
+    /** A table that is slow to open does not hold up the manager's end. */
+    async #closeTable () {
+        const opening = this.#connection.abandonOpening(), close = () => this.#connection.close().catch(() => {})
+        if (opening === undefined)
+            await close()
+        else
+            opening.then(close)
+    }
+}
+
+module.exports = { RunStore }
