@@ -5,6 +5,7 @@ mod leaving;
 mod limits;
 mod lock_queue;
 mod pipelining;
+mod reads;
 mod refused;
 pub mod scaling;
 mod stalls;
