@@ -293,6 +293,6 @@ test("an application starts and closes if a test has mocked the whole package", 
         const root = { module: class {}, imports: [ require("ipc-mutex/nestjs").LocksModule.forRoot({ url: "spm:" }) ] }
         require("@nestjs/core").NestFactory.createApplicationContext(root, { logger: false, abortOnError: false })
             .then((app) => app.close()).then(() => console.log("closed"))`
-    const { stdout, stderr } = spawnSync(process.execPath, [ "-e", program ], { cwd: new URL("../../", import.meta.url), encoding: "utf8" })
-    assert.equal(stdout, "closed\n", stderr)
+    const { status, stdout, stderr } = spawnSync(process.execPath, [ "-e", program ], { cwd: new URL("../../", import.meta.url), encoding: "utf8" })
+    assert.deepEqual([ status, stdout ], [ 0, "closed\n" ], stderr)
 })

@@ -3,8 +3,10 @@ import { spawnSync } from "node:child_process"
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
+import { pathToFileURL } from "node:url"
 import { startChild } from "../support/children.mjs"
 import { lockFolder } from "../support/lock-folder.mjs"
+import { readableCopy } from "../support/readable-copy.mjs"
 import { onLinux } from "../support/systems.mjs"
 
 const program = new URL("member.mjs", import.meta.url)
@@ -33,7 +35,8 @@ export const urlIn = (folder) => `lpm:place?dir=${encodeURIComponent(folder)}`
 
 /** A process with a mutex; `as` are the arguments of member.mjs behind the URL. */
 export async function member (t, url, { as = [], ...options } = {}) {
-    const child = await startChild(t, program, [ url, ...as.map(String) ], options)
+    const file = as.length === 0 ? program : pathToFileURL(join(readableCopy(t, "lpm").folder, "__test__/lpm/member.mjs"))
+    const child = await startChild(t, file, [ url, ...as.map(String) ], options)
     return {
         child,
         pid: child.pid,

@@ -8,6 +8,7 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 import { watchLeaks } from "../support/leaks.mjs"
+import { readableCopy } from "../support/readable-copy.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import Mutex from "../../index.js"
 import { asRoot, member, place, smallDisk, urlIn } from "./members.mjs"
@@ -242,14 +243,13 @@ test("a manager keeps its table for new names when the process becomes another u
     assert.deepEqual([ stdout, stderr ], [ "true\n", "" ])
 })
 
-test("a mutex does not move to the table of another user when its own is deleted", asRoot, () => {
+test("a mutex does not move to the table of another user when its own is deleted", asRoot, (t) => {
     // Users that nobody else is, so that the table is this test's own.
     const [ first, second ] = [ 0, 1 ].map((each) => 2_000_000 + 2 * process.pid + each)
     const program = `const { Mutex } = require("./index.js")
         const become = (user) => { process.seteuid(0); process.seteuid(user) }
         const remove = (user) => { become(user); fs.rmSync("/dev/shm/ipc-mutex-" + user, { recursive: true, force: true }) }
         const mutex = new Mutex("lpm:job")
-        require("./lib/models/machine/lpm.js"), require("./lib/core/session.js"), require("./lib/core/with-lock.js")
         become(${first})
         mutex.open().then(async () => {
             remove(${first})
@@ -260,7 +260,7 @@ test("a mutex does not move to the table of another user when its own is deleted
             console.log(error?.message)
             remove(${second})
         })`
-    const { stdout } = spawnSync(process.execPath, [ "-e", program ], { cwd: new URL("../..", import.meta.url), encoding: "utf8", timeout: 60_000 })
+    const { stdout } = spawnSync(process.execPath, [ "-e", program ], { cwd: readableCopy(t).folder, encoding: "utf8", timeout: 60_000 })
     assert.match(stdout, /has changed its user/)
 })
 

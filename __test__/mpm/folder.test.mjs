@@ -99,7 +99,7 @@ describe("a shared table", { skip: process.platform !== "linux" && "no table is 
     })
 
     test("workers that are other users share it with root, whenever they become so", { skip: process.getuid?.() !== 0 && "root alone can" }, async (t) => {
-        const primary = await startPrimary(t)
+        const primary = await startPrimary(t, { changesUser: true })
         const [ anna, ben ] = [ await primary.fork(), await primary.fork() ]
         await anna.do("load")
         await anna.do("become", ANNA)

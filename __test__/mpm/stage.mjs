@@ -1,6 +1,8 @@
 // A real cluster under a test's command: one primary, any number of workers, and threads in each of them.
 import { MutexError } from "../../lib/errors.js"
+import { pathToFileURL } from "node:url"
 import { startChild } from "../support/children.mjs"
+import { readableCopy } from "../support/readable-copy.mjs"
 
 let calls = 0
 
@@ -13,8 +15,9 @@ let calls = 0
  * @param {object} [options.env] further variables of the environment, for the workers too
  * @returns {Promise<Actor>}
  */
-export async function startPrimary (t, { load = true, serialization = "json", env } = {}) {
-    const program = new URL("./programs/primary.mjs", import.meta.url)
+export async function startPrimary (t, { load = true, serialization = "json", env, changesUser = false } = {}) {
+    const base = changesUser ? pathToFileURL(`${readableCopy(t, "mpm", "support").folder}/__test__/mpm/`) : import.meta.url
+    const program = new URL("./programs/primary.mjs", base)
     const child = await startChild(t, program, [ JSON.stringify({ load, settings: { serialization } }) ], { env })
     await child.message("ready")
     return new Actor(child, 0, child.pid)

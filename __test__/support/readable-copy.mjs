@@ -9,17 +9,20 @@ const root = fileURLToPath(new URL("../..", import.meta.url))
 
 /**
  * Copies the package and Node.js to a folder that every user can read, until test `t` ends.
+ * @param {...string} tests folders of __test__/ to copy too
  * @returns {{ folder: string, node: string, env: Record<string, string> }}
  */
-export function readableCopy (t) {
+export function readableCopy (t, ...tests) {
     const folder = mkdtempSync(join(tmpdir(), "ipc-mutex-copy-"))
     t.after(() => rmSync(folder, { recursive: true, force: true }))
     const copy = (from, to = basename(from)) => {
         cpSync(from, join(folder, to), { recursive: true, dereference: true })
         return join(folder, to)
     }
-    for (const name of [ "package.json", "index.js", "bin", "lib", ...readdirSync(root).filter((each) => each.endsWith(".node")) ])
+    for (const name of [ "package.json", "index.js", "index.mjs", "bin", "lib", ...readdirSync(root).filter((each) => each.endsWith(".node")) ])
         copy(join(root, name))
+    for (const path of tests.map((name) => `__test__/${name}`))
+        copy(join(root, path), path)
     const node = copy(process.execPath, "node/bin/node"), prefix = dirname(dirname(process.execPath))
     // Builds such as conda-forge's find their libraries in ../lib.
     for (const library of process.report.getReport().sharedObjects.filter((path) => join(path, "..") === join(prefix, "lib") && prefix !== "/usr"))
