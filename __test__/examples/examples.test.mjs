@@ -9,6 +9,7 @@ import { watchLeaks } from "../support/leaks.mjs"
 import { lockFolder } from "../support/lock-folder.mjs"
 import { returnPort, takePort } from "../support/ports.mjs"
 import { postgres, servers } from "../support/servers.mjs"
+import { served } from "../testing/served.mjs"
 import { CLAIMS, FOLDER, INDEX, runExample, testOnServer } from "./claims.mjs"
 import { standardUrl } from "./urls.mjs"
 
@@ -42,13 +43,30 @@ test("prometheus/main.mjs", (t) => runExample(t, "prometheus/main.mjs"))
 test("the alerts use the metrics of the recipe, which show the age of a hold that nobody waits for", async (t) => {
     const { register } = await import("prom-client"), { LockManager } = await import("ipc-mutex")
     const { measureLocks } = await import("../../examples/prometheus/metrics.mjs")
-    measureLocks()
+    const locks = new LockManager("spm:")
+    t.after(() => register.clear())
+    measureLocks(locks)
     for (const name of readFileSync(new URL("prometheus/alerts.yml", FOLDER), "utf8").match(/ipc_mutex_\w+/g))
         assert.ok(register.getSingleMetric(name), name)
-    const locks = new LockManager("spm:"), age = async () => (await register.getSingleMetric("ipc_mutex_oldest_hold_seconds").get()).values[0].value
+    const age = async () => (await register.getSingleMetric("ipc_mutex_oldest_hold_seconds").get()).values[0].value
     t.after(() => locks.close())
     await locks.withLock("hung", () => waitFor(async () => await age() > 0.01, { what: "the hold to age" }))
     await waitFor(async () => await age() === 0, { what: "the end of the hold" })
+})
+
+test("the metrics have a success from before their start, and keep it through a failed run and an outage", async (t) => {
+    const { register } = await import("prom-client"), { measureLocks } = await import("../../examples/prometheus/metrics.mjs")
+    const { server: store, locks } = served(t), logged = t.mock.method(console, "error", () => {})
+    await locks.once("report", { at: new Date("2020-05-01"), record: true }, () => {})
+    const { endedAt } = await waitFor(() => locks.lastRun("report").then((run) => run?.state === "succeeded" && run), { what: "the record" })
+    await assert.rejects(locks.once("report", { at: new Date("2020-05-02"), record: true }, () => assert.fail("no database")), /no database/)
+    t.after(() => register.clear())
+    measureLocks(locks, { jobs: { report: 60 } })
+    const hasSuccess = async () => (await register.metrics()).includes(`last_success_timestamp_seconds{id="report"} ${endedAt / 1000}\n`)
+    await waitFor(hasSuccess, { what: "the metric" })
+    store.disconnect()
+    assert.ok(await hasSuccess())
+    await waitFor(() => logged.mock.callCount() > 0, { what: "the failed read" })
 })
 
 test("executable/main.cjs runs before it is packed", { skip: !isBuiltin("node:sea") }, (t) => runExample(t, "executable/main.cjs"))

@@ -8,6 +8,9 @@ import { startChild } from "../support/children.mjs"
 /** What node-cron and cron say on a slow machine. */
 const LATE_TICKS = /^.*(missed execution at|blocked by overlap prevention|Missed execution deadline).*\n/gm
 
+/** What a job with `record` says on a slow machine. */
+const SLOW_RECORD = /^.*\[IPC_MUTEX_ONCE_RECORD\].*has not answered within.*\n(\(Use .*\n)?/gm
+
 /** The lines that `source` announces; none if it announces nothing. */
 export function announced (source) {
     const [ , block ] = source.match(/^\/\/ Prints:\n((?:\/\/ {3}.*(?:\n|$))+)/m) ?? []
@@ -34,6 +37,7 @@ export async function runs (t, file, source, args = [], options = {}) {
     const child = await startChild(t, file, args, options)
     await child.success({ timeout: 120_000 })
     // The first program on a server may create the table of locks. Node.js 20 warns of its mock timers.
-    assert.equal(child.stderr.replace(/^.*(\[IPC_MUTEX_TABLE_CREATED\]|The MockTimers API).*\n(\(Use .*\n)?/m, "").replace(LATE_TICKS, ""), "")
+    const stderr = child.stderr.replace(/^.*(\[IPC_MUTEX_TABLE_CREATED\]|The MockTimers API).*\n(\(Use .*\n)?/m, "")
+    assert.equal(stderr.replace(LATE_TICKS, "").replace(SLOW_RECORD, ""), "")
     matches(source, child.stdout)
 }

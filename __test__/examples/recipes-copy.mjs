@@ -1,8 +1,11 @@
 // A copy of examples/recipes at the time that the test sets, which prints its calls of withLock(). Its scheduler ticks in real time.
 import { LockManager } from "ipc-mutex"
+import { holdWaits } from "../jobs/patience.mjs"
 import "./long-timeouts.mjs"
 
 Date.now = () => Date.parse(process.env.NOW)
+if (process.env.AWAIT_RECORDS)
+    holdWaits()
 
 const { withLock } = LockManager.prototype
 LockManager.prototype.withLock = function (name, ...rest) {

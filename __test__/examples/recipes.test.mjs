@@ -92,15 +92,16 @@ test("the page shows the files of the example", () => {
         assert.equal(code, page(`examples/recipes/${file}`))
 })
 
-test("health: jobs that end after SIGTERM count as successes, until they are too old", onUnix, async (t) => {
+test("health: jobs that end at 23:00, after SIGTERM, count as successes for 26 hours", onUnix, async (t) => {
     const { locks, start } = await boxOffice(t), lock = await locks.lock("ledger")
-    const [ worker, early, late ] = await Promise.all([ start(TICKING), start({ NOW: "2020-05-02T05:59Z" }), start({ NOW: "2020-05-02T06:00Z" }) ])
+    const settings = [ { ...TICKING, NOW: "2020-05-01T23:00Z", AWAIT_RECORDS: "1" }, { NOW: "2020-05-03T00:59Z" }, { NOW: "2020-05-03T01:00Z" } ]
+    const [ worker, early, late ] = await Promise.all(settings.map(start))
     await worker.until("both jobs to start", () => worker.child.stdout.match(/asks for ledger/g)?.length === 2)
     assert.deepEqual(await Promise.all([ "billing", "report" ].map(worker.health)), [ 503, 503 ])
     await early.getsLocks()
     await worker.stop(lock)
-    assert.deepEqual([ await early.health("billing"), await early.health("report"), await late.health("billing") ], [ 200, 200, 503 ])
-    assert.equal(Math.round(((await locks.reservation("report:ok")).expires - Date.now()) / HOUR), 30)
+    for (const job of [ "billing", "report" ])
+        assert.deepEqual([ await early.health(job), await late.health(job) ], [ 200, 503 ])
     assert.equal(worker.child.stderr, "")
 })
 

@@ -13,7 +13,9 @@ const TYPED_PACKAGES = [ "@nestjs", "@opentelemetry", "@types", "croner", "fasti
 const DECLARATIONS = `
     declare module "pg"
     declare module "express" {
-        export default function express (): {
+        export default function express (): Express
+        export interface Express {
+            get (path: string, route: (request: any, response: any) => unknown): void
             post (path: string, route: (request: any, response: any) => unknown): void
             use (handler: (error: any, request: any, response: any, next: any) => unknown): void
             listen (port: number, host: string): import("node:http").Server

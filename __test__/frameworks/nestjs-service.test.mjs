@@ -9,6 +9,7 @@ import { cpSync, readFileSync, writeFileSync } from "node:fs"
 import { request } from "node:http"
 import { connect } from "node:net"
 import { join } from "node:path"
+import { json } from "node:stream/consumers"
 import { test } from "node:test"
 import { setTimeout as sleep } from "node:timers/promises"
 import { promisify } from "node:util"
@@ -51,6 +52,11 @@ async function beginPayment (copy, account) {
     const answer = once(call, "response").then(async ([ response ]) => [ response.statusCode, JSON.parse(Buffer.concat(await response.toArray())) ])
     await once(call, "continue")
     return () => call.end("{ \"amount\": 1 }") && answer
+}
+
+async function lastRun (copy) {
+    const [ response ] = await once(request({ host: "127.0.0.1", port: portOf(copy), path: "/jobs/interest", agent: false }).end(), "response")
+    return await json(response)
 }
 
 async function isRefusing (copy) {
@@ -130,9 +136,10 @@ for (const [ version, type, store, startStore ] of [ [ 11, "commonjs", "Redis", 
     })
 
 for (const [ version, type ] of [ [ 11, "module" ], [ 12, "commonjs" ] ])
-    test(`NestJS ${version}, ${type}: the service compiles, books a payment, and stops although a client keeps its connection`, { skip }, async (t) => {
+    test(`NestJS ${version}, ${type}: the service books a payment, shows its job, and stops although a client keeps its connection`, { skip }, async (t) => {
         const copy = await startCopy(t, await compile(version, type), "spm:", "2030-01-01")
         assert.deepEqual(await (await beginPayment(copy, "giro"))(), [ 201, [ 1, 2 ] ])
+        await waitFor(async () => (await lastRun(copy)).state === "succeeded", { ...LONG, every: 50, what: "the job's record" })
         const socket = connect(portOf(copy), "127.0.0.1").setEncoding("utf8"), body = "{ \"amount\": 1 }"
         const head = `POST /accounts/giro/payments HTTP/1.1\r\nHost: shop\r\nContent-Type: application/json\r\nContent-Length: ${body.length}\r\n`
         let answers = ""

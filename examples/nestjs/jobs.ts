@@ -1,6 +1,6 @@
-import { Injectable } from "@nestjs/common"
+import { Controller, Get, Injectable } from "@nestjs/common"
 import { Cron } from "@nestjs/schedule"
-import type { Term } from "ipc-mutex"
+import { LockManager, type Term } from "ipc-mutex"
 import { Leader, Once } from "ipc-mutex/nestjs"
 import { setTimeout as sleep } from "node:timers/promises"
 import { Accounts } from "./accounts.js"
@@ -13,7 +13,7 @@ export class Jobs {
     constructor (private readonly accounts: Accounts, private readonly database: Database) {}
 
     @Cron(process.env.SCHEDULE ?? "0 3 * * *", { timeZone: "UTC" })
-    @Once("interest", { every: DAY })
+    @Once("interest", { every: DAY, record: true })
     async addInterest () {
         const day = new Date().toISOString().slice(0, 10)
         await this.database.append(`job began ${day}`)
@@ -33,5 +33,17 @@ export class Jobs {
         finally {
             await this.database.append(`term ended ${term.token}`)
         }
+    }
+}
+
+@Controller("jobs")
+export class JobsController {
+    constructor (private readonly locks: LockManager) {}
+
+    /** Each copy gives the same answer, also after a restart. */
+    @Get("interest")
+    async interest () {
+        const run = await this.locks.lastRun("interest")
+        return { state: run?.state ?? null, lastSuccess: run?.lastSuccess ?? null }
     }
 }

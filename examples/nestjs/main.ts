@@ -7,12 +7,12 @@ import { ScheduleModule } from "@nestjs/schedule"
 import { LockBusyFilter, LocksModule } from "ipc-mutex/nestjs"
 import type { ServerResponse } from "node:http"
 import { Database } from "./database.js"
-import { Jobs } from "./jobs.js"
+import { Jobs, JobsController } from "./jobs.js"
 import { Accounts, AccountsController } from "./accounts.js"
 
 @Module({
     imports: [ ScheduleModule.forRoot(), LocksModule.forRoot({ url: process.env.IPC_MUTEX_URL, prefix: "shop:" }) ],
-    controllers: [ AccountsController ],
+    controllers: [ AccountsController, JobsController ],
     providers: [ Database, Accounts, Jobs ]
 })
 class AppModule {}

@@ -14,7 +14,8 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has lost a lock, so its work may have run unprotected"
 
-      # Any process may have run the job, and may have restarted since. The range must be longer than the job's period.
+      # Each process reads the last success from the store. A job without one counts from when it was first expected.
+      # The ranges bridge restarts and outages of the store, and must be longer than the job's period.
       - alert: JobDidNotSucceed
         expr: |
           time() - (

@@ -6,13 +6,13 @@ import { LockManager } from "ipc-mutex"
 import { register } from "prom-client"
 import { measureLocks } from "./metrics.mjs"
 
-measureLocks({ leaders: [ "shop:scheduler" ], jobs: { "shop:report": 25 * 3600, "shop:invoices": 25 * 3600 } })
-const locks = new LockManager("spm:", { prefix: "shop:" })
+const prefix = "shop:", locks = new LockManager("spm:", { prefix })
+measureLocks(locks, { prefix, leaders: [ "scheduler" ], jobs: { report: 26 * 3600, invoices: 26 * 3600 } })
 const print = async (pattern) => console.log((await register.metrics()).split("\n").filter((line) => /^ipc/.test(line) && pattern.test(line)).join("\n"))
 
 await locks.lead("scheduler", () => print(/leader|oldest/))
-await locks.once("report", { every: 86_400_000 }, () => {})
-await locks.once("invoices", { every: 86_400_000 }, () => Promise.reject(new Error("no database"))).catch(() => {})
+await locks.once("report", { every: 86_400_000, record: true }, () => {})
+await locks.once("invoices", { every: 86_400_000, record: true }, () => Promise.reject(new Error("no database"))).catch(() => {})
 
 await locks.lock("order:7")
 await locks.tryLock("order:7")

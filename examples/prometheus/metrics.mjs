@@ -1,17 +1,25 @@
 // Metrics of all locks of a thread, for prom-client. Copy this file, and call `measureLocks()` once, before the program takes locks.
 // alerts.yml has the rules for them. Only leaders and jobs have their id as a label: with one lock per record, that would be one series per record.
 import { subscribe } from "node:diagnostics_channel"
+import { setTimeout as sleep } from "node:timers/promises"
 import { MutexError } from "ipc-mutex"
 import { Counter, Gauge, Histogram } from "prom-client"
 
+/** How many milliseconds a scrape waits for the store. Keep it below the `scrape_timeout` of Prometheus. */
+const READ_TIMEOUT = 5000
+
 /**
- * An alert can only miss what it knows of, so list the leaders and jobs, by their ids. An id includes the manager's prefix.
- * @param {{ leaders?: string[], jobs?: Record<string, number> }} expected each job with the seconds that may pass between two successes
+ * An alert can only miss what it knows of, so list the leaders and jobs, by the names that you pass to `lead()` and `once()`.
+ * @param {import("ipc-mutex").LockManager} locks
+ * @param {object} [expected]
+ * @param {string} [expected.prefix] the manager's prefix
+ * @param {string[]} [expected.leaders]
+ * @param {Record<string, number>} [expected.jobs] each job with the seconds that may pass between two successes. The jobs need `record: true`
  */
-export function measureLocks ({ leaders = [], jobs = {} } = {}) {
+export function measureLocks (locks, { prefix = "", leaders = [], jobs = {} } = {}) {
     measureCalls()
-    measureHolders(leaders)
-    measureJobs(jobs)
+    measureHolders(leaders.map((name) => prefix + name))
+    measureJobs(locks, prefix, jobs)
 }
 
 const on = (channel, listener) => subscribe(`tracing:ipc-mutex:${channel}`, listener)
@@ -69,18 +77,24 @@ function measureHolders (leaders) {
     })
 }
 
-function measureJobs (jobs) {
-    const gauge = (name, help) => new Gauge({ name: `ipc_mutex_job_${name}_seconds`, help, labelNames: [ "id" ] })
-    const success = gauge("last_success_timestamp", "when the job last succeeded in this process")
+function measureJobs (locks, prefix, jobs) {
+    const gauge = (name, help, collect) => new Gauge({ name: `ipc_mutex_job_${name}_seconds`, help, labelNames: [ "id" ], collect })
+    const success = gauge("last_success_timestamp", "when the job last succeeded in any process", readAll)
     const expected = gauge("expected_since_timestamp", "since when this process expects the job")
     const maxAge = gauge("max_age", "time that may pass between two successes")
-    for (const [ id, seconds ] of Object.entries(jobs)) {
-        expected.setToCurrentTime({ id })
-        maxAge.set({ id }, seconds)
+    for (const [ name, seconds ] of Object.entries(jobs)) {
+        expected.setToCurrentTime({ id: prefix + name })
+        maxAge.set({ id: prefix + name }, seconds)
     }
 
-    on("once:asyncEnd", ({ id, result }) => {
-        if (result?.ran && Object.hasOwn(jobs, id))
-            success.setToCurrentTime({ id })
-    })
+    async function read (name) {
+        const run = await locks.lastRun(name).catch(console.error)
+        if (run?.lastSuccess)
+            success.set({ id: prefix + name }, run.lastSuccess.getTime() / 1000)
+    }
+
+    /** In an outage of the store, the gauge keeps its values, and the scrape still delivers the other metrics. */
+    function readAll () {
+        return Promise.race([ Promise.all(Object.keys(jobs).map(read)), sleep(READ_TIMEOUT, undefined, { ref: false }) ])
+    }
 }

@@ -1,18 +1,28 @@
 import { randomUUID } from "node:crypto"
 
-const MAX_AGE = 30 * 3_600_000
+const MAX_AGE = 26 * 3_600_000
 
 /** @param {import("ipc-mutex").LockManager} locks */
-export const healthOf = (locks) => ({
-    server: () => locks.withLock(`health:${randomUUID()}`, { timeout: 3000 }, () => true),
-    // A job with retry:
-    async billing () {
-        const period = await locks.lastPeriod("billing")
-        return period !== null && Date.now() - period.getTime() < MAX_AGE
-    },
-    // A job without retry, whose last line calls reportSucceeded():
-    report: async () => await locks.reservation("report:ok") !== null,
-    reportSucceeded () {
-        locks.tryReserve("report:ok", MAX_AGE, { owner: "ok" }).catch(console.error)
+export function healthOf (locks) {
+    /** @param {string} job */
+    async function hasSucceeded (job) {
+        const time = (await locks.lastRun(job))?.lastSuccess?.getTime()
+        return time !== undefined && Date.now() - time < MAX_AGE
     }
-})
+    return {
+        server: () => locks.withLock(`health:${randomUUID()}`, { timeout: 3000 }, () => true),
+        billing: () => hasSucceeded("billing"),
+        report: () => hasSucceeded("report")
+    }
+}
+
+/**
+ * @param {import("express").Express} app
+ * @param {import("ipc-mutex").LockManager} locks
+ */
+export function addHealthRoutes (app, locks) {
+    for (const [ name, check ] of Object.entries(healthOf(locks)))
+        app.get(`/health/${name}`, async (_request, response) => {
+            response.sendStatus(await check().catch(console.error) ? 200 : 503)
+        })
+}

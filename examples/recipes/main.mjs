@@ -13,7 +13,7 @@ import { createServer } from "node:http"
 import { pipeline } from "node:stream/promises"
 import { onShutdown, serverCloser } from "../shutdown/shutdown.mjs"
 import { SEATS, append, database, journal } from "./database.mjs"
-import { healthOf } from "./health.mjs"
+import { addHealthRoutes } from "./health.mjs"
 import { oncePerRelease } from "./release.mjs"
 import { reserveAll } from "./seats.mjs"
 import { streamWithLock } from "./stream.mjs"
@@ -21,25 +21,18 @@ import { streamWithLock } from "./stream.mjs"
 const { IPC_MUTEX_URL = "redis://localhost", PREFIX = "", VERSION = "1.0.0", SCHEDULE = "*/5 3-23 * * *", PORT = 3000 } = process.env
 const DAY = 24 * 3_600_000, BOOKING = 30 * 60_000
 
-const locks = new LockManager(IPC_MUTEX_URL, { prefix: PREFIX }), health = healthOf(locks)
+const locks = new LockManager(IPC_MUTEX_URL, { prefix: PREFIX })
 
 /** Stands in for the work of a job, a task or a chat. */
 const work = (entry) => locks.withLock("ledger", { timeout: 20_000 }, ({ token }) => append(entry, token))
 
 const scheduler = new Cron(SCHEDULE, { timezone: "UTC", paused: true, protect: true }, () => Promise.all([
-    locks.once("billing", { every: DAY, retry: true }, () => work("billing")).catch(console.error),
-    locks.once("report", { every: DAY }, async () => {
-        await work("report")
-        health.reportSucceeded()
-    }).catch(console.error)
+    locks.once("billing", { every: DAY, retry: true, record: true }, () => work("billing")).catch(console.error),
+    locks.once("report", { every: DAY, record: true }, () => work("report")).catch(console.error)
 ]))
 
 const app = express()
-
-for (const check of [ "server", "billing", "report" ])
-    app.get(`/health/${check}`, async (_request, response) => {
-        response.sendStatus(await health[check]().catch(console.error) ? 200 : 503)
-    })
+addHealthRoutes(app, locks)
 
 app.post("/chats/:id", async ({ params }, response) => {
     const key = `chat:${params.id}`, client = new AbortController()

@@ -5,7 +5,7 @@ import { LockManager } from "ipc-mutex"
 import { SEATS, database, setFence } from "./database.mjs"
 
 // The names as your program writes them. `ipc-mutex status --jobs` and `ipc-mutex status` list them with their prefix.
-const JOBS = [ "billing", "report" ], RESERVATIONS = [ ...SEATS, "report:ok" ]
+const JOBS = [ "billing", "report" ], RESERVATIONS = SEATS
 const { PREFIX: prefix = "" } = process.env
 
 /** A reservation without an end expires at the largest Date. */

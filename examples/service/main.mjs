@@ -4,6 +4,7 @@
 //     npm install croner
 //     IPC_MUTEX_URL=redis://localhost node main.mjs
 //     curl --data 100 localhost:3000/payments/ada
+//     curl localhost:3000/jobs/billing      # the state of the last run, and the last success
 //
 // Without a URL, the copies of one machine share their locks. On PostgreSQL, write postgres+table://.
 import { Cron } from "croner"
@@ -36,7 +37,7 @@ async function bill (day) {
 // Every copy asks every minute. The first call after midnight runs the job; later calls make up for a run that failed or was missed.
 const scheduler = new Cron(SCHEDULE, { protect: true, catch: (error) => console.error(`billing: ${error.code}: ${error.message}`) }, async () => {
     const now = Date.now()
-    await locks.once("billing", { at: new Date(now), every: DAY, timeZone, retry: true }, () => bill(calendar.format(now)))
+    await locks.once("billing", { at: new Date(now), every: DAY, timeZone, retry: true, record: true }, () => bill(calendar.format(now)))
 })
 
 // Two copies may get a payment of one account at the same time. Without the lock, one payment would overwrite the other.
@@ -48,6 +49,10 @@ const pay = (account, amount) => locks.withLock(`account:${account}`, { timeout:
 })
 
 async function answer (request) {
+    if (request.method === "GET" && request.url === "/jobs/billing") {
+        const { state = null, lastSuccess = null } = await locks.lastRun("billing") ?? {}
+        return [ 200, JSON.stringify({ state, lastSuccess }) ]
+    }
     const account = accounts.find((each) => request.method === "POST" && request.url === `/payments/${each}`)
     if (account === undefined)
         return [ 404, "not found" ]
