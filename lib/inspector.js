@@ -8,6 +8,8 @@ const { Session } = require("./core/session.js")
 const overview = require("./reservations/overview.js")
 const { tableUrl } = require("./clients/table.js")
 const { withoutTable } = require("./errors.js")
+const { lastRun, listJobs } = require("./jobs/overview.js")
+const { setExitCode } = require("./jobs/recording.js")
 const { MAX_URL } = require("./limits.js")
 const { SEMAPHORE, nameOf } = require("./names.js")
 const { Place } = require("./place.js")
@@ -21,10 +23,15 @@ const { inspectUrl, readUrl, variables } = require("./url.js")
  */
 /**
  * A job that has a mark. It has no `name` if the store keeps only a digest, which then is its `storedId`. A damaged mark has no `mark`.
- * @typedef {{ name?: string, storedId: string, mark?: number, holder?: import("../index.js").LockInfo }} Job
+ * A job that has only a `run` has the mark 0. Only a job without a `run` has a `holder`.
+ * @typedef {{ name?: string, storedId: string, mark?: number, run?: import("../index.js").JobRun, holder?: import("../index.js").LockInfo }} Job
  */
 
-/** Gives the commands what is stored under one name: lock, semaphore, reservation and mark. The public classes list neither marks nor stored ids. */
+/** @type {(listed: import("./jobs/overview.js").ListedJob) => Job} */
+const jobOf = ({ id, isDigest, digest, period, run, holder }) =>
+    ({ name: isDigest ? undefined : nameOf(id), storedId: digest ?? id, mark: period ?? undefined, run, holder })
+
+/** Gives the commands what is stored under one name: lock, semaphore, reservation and job. The public classes list neither marks nor stored ids. */
 class Inspector {
     #session
     /** @type {(() => Inspector) | undefined} for advisory locks, whose reservations are in the table */
@@ -124,17 +131,31 @@ class Inspector {
         return readMark(this.#model, this.#session.id)
     }
 
-    /** @returns {Promise<Job[]>} the job of this name, if it has a mark */
-    async job () {
-        const mark = await this.mark().catch(withoutTable(0))
-        return mark === 0 ? [] : [ { name: this.name, storedId: this.#session.id, mark } ]
+    get #jobStore () {
+        return { model: this.#model, records: () => this.#reservationStore(), hashesNames: this.#createTable !== undefined }
     }
 
-    /** @returns {Promise<Job[]>} those of all names */
+    async lastRun () {
+        return await lastRun(this.#jobStore, this.#session.id, this) ?? undefined
+    }
+
+    /** @returns {Promise<Job>} the job of this name, with its mark only */
+    async job () {
+        return { name: this.name, storedId: this.#session.id, mark: await this.mark().catch(withoutTable(0)) }
+    }
+
+    /**
+     * @param {{ prefix: string, holders: boolean, onError: (error: any) => void }} options `onError` hears why runs or holders are missing
+     * @returns {Promise<Job[]>} those with the prefix, and those without a name
+     */
+    async jobsWithRuns ({ prefix, ...options }) {
+        const jobs = await listJobs(this.#jobStore, { ...options, wanted: (id) => prefix === "" || nameOf(id).startsWith(prefix) })
+        return jobs.map(jobOf)
+    }
+
+    /** @returns {Promise<Job[]>} those of all names, with their marks only */
     async jobs () {
-        return (await listMarks(this.#model).catch(withoutTable([])))
-            .map(({ id, isDigest, period }) => ({ name: isDigest ? undefined : nameOf(id), storedId: id, mark: period ?? undefined }))
-            .filter(({ mark }) => mark !== 0)
+        return (await listMarks(this.#model).catch(withoutTable([]))).map(jobOf).filter(({ mark }) => mark !== 0)
     }
 
     /** @param {number} [period] an earlier mark to store instead */
@@ -195,4 +216,4 @@ function schemaOf (url) {
  */
 const otherUrls = (url) => native.otherUrls(anyLock(inspectUrl(url, "either")), url)
 
-module.exports = { Inspector, otherUrls, schemaOf, withInspector }
+module.exports = { Inspector, otherUrls, schemaOf, setExitCode, withInspector }

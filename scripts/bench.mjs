@@ -20,7 +20,8 @@ import { batches, measure } from "../benches/harness/rounds.mjs"
 import { HEAD, cells, table } from "../benches/harness/table.mjs"
 
 const GROUPS = [
-    "calls", "network", "records", "reservations", "spm", "names", "permits", "mpm", "lpm", "redis", "pgsql", "etcd", "consul", "rpm", "standbys", "package"
+    "calls", "network", "records", "reservations", "spm", "names", "permits", "mpm", "lpm", "redis", "pgsql", "etcd", "consul", "rpm", "standbys",
+    "jobs", "package"
 ]
 
 const flag = { type: "boolean" }

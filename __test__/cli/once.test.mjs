@@ -168,7 +168,7 @@ describe("--once-every", () => {
     })
 
     test("refuses what it cannot obey", async (t) => {
-        for (const args of [ [ "0" ], [ "5m" ], [ "5", "-s" ], [ "5", "-w", "1" ] ])
+        for (const args of [ [ "0" ], [ "5w" ], [ "5", "-s" ], [ "5", "-w", "1" ] ])
             assert.match((await outcome(t, "exec", "--once-every", ...args, place(t).url)).join(), /^64,.*--once-every takes/)
     })
 })

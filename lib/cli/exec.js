@@ -17,6 +17,7 @@ const OPTIONS = {
     "once-every": { type: "string" },
     "time-zone": { type: "string" },
     retry: { type: "boolean" },
+    record: { type: "boolean" },
     "conflict-exit-code": { type: "string", short: "E" },
     close: { type: "boolean", short: "o" },
     grace: { type: "string" },
@@ -69,11 +70,11 @@ function job (values, positionals, command) {
     }
 }
 
-/** @returns {{ every?: number, hasUnit?: boolean, timeZone?: string, retry?: boolean }} `every` is in whole milliseconds */
+/** @returns {{ every?: number, hasUnit?: boolean, timeZone?: string, retry?: boolean, record?: boolean }} `every` is in whole milliseconds */
 function scheduleOf (values) {
     const every = args.seconds(values["once-every"], "--once-every")
     if (every === undefined) {
-        const stray = [ "time-zone", "retry" ].find((option) => option in values)
+        const stray = [ "time-zone", "retry", "record" ].find((option) => option in values)
         if (stray !== undefined)
             throw usage(`--${stray} needs --once-every`)
         return {}
@@ -83,7 +84,7 @@ function scheduleOf (values) {
     if (values.shared || values.timeout !== undefined)
         throw usage("--once-every takes the exclusive lock and never waits: leave out --shared and --timeout")
     const hasUnit = /[a-z]$/.test(values["once-every"])
-    return { every: Math.round(every), hasUnit, timeZone: args.timeZone(values["time-zone"], "--time-zone"), retry: values.retry }
+    return { every: Math.round(every), hasUnit, timeZone: args.timeZone(values["time-zone"], "--time-zone"), retry: values.retry, record: values.record }
 }
 
 /** The lock's URL: the one argument, or the environment's; and its full name, if that is given apart. */

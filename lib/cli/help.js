@@ -48,6 +48,7 @@ Usage: ipc-mutex exec [options] <url> -- <command> [args...]
                         Europe/Berlin (default: UTC)
       --retry           only a command that exits with 0 uses up the period;
                         after a failure, the next call runs it again
+      --record          store the last run and its exit code, for status --jobs
   -E, --conflict-exit-code <n>
                         exit with this code instead of 1. With 0, a held lock is
                         not an error, and nothing is printed
@@ -79,7 +80,7 @@ Examples:
 `
 
 const STATUS = `Shows who holds a lock and who waits for it, the semaphore and the reservation
-with the same name, and the last period that the job has marked. With a URL
+with the same name, and the job's last period and recorded run. With a URL
 that names no lock, such as lpm: or redis://db.example, shows all locks,
 semaphores and reservations. postgres:// needs --name or --jobs. A terminal gets
 one row for each name, the longest hold first.
@@ -90,13 +91,14 @@ Usage: ipc-mutex status [options] <url>
       --prefix <p>
                   precedes the name, as the prefix of a manager does. Without
                   --name, list only the names that begin with it
-      --jobs      show only jobs: the last marked period of each, and how long
-                  ago it began. With retry, only a run that has succeeded leaves
-                  a mark. In JSON: { "id", "storedId", "lastPeriod" }
+      --jobs      show only jobs: the last run of each that records its runs,
+                  and the last marked period of the others.
+                  In JSON: { "id", "storedId", "lastPeriod", "lastRun" }
       --semaphore show only the semaphore with that name, see exec --permits
       --json      one line of JSON: { "id", "storedId", "held", "pending" }, and
-                  if they exist, "permits" (the semaphore), "reservation" and
-                  "lastPeriod". "elsewhere" has uses that need another URL
+                  if they exist, "permits" (the semaphore), "reservation",
+                  "lastPeriod" and "lastRun". "elsewhere" has uses that need
+                  another URL
       --watch     keep running. On a terminal, update every second; otherwise,
                   print again whenever something changes
   -h, --help      this text

@@ -9,6 +9,9 @@ const { dateOf, holdersOf, span } = require("./words.js")
 
 /** @typedef {import("../inspector.js").Job} Job */
 
+/** In milliseconds. */
+const HOUR = 3_600_000
+
 /** @param {Job} job */
 const titleOf = ({ name, storedId }) => name ?? `[${storedId}]`
 
@@ -31,4 +34,36 @@ function markTable (jobs, columns) {
     return [ ...table(headings, rows, { columns, elastic: 3, least: 20 }), ...linesOf(notes, false) ]
 }
 
-module.exports = { markTable }
+/**
+ * In one unit. Hours go up to two days, because "1 d" would hide how late a daily job is.
+ * @param {Date} date
+ */
+function ageOf (date) {
+    const age = new Date().getTime() - date.getTime(), hours = Math.floor(age / HOUR)
+    if (age <= -1000)
+        return "in the future"
+    return `${hours >= 24 && hours < 48 ? `${hours} h` : span(age).split(" ", 2).join(" ")} ago`
+}
+
+/** @param {import("../../index.js").JobRun} run */
+function runCells ({ state, startedAt, endedAt, host, lastSuccess }) {
+    const took = endedAt === undefined ? "" : span(endedAt.getTime() - startedAt.getTime())
+    return [ state, ageOf(startedAt), took, host, lastSuccess === null ? "never" : ageOf(lastSuccess) ]
+}
+
+/**
+ * A table of the recorded runs, with the successes last. The other jobs have a table without outcomes.
+ * @param {Job[]} jobs
+ * @param {number} columns of the terminal
+ */
+function jobTables (jobs, columns) {
+    const marked = jobs.filter(({ run }) => run === undefined)
+    if (marked.length === jobs.length)
+        return markTable(marked, columns)
+    const rows = [ ...jobs ].sort((a, b) => Number(a.run?.state === "succeeded") - Number(b.run?.state === "succeeded"))
+        .flatMap((job) => job.run === undefined ? [] : [ [ titleOf(job), ...runCells(job.run) ] ])
+    const runs = table([ "JOB", "STATE", "STARTED", "TOOK", "HOST", "LAST SUCCESS" ], rows, { columns, elastic: 4, least: 8 })
+    return marked.length === 0 ? runs : [ ...runs, { text: "" }, ...markTable(marked, columns) ]
+}
+
+module.exports = { jobTables }

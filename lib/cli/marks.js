@@ -1,10 +1,10 @@
 // @ts-check
 "use strict"
 
-// How `status` shows the marks of jobs.
+// How `status` shows the marks and the last runs of jobs.
 
 const { oneLine } = require("./say.js")
-const { dateOf, periodOf } = require("./words.js")
+const { ago, dateOf, periodOf, span, whoIs } = require("./words.js")
 const { escaped } = require("../messages.js")
 
 /** @typedef {import("../inspector.js").Job} Job */
@@ -20,20 +20,39 @@ const NAMELESS = "the store keeps no name for a job in brackets: give --name to 
 const stateOf = ({ mark }) => mark === undefined ? "has a mark that cannot be read" : `was started for ${periodOf(mark)}`
 
 /**
- * A line for each job, and one that says what a mark proves.
+ * Indented lines, which stand below that of the job.
+ * @param {import("../../index.js").JobRun} run
+ */
+function runAsText (run) {
+    const { state, startedAt, endedAt, exitCode, lastSuccess } = run
+    const took = endedAt === undefined ? "" : ` after ${span(endedAt.getTime() - startedAt.getTime())}`
+    return [
+        `last run:      ${state}${took}${exitCode === undefined ? "" : `, exit code ${exitCode}`}`,
+        `started:       ${ago(startedAt)} ago by ${whoIs(run)}`,
+        `last success:  ${lastSuccess === null ? "never" : `${ago(lastSuccess)} ago`}`
+    ].map((line) => `  ${oneLine(line)}\n`).join("")
+}
+
+/** @param {Job} job */
+function jobAsText (job) {
+    const { name, storedId, run } = job, title = `job ${name === undefined ? `[${storedId}]` : `"${name}"`}`
+    return `${oneLine(`${title} ${job.mark === 0 ? "has no mark" : stateOf(job)}`)}\n${run === undefined ? "" : runAsText(run)}`
+}
+
+/**
+ * The lines of each job. If a job has only a mark, a further line says what that proves.
  * @param {Job[]} jobs
  */
 function jobsAsText (jobs) {
-    const lines = jobs.map((job) => `${oneLine(`job ${job.name === undefined ? `[${job.storedId}]` : `"${job.name}"`} ${stateOf(job)}`)}\n`)
-    const nameless = jobs.some(({ name }) => name === undefined) ? NAMELESS : ""
-    return `${lines.join("")}${MEANING}${nameless}`
+    const meaning = jobs.some(({ run }) => run === undefined) ? MEANING : "", nameless = jobs.some(({ name }) => name === undefined) ? NAMELESS : ""
+    return `${jobs.map(jobAsText).join("")}${meaning}${nameless}`
 }
 
 /**
  * A line of JSON for each job. What is not known is absent.
  * @param {Job[]} jobs
  */
-const jobsAsJson = (jobs) => jobs
-    .map(({ name, storedId, mark }) => `${escaped(JSON.stringify({ id: name, storedId, lastPeriod: mark && dateOf(mark) }))}\n`).join("")
+const jobsAsJson = (jobs) => jobs.map(({ name, storedId, mark, run }) =>
+    `${escaped(JSON.stringify({ id: name, storedId, lastPeriod: mark ? dateOf(mark) : undefined, lastRun: run }))}\n`).join("")
 
 module.exports = { MEANING, NAMELESS, jobsAsJson, jobsAsText, stateOf }

@@ -36,6 +36,7 @@ const LONGEST_FILE_NAME = 255
  * @property {boolean} [hasUnit] whether that period was written with a unit
  * @property {string} [timeZone] whose clock the periods follow
  * @property {boolean} [retry] whether only a success uses up the period
+ * @property {boolean} [record] whether the run and its exit code are stored
  * @property {boolean} [verbose]
  */
 

@@ -2,7 +2,7 @@
 "use strict"
 
 const { LockManager, Mutex } = require("../../index.js")
-const { withInspector } = require("../inspector.js")
+const { setExitCode, withInspector } = require("../inspector.js")
 const { inspectUrl } = require("../url.js")
 const { runCommand } = require("./command.js")
 const { EXIT, Exit, usage, verdict } = require("./exit.js")
@@ -23,7 +23,7 @@ const MINUTE = 60, HOUR = 3600, DAY = 86_400
  * @returns {Promise<Exit>}
  */
 async function runOnce (job, speaker) {
-    const { command, every, timeZone, retry = false, conflict = EXIT.OK, grace = GRACE, close = false, verbose } = job
+    const { command, every, timeZone, retry = false, record, conflict = EXIT.OK, grace = GRACE, close = false, verbose } = job
     const signals = new Signals()
     const { label, ttl } = prepare(job)
     const { url, name } = job.name === undefined ? split(job.url) : { url: job.url, name: job.name }
@@ -49,9 +49,10 @@ async function runOnce (job, speaker) {
             signals.commandOver()
         }
     }
-    const call = locks.once(name, { every, timeZone, retry, signal: signals.ending }, async (lock) => {
+    const call = locks.once(name, { every, timeZone, retry, record, signal: signals.ending }, async (lock) => {
         run = { lock, ended: execute(lock) }
         const end = await run.ended
+        setExitCode(lock, end.code)
         if (end.code !== EXIT.OK)
             throw end
     })

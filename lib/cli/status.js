@@ -2,7 +2,7 @@
 
 const { setTimeout: sleep } = require("node:timers/promises")
 const { EXIT, Exit, usage, verdict } = require("./exit.js")
-const { markTable } = require("./job-table.js")
+const { jobTables } = require("./job-table.js")
 const { lockTable } = require("./lock-table.js")
 const { jobsAsJson, jobsAsText } = require("./marks.js")
 const { inspect, operatorCommand } = require("./operator.js")
@@ -60,8 +60,9 @@ function showJobs (call) {
         throw usage("--jobs and --semaphore exclude each other (see --help)")
     return inspectAny(call, async (inspector, elsewhere) => {
         const none = isOne ? `job "${oneLine(inspector.name)}" has no mark\n` : `no job${under(call)} has a mark\n`
-        const render = renderer(call, { none, asJson: jobsAsJson, asText: jobsAsText, asLines: markTable })
-        const read = isOne ? () => inspector.job() : listJobs(inspector, call)
+        const asLines = (jobs, columns) => isOne && jobs[0].run ? linesOf(jobsAsText(jobs)) : jobTables(jobs, columns)
+        const render = renderer(call, { none, asJson: jobsAsJson, asText: jobsAsText, asLines })
+        const read = isOne ? lookAtJob(inspector, call) : listJobs(inspector, call)
         const look = async () => {
             const jobs = await read()
             const [ other ] = jobs.length > 0 ? [] : await (isOne ? elsewhere.marks() : elsewhere.jobs(call.prefix))
@@ -95,21 +96,48 @@ const renderer = ({ values }, { none, asJson, asText, asLines }) => (entries, in
 }
 
 /** @returns {() => Promise<import("../inspector.js").Job[]>} reads the jobs that have the prefix */
-function listJobs (inspector, { prefix, speaker }) {
+function listJobs (inspector, call) {
+    const { prefix, target, speaker } = call
+    let isRefused = false, hasRuns = false
+    const onError = (error) => {
+        isRefused ||= error.code === "ERR_AUTH"
+        // Beside advisory locks, a role without rights on the table can have recorded no run.
+        if (!(target.hashesNames && isRefused))
+            speaker.sayOnce(`cannot show all last runs and holders: ${verdict(error).message}`)
+    }
     return async () => {
-        const jobs = await inspector.jobs()
+        // Servers log each refusal, so --watch repeats one only if the read also gives runs.
+        const jobs = await (isRefused && !hasRuns ? inspector.jobs() : inspector.jobsWithRuns({ prefix, holders: showsTable(call), onError }))
+        hasRuns ||= jobs.some(({ run }) => run !== undefined)
         if (prefix !== "" && jobs.some(({ name }) => name === undefined))
             speaker.sayOnce("--prefix leaves out the jobs whose names the store does not keep: give --name to see one")
         return jobs.filter(({ name = "" }) => name.startsWith(prefix))
     }
 }
 
+/** @returns {() => Promise<import("../inspector.js").Job[]>} reads the job with the inspector's name, if it has a mark or a run */
+function lookAtJob (inspector, call) {
+    const readRun = runReader(inspector, call), readLock = optional("the holder", () => inspector.lock(), call.speaker, { mayTimeOut: true })
+    return async () => {
+        const job = await inspector.job(), run = await readRun()
+        if (job.mark === 0 && run === undefined)
+            return []
+        const lock = run === undefined && showsTable(call) ? await readLock() : undefined
+        return [ { ...job, run, holder: lock?.held.find(({ mode }) => mode === "exclusive") } ]
+    }
+}
+
+const showsTable = ({ values }) => Boolean(process.stdout.isTTY) && !values.json
+
+const runReader = (inspector, { speaker, target }) =>
+    optional("the last run", () => inspector.lastRun(), speaker, { isElsewhere: target.hashesNames, mayTimeOut: true })
+
 /** As `inspect()`, also for a URL that names no lock: any name leads to the listing. */
 const inspectAny = ({ subject, isOne, signals, speaker }, use) =>
     inspect({ subject: isOne ? subject : { ...subject, name: "anchor" }, signals, speaker }, use)
 
 /** @param {import("./report.js").Report} report */
-const isUnused = (report) => !isInUse(report) && !report.permits && !report.reservation && !report.mark && report.elsewhere.length === 0
+const isUnused = (report) => !isInUse(report) && !report.permits && !report.reservation && !report.mark && !report.run && report.elsewhere.length === 0
 
 /** A listing without its locks. It fails, because a script would take them for free. */
 class Incomplete extends Exit {
@@ -147,11 +175,12 @@ async function lookAtSemaphore (inspector, elsewhere) {
 function lookAtName (inspector, elsewhere, { speaker, target }) {
     const readSemaphore = optional("the semaphore", () => inspector.semaphore(), speaker)
     const readMark = optional("the last period", () => inspector.mark(), speaker)
+    const readRun = runReader(inspector, { speaker, target })
     const readReservation = optional("the reservation", () => inspector.reservation(), speaker, { isElsewhere: target.hashesNames })
     return async () => {
         const lock = await inspector.lock(), semaphore = await readSemaphore(), mark = await readMark(), reservation = (await readReservation())?.state
         const permits = semaphore && isInUse(semaphore) ? semaphore : undefined
-        return [ { ...lock, permits, reservation, mark, elsewhere: isInUse(lock) || permits ? [] : await elsewhere.users() } ]
+        return [ { ...lock, permits, reservation, mark, run: await readRun(), elsewhere: isInUse(lock) || permits ? [] : await elsewhere.users() } ]
     }
 }
 

@@ -21,7 +21,7 @@ const periodOf = (mark) => `the period from ${dateOf(mark)}, which ${beginningOf
 
 /**
  * Who somebody is: `backup.sh (host db-7, pid 4711)`.
- * @param {import("../../index.js").LockInfo} info
+ * @param {{ host?: string, pid?: number, label?: string }} info
  */
 function whoIs ({ host, pid, label }) {
     const place = [ host === undefined ? "" : `host ${host}`, pid === undefined ? "" : `pid ${pid}` ].filter(Boolean).join(", ")
