@@ -7,7 +7,7 @@ import { register } from "prom-client"
 import { measureLocks } from "./metrics.mjs"
 
 const prefix = "shop:", locks = new LockManager("spm:", { prefix })
-measureLocks(locks, { prefix, leaders: [ "scheduler" ], jobs: { report: 26 * 3600, invoices: 26 * 3600 } })
+measureLocks({ locks, prefix, leaders: [ "scheduler" ], jobs: { report: 26 * 3600, invoices: 26 * 3600 } })
 const print = async (pattern) => console.log((await register.metrics()).split("\n").filter((line) => /^ipc/.test(line) && pattern.test(line)).join("\n"))
 
 await locks.lead("scheduler", () => print(/leader|oldest/))

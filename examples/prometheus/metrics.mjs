@@ -10,13 +10,13 @@ const READ_TIMEOUT = 5000
 
 /**
  * An alert can only miss what it knows of, so list the leaders and jobs, by the names that you pass to `lead()` and `once()`.
- * @param {import("ipc-mutex").LockManager} locks
  * @param {object} [expected]
+ * @param {import("ipc-mutex").LockManager} [expected.locks] reads the successes of all processes, for jobs with `record: true`
  * @param {string} [expected.prefix] the manager's prefix
  * @param {string[]} [expected.leaders]
- * @param {Record<string, number>} [expected.jobs] each job with the seconds that may pass between two successes. The jobs need `record: true`
+ * @param {Record<string, number>} [expected.jobs] each job with the seconds that may pass between two successes
  */
-export function measureLocks (locks, { prefix = "", leaders = [], jobs = {} } = {}) {
+export function measureLocks ({ locks, prefix = "", leaders = [], jobs = {} } = {}) {
     measureCalls()
     measureHolders(leaders.map((name) => prefix + name))
     measureJobs(locks, prefix, jobs)
@@ -79,13 +79,18 @@ function measureHolders (leaders) {
 
 function measureJobs (locks, prefix, jobs) {
     const gauge = (name, help, collect) => new Gauge({ name: `ipc_mutex_job_${name}_seconds`, help, labelNames: [ "id" ], collect })
-    const success = gauge("last_success_timestamp", "when the job last succeeded in any process", readAll)
+    const success = gauge("last_success_timestamp", "when the job last succeeded", locks && readAll)
     const expected = gauge("expected_since_timestamp", "since when this process expects the job")
     const maxAge = gauge("max_age", "time that may pass between two successes")
     for (const [ name, seconds ] of Object.entries(jobs)) {
         expected.setToCurrentTime({ id: prefix + name })
         maxAge.set({ id: prefix + name }, seconds)
     }
+
+    on("once:asyncEnd", ({ id, result }) => {
+        if (result?.ran && Object.keys(jobs).some((name) => prefix + name === id))
+            success.setToCurrentTime({ id })
+    })
 
     async function read (name) {
         const run = await locks.lastRun(name).catch(console.error)
