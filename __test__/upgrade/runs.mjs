@@ -29,7 +29,9 @@ export const leavesRuns = (t, url) => besideRun(t, url, async (name) => {
     for (const flags of version.startsWith("2.2.") ? [ [] ] : [ [], [ "--jobs" ] ]) {
         const args = [ join(RELEASES.earlier, "..", bin["ipc-mutex"]), "status", "--json", ...flags, url ]
         const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: "utf8" })
-        assert.deepEqual([ status, stdout.includes(name) ], [ 0, false ], stderr)
+        // Advisory locks cannot be listed.
+        assert.ok(status === 0 || stderr.includes("stores no names of locks"), stderr)
+        assert.ok(!stdout.includes(name), stdout)
     }
     const [ earlier ] = await managers(t, url, name, "earlier")
     assert.notEqual(await earlier.reserve({ name, ms: 1 }), null)

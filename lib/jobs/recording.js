@@ -29,6 +29,8 @@ const MOST_SWAPS = 5
 
 /** @type {WeakMap<object, number>} */
 const exitCodes = new WeakMap()
+/** @type {WeakMap<object, string>} by a manager's coordinator, the cause in its last warning. One cause usually hits all jobs. */
+const lastCauses = new WeakMap()
 
 /**
  * Adds a command's exit code to the end of a run.
@@ -137,8 +139,11 @@ class Recording {
 
     /** @param {string} cause */
     #warn (cause) {
-        if (!this.#hasWarned)
-            warnOnce(`job ${JSON.stringify(this.#host.name)} cannot record its run: ${cause}`, "IPC_MUTEX_ONCE_RECORD")
+        const { name, coordinator } = this.#host
+        if (!this.#hasWarned && lastCauses.get(coordinator) !== cause) {
+            lastCauses.set(coordinator, cause)
+            warnOnce(`job ${JSON.stringify(name)} cannot record its run: ${cause}`, "IPC_MUTEX_ONCE_RECORD")
+        }
         this.#hasWarned = true
     }
 }
