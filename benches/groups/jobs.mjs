@@ -1,8 +1,9 @@
 // How long `ipc-mutex status --jobs` takes for many jobs. This build stores them, so that an earlier one lists the same data.
 import { execFile } from "node:child_process"
+import { mkdtempSync, rmSync } from "node:fs"
+import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { promisify } from "node:util"
-import { lockFolder } from "../../__test__/support/lock-folder.mjs"
 import { startConsul, startEtcd, startMysql, startPostgres, startRedis } from "../../__test__/support/servers.mjs"
 import { LockManager } from "../../index.mjs"
 import { root } from "../../scripts/cargo.mjs"
@@ -10,11 +11,16 @@ import { onDemandOf } from "../harness/servers.mjs"
 
 const JOBS = 10_000, AT_ONCE = 50
 
+function createFolder () {
+    const folder = mkdtempSync(join(tmpdir(), "bench-jobs-"))
+    return { url: () => `lpm:?dir=${encodeURIComponent(folder)}`, close: () => rmSync(folder, { recursive: true }) }
+}
+
 const startDatabase = () => startPostgres({ database: "postgres", marks: true, mayCreate: true })
 const databaseUrl = (scheme) => ({ user, host, port, database }) => `${scheme}://${user}@${host}:${port}/${database}`
 
 const STORES = {
-    lpm: { title: "lpm:", urlOf: () => `lpm:?dir=${encodeURIComponent(lockFolder())}` },
+    lpm: { title: "lpm:", start: createFolder },
     redis: { title: "Redis", start: startRedis },
     pgsql: { title: "PostgreSQL, advisory locks", start: startDatabase, urlOf: databaseUrl("postgres") },
     table: { title: "PostgreSQL table", start: startDatabase, urlOf: databaseUrl("postgres+table") },
@@ -46,14 +52,14 @@ async function list (clone, url) {
 }
 
 function scenario (store, record) {
-    const { title, start, urlOf = (server) => server.url("") } = STORES[store], name = `${store}${record ? "runs" : "marks"}`
+    const { title, urlOf = (server) => server.url("") } = STORES[store], name = `${store}${record ? "runs" : "marks"}`
     let url
     return {
         name, title: `${title}, 10,000 jobs ${record ? "with" : "without"} records`,
         contenders: [ { role: "ours", label: "ipc-mutex", file: "ours" } ],
         metrics: [ { key: "time", title: "time", unit: "ms", better: "lower" } ],
         async run ({ clone = root }, serverOf) {
-            url ??= await filled(urlOf(start && await serverOf(`${store}/${name}`)), record)
+            url ??= await filled(urlOf(await serverOf(`${store}/${name}`)), record)
             return list(clone, url)
         }
     }
