@@ -193,6 +193,45 @@ async function hookTimes (t, version, { atStart, later, seconds }) {
     return { early, warnings }
 }
 
+/** Closes an application in which one hook stops a loop under withLock() and one under lock(). All times are mocked seconds. */
+async function twoLoops (t, version, { report, batch }) {
+    const { Inject, LockManager, LocksModule, Module, NestFactory } = await load(version)
+    const stopped = deferred(), times = {}
+    let second = 0
+    class Database {
+        onApplicationShutdown () {
+            times.database = second
+        }
+    }
+    class Loops {
+        onModuleInit () {
+            const lastBatch = () => new Promise((resolve) => setTimeout(resolve, batch * 1000)).then(() => { times.written = second })
+            this.consumer = this.locks.withLock("consumer", () => stopped.promise)
+            HOLDERS["lock()"](this, stopped.promise.then(lastBatch))
+        }
+
+        onApplicationShutdown () {
+            stopped.resolve()
+            return this.consumer
+        }
+    }
+    const [ database, loops ] = [ Database, Loops ].map((provider) => {
+        Inject(LockManager)(provider.prototype, "locks")
+        return { module: class {}, global: true, providers: [ provider ] }
+    })
+    class App {}
+    Module({ imports: [ database, LocksModule.forRoot({ url: "spm:" }), loops ] })(App)
+    const app = await NestFactory.createApplicationContext(App, { logger: false, abortOnError: false })
+    await turn()
+    t.mock.timers.enable({ apis: [ "setTimeout" ] })
+    t.mock.method(performance, "now", () => second * 1000)
+    app.get(LockManager).withLock("report", () => new Promise((resolve) => setTimeout(resolve, report * 1000)))
+    const closing = app.close()
+    await passTime(t, () => ++second > 100)
+    await closing
+    return times
+}
+
 /** Each step of the shutdown may take a tick of the mocked timers. */
 const inTens = (times) => Object.fromEntries(Object.entries(times).map(([ hook, second ]) => [ hook, second - second % 10 ]))
 
@@ -251,39 +290,15 @@ for (const version of [ 11, 12 ]) {
         assert.deepEqual(inTens(early), { user: 60 })
     })
 
-    test(`NestJS ${version}: a loop under lock() that an early hook has stopped keeps its database for its last batch`, { skip }, async (t) => {
-        const { Inject, LockManager, LocksModule, Module, NestFactory } = await load(version)
-        const stopped = deferred(), events = []
-        class Database {
-            onApplicationShutdown () {
-                events.push("database closed")
-            }
-        }
-        class Loops {
-            onModuleInit () {
-                const lastBatch = () => new Promise((resolve) => setTimeout(resolve, 7000)).then(() => events.push("written"))
-                this.consumer = this.locks.withLock("consumer", () => stopped.promise)
-                HOLDERS["lock()"](this, stopped.promise.then(lastBatch))
-            }
-
-            onApplicationShutdown () {
-                stopped.resolve()
-                return this.consumer
-            }
-        }
-        const [ database, loops ] = [ Database, Loops ].map((provider) => {
-            Inject(LockManager)(provider.prototype, "locks")
-            return { module: class {}, global: true, providers: [ provider ] }
+    for (const report of [ 0, 40 ])
+        test(`NestJS ${version}: a loop under lock() that an early hook stops keeps its database, beside a call of ${report} s`, { skip }, async (t) => {
+            const { written, database } = await twoLoops(t, version, { report, batch: 7 })
+            assert.ok(written <= database, `${written}, ${database}`)
         })
-        class App {}
-        Module({ imports: [ database, LocksModule.forRoot({ url: "spm:" }), loops ] })(App)
-        const app = await NestFactory.createApplicationContext(App, { logger: false, abortOnError: false })
-        await turn()
-        t.mock.timers.enable({ apis: [ "setTimeout" ] })
-        const closing = app.close()
-        await passTime(t, () => events.length === 2)
-        await closing
-        assert.deepEqual(events, [ "written", "database closed" ])
+
+    test(`NestJS ${version}: after a call of 19 s, the wait for lock() delays no hook beyond 25 s`, { skip }, async (t) => {
+        const { database } = await twoLoops(t, version, { report: 19, batch: 30 })
+        assert.ok(database <= 25, `${database}`)
     })
 }
 

@@ -16,6 +16,15 @@ const BARRIER = Symbol("LocksModule: barrier")
 const REST_OF_MINUTE = 60_000 - SLOW_STOP
 /** The milliseconds in which the end of a call reaches the wait for it. */
 const SETTLING = 250
+/** The milliseconds after which the manual's application exits. */
+const EXIT_DEADLINE = 25_000
+
+/**
+ * Early hooks may have stopped a loop under `lock()` too, whose last batch needs the next wait. Or that loop's hook is yet to come,
+ * and must run before the application exits.
+ * @param {number} postponed the milliseconds by which later calls have delayed the early hooks
+ */
+const lastBatchTime = (postponed) => SLOW_STOP + postponed < EXIT_DEADLINE ? Math.max(0, SLOW_STOP - postponed) : SLOW_STOP
 
 /** @typedef {(milliseconds: number) => Promise<void>} Sleep never resolves once the shutdown's wait has ended */
 
@@ -68,8 +77,8 @@ class Application {
     #signal
     /** @type {Set<unknown>} the names that were held or requested at the application's start */
     #residentNames = new Set()
-    /** Whether a wait of the shutdown has lasted for `SLOW_STOP`, which the next one need not repeat unless hooks have run early. */
-    #hasWaitedLong = false
+    /** How long the next wait of the shutdown lasts before it turns to the later hooks. */
+    #hookDelay = SLOW_STOP
     /** @type {Promise<void> | undefined} the end of the minute that all waits of the shutdown share */
     #deadline
 
@@ -215,13 +224,13 @@ class Application {
      * @param {Promise<unknown>} wait
      */
     async outlast (wait) {
-        const isOverdue = this.#hasWaitedLong || this.#bindings().some(({ calls }) => calls.isOverdue)
+        const isOverdue = this.#bindings().some(({ calls }) => calls.isOverdue)
         /** @type {Sleep} */
         const sleep = (milliseconds) => new Promise((resolve) => {
             const timer = setTimeout(resolve, milliseconds), cancel = () => clearTimeout(timer)
             wait.then(cancel, cancel)
         })
-        sleep(isOverdue ? 0 : SLOW_STOP).then(() => this.#runLaterHooks(wait, sleep))
+        sleep(isOverdue ? 0 : this.#hookDelay).then(() => this.#runLaterHooks(wait, sleep))
         await wait
     }
 
@@ -231,12 +240,12 @@ class Application {
      * @param {Sleep} sleep
      */
     async #runLaterHooks (wait, sleep) {
-        this.#hasWaitedLong = true
+        const begun = performance.now()
+        this.#hookDelay = 0
         this.#deadline ??= new Promise((resolve) => { setTimeout(resolve, REST_OF_MINUTE).unref?.() })
         const signal = this.#signal, running = this.#running(), others = Promise.all(running.map((each) => each.waitForOthers()))
         Promise.race([ Promise.all([ others, this.#laterHoldsEnded() ]).then(() => sleep(SETTLING)), this.#deadline.then(() => sleep(0)) ]).then(() => {
-            // These hooks may stop a loop under lock() too, whose last batch needs the next wait.
-            this.#hasWaitedLong = false
+            this.#hookDelay = lastBatchTime(performance.now() - begun)
             return this.#laterHooks.runDuring(wait, { signal, withSources: false })
         })
         await others
