@@ -55,6 +55,38 @@ for (const [ who, rules ] of Object.entries({
         assert.ok(counts.every((count) => count >= 1 && count <= 6), `${counts} script calls`)
     })
 
+test("concurrent sets share script calls, and cost the server at most 12 commands a pair", async (t) => {
+    const server = await redis(t)
+    const relay = await relayTo(t, server)
+    const names = named(64), pairs = names.slice(32).map((name, at) => [ names[at], name ])
+    const locks = await warmed(t, server.url("", PATIENT, relay.port), names)
+    await releaseAll(await lockAll(locks, pairs))
+    const { scripts, commands } = await onLane(locks, names, async () => {
+        await server.admin.command("CONFIG", "RESETSTAT")
+        const scripts = await relay.scripts(async () => releaseAll(await lockAll(locks, pairs)))
+        return { scripts, commands: Number(/total_commands_processed:(\d+)/.exec(await server.admin.command("INFO", "stats"))[1]) }
+    })
+    assert.ok(scripts <= 12, `${scripts} script calls`)
+    assert.ok(commands <= 12 * pairs.length, `${commands} commands`)
+})
+
+test("a try of a name that readers hold takes one script call, which concurrent tries share", async (t) => {
+    const server = await redis(t)
+    const relay = await relayTo(t, server)
+    const names = named(8)
+    const locks = await warmed(t, server.url("", PATIENT, relay.port), names)
+    const readers = await warmed(t, server.url("", PATIENT), names)
+    let round = 0
+    for (const [ count, most ] of [ [ 1, 1 ], [ 16, 4 ] ]) {
+        const scripts = await onLane(locks, names, async () => {
+            const read = named(count, `read${++round}`)
+            await Promise.all(read.map((name) => readers.lock(name, { shared: true })))
+            return relay.scripts(() => Promise.all(read.map(async (name) => assert.equal(await locks.tryLock(name), null))))
+        })
+        assert.ok(scripts <= most, `${scripts} script calls for ${count} tries`)
+    }
+})
+
 for (const [ path, params ] of Object.entries(PATHS)) {
     test(`on ${path}, each of a mix of calls gets its own answer`, async (t) => {
         const server = await redis(t)

@@ -18,6 +18,7 @@ use std::time::Duration;
 /// What a [shared call](Calls::together) says of one request. The express lane may have handed the request on by the time the call leaves.
 pub(super) struct Member {
     pub id: Arc<str>,
+    pub attempt: Attempt,
     owner: Owner,
     fenced: &'static str,
     span: Duration,
@@ -170,6 +171,7 @@ impl Calls {
     pub fn member(&self, step: Step, ask: &LockRequest) -> Member {
         Member {
             id: ask.id.clone(),
+            attempt: ask.attempt,
             owner: ask.owner.clone(),
             fenced: fenced(ask),
             span: ask.limit.grant_span(),
@@ -178,6 +180,23 @@ impl Calls {
                 Step::Release => held_by(ask),
             },
         }
+    }
+
+    /// What [`Self::acquire`] gives for a try, which has found no other member to share a call with.
+    pub fn try_alone(&self, member: &Member) -> Call {
+        let (owner, span) = (&*member.owner.0, self.text(member.span));
+        let request = [
+            owner,
+            "x",
+            "try",
+            member.fenced,
+            &span,
+            "-",
+            &member.text,
+            "0",
+            &self.ttl,
+        ];
+        scripts::ACQUIRE.call(&member.id, self.is_cluster, &request)
     }
 
     /// Takes or releases each of the exclusive locks of one [slot](Self::slot) if that is the simplest case, and leaves the others as they are.

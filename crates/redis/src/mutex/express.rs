@@ -220,11 +220,9 @@ impl Wire for Express {
     }
 
     fn ask(&mut self, ask: &LockRequest, is_crowded: bool, out: &mut Vec<u8>) -> usize {
-        // The whole script answers every try in one round trip, so a try uses the simple one only to share it.
-        let is_alone = ask.mode.permits().is_some() || self.gathered.0.is_empty();
         if is_crowded {
             self.alone(&self.calls.join(ask, &self.channel), false, out)
-        } else if ask.attempt == Attempt::Try && is_alone {
+        } else if ask.attempt == Attempt::Try && ask.mode.permits().is_some() {
             self.alone(&self.calls.acquire(ask, None), false, out)
         } else {
             self.simply(Step::Acquire, ask, out)
@@ -247,8 +245,16 @@ impl Wire for Express {
                 Keyspace::Unknown | Keyspace::Probing | Keyspace::Permitted | Keyspace::Doubtful => 1,
             };
             for members in members.chunks(size) {
-                let whole = take(&mut self.lacks_for_locks[step as usize]);
-                self.calls.pack_together(step, members, whole, out);
+                match members {
+                    // The whole script answers every try in one round trip, so a try uses the simple one only to share it.
+                    [only] if step == Step::Acquire && only.attempt == Attempt::Try => {
+                        self.calls.try_alone(only).command(false).write_packed_command(out);
+                    }
+                    _ => {
+                        let whole = take(&mut self.lacks_for_locks[step as usize]);
+                        self.calls.pack_together(step, members, whole, out);
+                    }
+                }
                 self.sizes.push_back(members.len());
             }
         }

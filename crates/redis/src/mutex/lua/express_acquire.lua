@@ -5,7 +5,7 @@
 --
 -- KEYS     MAIN and QUEUE of each lock, then the COUNTER of each; in a cluster also HIGH
 -- ARGV     for each lock: owner; fenced, 1 or 0; ttl (ms); info (JSON). The last three are left out if they are those of the lock before
--- returns  for each lock the token, or '-'; 0 if it is held exclusively; -1 if acquire.lua has to decide. The answer for one lock is no list.
+-- returns  for each lock the token, or '-'; 0 if it is held; -1 if acquire.lua has to decide. The answer for one lock is no list.
 --
 -- An error may leave the first locks taken. Their owners find that by acquire.lua.
 
@@ -28,9 +28,8 @@ for at = 1, count do
     end
     read = read + 1
     MAIN, COUNTER, latest = KEYS[2 * at - 1], KEYS[2 * count + at], nil
-    local value = not are_free and call('GET', MAIN)
-    if value then
-        answers[at] = value == 'ipc-mutex:s' and -1 or 0
+    if not are_free and call('GET', MAIN) then
+        answers[at] = 0
     elseif not are_free and call('EXISTS', KEYS[2 * at]) == 1 then
         answers[at] = -1
     else
