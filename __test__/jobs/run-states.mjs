@@ -3,7 +3,7 @@ import assert from "node:assert/strict"
 import cluster from "node:cluster"
 import { once } from "node:events"
 import { hostname } from "node:os"
-import { Worker, isMainThread } from "node:worker_threads"
+import { Worker, isMainThread, parentPort } from "node:worker_threads"
 import { LockManager } from "../../index.mjs"
 import { standStill, waitFor } from "../support/waiting.mjs"
 import { holdWaits } from "./patience.mjs"
@@ -15,7 +15,13 @@ const JOBS = {
     throws () {
         throw new Error("failed")
     },
-    blocks: () => standStill(600_000),
+    blocks () {
+        if (isMainThread)
+            process.send("blocks")
+        else
+            parentPort.postMessage("blocks")
+        standStill(600_000)
+    },
     dies: () => isMainThread ? process.kill(process.pid, "SIGKILL") : process.exit()
 }
 
@@ -30,7 +36,8 @@ async function work ({ JOB, AT }) {
 function start (JOB, AT) {
     const worker = url.startsWith("spm:") ? new Worker(new URL(import.meta.url), { argv, env: { ...process.env, JOB, AT } }) : cluster.fork({ JOB, AT })
     const expected = { period: new Date(AT), host: hostname(), pid: (worker.process ?? process).pid, label: JOB }
-    return { expected, ended: once(worker, "exit"), kill: () => worker.process?.kill("SIGKILL") ?? worker.terminate() }
+    const blocked = new Promise((resolve) => worker.on("message", (message) => message === "blocks" && resolve()))
+    return { expected, blocked, ended: once(worker, "exit"), kill: () => worker.process?.kill("SIGKILL") ?? worker.terminate() }
 }
 
 async function watch () {
@@ -53,7 +60,8 @@ async function watch () {
     await shows(throwing, "failed", success)
 
     const blocking = start("blocks", 3000)
-    await waitFor(async () => Number(await locks.lastPeriod(name)) === 3000, { timeout: 200_000, what: "the mark" })
+    // A call that is robbed before its function starts asks for the lock again, and the kill could leave that request behind.
+    await Promise.race([ blocking.blocked, blocking.ended ])
     await shows(blocking, "running", success)
     await locks.withLock(name, { steal: true }, async () => {
         await shows(blocking, "interrupted", success)
