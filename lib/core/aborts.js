@@ -3,6 +3,7 @@
 const events = require("node:events")
 const notify = require("./notify.js")
 const { REAL_TIME } = require("../host/clock.js")
+const { Withdrawal } = require("./withdrawal.js")
 
 /*
  * One listener per signal, however many requests wait under it: a program that passes its shutdown signal to a thousand calls gets no
@@ -106,7 +107,7 @@ class Watch {
 const leave = (watch) => { watch.leave() }
 
 function watchOf (signal) {
-    let found = watches.get(signal)
+    let found = Withdrawal.is(signal) ? signal : watches.get(signal)
     if (found === undefined) {
         found = new Watch(signal)
         watches.set(signal, found)

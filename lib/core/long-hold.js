@@ -83,7 +83,10 @@ class LongHoldWarning {
  * @returns {T} the same, with the call's `warning`
  */
 function withWarning (given, warnAfter) {
-    return warnAfter === undefined || given.warning !== undefined || given.isTerm ? given : { ...given, warning: new LongHoldWarning(warnAfter) }
+    if (warnAfter === undefined || given.warning !== undefined || given.isTerm)
+        return given
+    // Faster than a spread, see `takeAll()` in sets/several.js.
+    return Object.assign({}, given, { warning: new LongHoldWarning(warnAfter) })
 }
 
 module.exports = { LongHoldWarning, withWarning }

@@ -8,6 +8,7 @@ const { runInThisContext } = require("node:vm")
  */
 
 const NativePromise = (async () => {})().constructor
+const realGlobal = runInThisContext("globalThis")
 
 module.exports = {
     process: runInThisContext("globalThis.process") ?? process,
@@ -15,6 +16,6 @@ module.exports = {
     allSettled: (promises) => NativePromise.allSettled(promises),
     /** The global one of some test environments knows no reasons. */
     get AbortController () {
-        return runInThisContext("AbortController")
+        return realGlobal.AbortController
     }
 }

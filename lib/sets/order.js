@@ -32,15 +32,15 @@ function inOrder (names, place) {
 
 function sorted (unique, keys) {
     const locks = new Map()
-    for (const [ at, name ] of unique.entries()) {
-        const key = keys[at]
+    for (let at = 0; at < unique.length; at++) {
+        const name = unique[at], key = keys[at]
         if (locks.has(key))
             locks.get(key).push(name)
         else
             locks.set(key, [ name ])
     }
     // Ids are ASCII, so this is the order of their bytes.
-    return [ ...locks ].sort(([ one ], [ other ]) => one < other ? -1 : 1).map(([ , same ]) => same)
+    return [ ...locks.keys() ].sort((one, other) => one < other ? -1 : 1).map((key) => locks.get(key))
 }
 
 module.exports = { inOrder }

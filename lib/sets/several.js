@@ -14,6 +14,7 @@ const errors = require("../errors.js")
 const { asyncDispose, detached, holdOf } = require("../lock.js")
 const { extendHolds, startLimit } = require("../core/hold-limit.js")
 const notify = require("../core/notify.js")
+const { Withdrawal } = require("../core/withdrawal.js")
 const realm = require("../host/realm.js")
 const { REAL_TIME } = require("../host/clock.js")
 const { clearTimeout, setTimeout } = require("../host/timing.js")
@@ -60,17 +61,17 @@ class LockSet {
         this.names  = Object.freeze([ ...tokens.keys() ])
         this.tokens = given.token === false ? undefined : tokens
         this.mode   = given.shared ? "shared" : "exclusive"
-        const onLoss = (reason) => { this.#loss ??= reason }
+        const onLoss = (reason) => {
+            this.#loss ??= reason
+            if (this.#controller !== undefined)
+                notify.abort(this.#controller, reason)
+        }
         for (const lock of this.#locks)
             holdOf(lock).onLoss = onLoss
     }
 
     get signal () {
-        if (this.#controller === undefined) {
-            this.#controller = new AbortController()
-            for (const { signal } of this.#locks)
-                signal.addEventListener("abort", () => { this.#controller.abort(signal.reason) }, { once: true })
-        }
+        this.#controller ??= new AbortController()
         const reason = this.#reason()
         return reason === undefined ? this.#controller.signal : notify.abortOnRead(this.#controller, reason)
     }
@@ -155,6 +156,15 @@ function giveBack (locks, patience = LONGEST_GOODBYE) {
     })
 }
 
+/** Ends a call's wait for its other locks when this hold is lost, or if it has been. */
+function withdrawOnLoss (hold, withdrawal) {
+    const { reason } = hold
+    if (reason === undefined)
+        hold.onLoss = (loss) => notify.abort(withdrawal, loss)
+    else
+        withdrawal.abort(reason)
+}
+
 /** A call without names needs no coordinator. */
 async function takeNone (given) {
     if (given.signal?.aborted)
@@ -176,10 +186,10 @@ async function takeAll (order, given, take, ahead, group, clock = REAL_TIME) {
     const { timeout, total = timeout } = given
     const end = clock.now() + (timeout ?? Infinity)
     // Aborts for the caller's reason, or because one of those that are held is lost while others are waited for.
-    const controller = new realm.AbortController()
-    const unlisten = given.signal === undefined ? ignore : aborts.listen(given.signal, (reason) => { controller.abort(reason) })
+    const withdrawal = new Withdrawal()
+    const unlisten = given.signal === undefined ? ignore : aborts.listen(given.signal, (reason) => { withdrawal.abort(reason) })
     if (group !== undefined)
-        group.withdraw = (error) => { controller.abort(error) }
+        group.withdraw = (error) => { withdrawal.abort(error) }
     const taken = []
     /** The release of those that were free, but behind one that was not. */
     let released
@@ -189,12 +199,13 @@ async function takeAll (order, given, take, ahead, group, clock = REAL_TIME) {
     const keep = (lock) => {
         taken.push({ names: order[taken.length], lock })
         if (taken.length < order.length)
-            aborts.listen(lock.signal, () => { controller.abort(holdOf(lock).reason) })
+            withdrawOnLoss(holdOf(lock), withdrawal)
     }
     const timeLeft = () => timeout && Math.max(0, end - clock.now())
-    const ask = (call, names) => call(names, { ...given, timeout: timeLeft(), total, signal: controller.signal, isAnnounced: true })
+    // No spread: in Node.js 20, a property behind one gives each object a new hidden class, which slows all its readers.
+    const ask = (call, names) => call(names, Object.assign({}, given, { timeout: timeLeft(), total, signal: withdrawal, isAnnounced: true }))
     // Async: one that throws must not leave those before it without anybody who hears of their failure.
-    const attempt = async (names) => ask(ahead instanceof Tries ? take : ahead, names)
+    const attempt = async (names) => await ask(ahead instanceof Tries ? take : ahead, names)
     try {
         if (ahead instanceof Tries) {
             const locks = await ahead.all(order, attempt)
@@ -228,8 +239,8 @@ async function takeAll (order, given, take, ahead, group, clock = REAL_TIME) {
             startLimit(taken.map(({ lock }) => holdOf(lock)), given.maxHold)
         check(set)
         // What ended one call may have let in another one under the same signal.
-        if (controller.signal.aborted)
-            throw controller.signal.reason
+        if (withdrawal.aborted)
+            throw withdrawal.reason
         group?.held(taken.map(({ lock }) => holdOf(lock).flow))
         return set
     }
