@@ -4,41 +4,53 @@
 export const NOISE = 0.05
 
 /**
- * @typedef {object} Row shows the first metric of a scenario
+ * @typedef {object} Row shows one metric of a scenario
  * @property {string} id `<group>/<scenario>`
  * @property {string} title
  * @property {string} peer the label of a contender
+ * @property {string} [metric] its key; by default the first
  * @property {boolean} [token] false: the calls of ipc-mutex fetch no fencing token. No peer has one
  * @property {string} [headline] the title of the row in the README, if it is there
  */
 
 /** @type {Array<{ title: string, rows: Row[] }>} */
 export const SECTIONS = [
+    { title: "The call of a route", rows: [
+        { id: "calls/route", title: "Redis, one at a time", peer: "redis-semaphore", headline: "Redis" },
+        { id: "calls/route64", title: "Redis, 64 at once", peer: "pipelined redis-semaphore", headline: "Redis, 64 calls at once" },
+        { id: "calls/monitored64", title: "Redis, 64 at once, monitored", peer: "pipelined redis-semaphore" },
+        { id: "calls/transfer64", title: "Redis, two names, 64 at once", peer: "pipelined redlock 5", headline: "Redis, two names, 64 calls at once" },
+        { id: "calls/transfer64", title: "Redis, two names, commands per call", peer: "pipelined redlock 5", metric: "commands" },
+        { id: "network/redistransfer", title: "Redis 2 ms away, two names, one at a time", peer: "redlock 5" },
+        { id: "calls/pgroute", title: "PostgreSQL, one at a time", peer: "pg_advisory_lock", headline: "PostgreSQL" },
+        { id: "calls/pgroutenotoken", title: "PostgreSQL, one at a time, `token: false`", peer: "pg_advisory_lock", token: false,
+            headline: "PostgreSQL, `token: false`" },
+        { id: "calls/pgroute64", title: "PostgreSQL, 64 at once", peer: "pg_advisory_lock", headline: "PostgreSQL, 64 calls at once" },
+        { id: "records/tableroute", title: "PostgreSQL table 2 ms away, one at a time", peer: "@verrou/core", headline: "PostgreSQL table, 2 ms away" },
+        { id: "names/spmroute", title: "`spm:`", peer: "async-lock", headline: "In one process" }
+    ] },
     { title: "Without a server", rows: [
-        { id: "names/hot", title: "`spm:`, a lock by name", peer: "async-lock", headline: "In one process" },
+        { id: "names/hot", title: "`spm:`, a lock by name", peer: "async-lock", headline: "In one process, without `timeout` and `lock.signal`" },
         { id: "calls/hundred", title: "`spm:`, 100 callers on one `Mutex`", peer: "async-mutex" },
         { id: "permits/full", title: "`spm:`, 100 callers on 5 permits", peer: "p-limit" },
         { id: "lpm/free", title: "`lpm:`, one call at a time", peer: "proper-lockfile" },
         { id: "lpm/handover", title: "`lpm:`, time of a [hand-over](#waiting)", peer: "fs-ext", token: false }
     ] },
     { title: "A server on the same machine", rows: [
-        { id: "calls/plain", title: "Redis, one call at a time", peer: "redis-semaphore", headline: "Redis" },
-        { id: "calls/plain64", title: "Redis, 64 at once", peer: "pipelined redis-semaphore", headline: "Redis, 64 calls at once" },
+        { id: "calls/plain", title: "Redis, one call at a time", peer: "redis-semaphore" },
+        { id: "calls/plain64", title: "Redis, 64 at once", peer: "pipelined redis-semaphore" },
         { id: "calls/tls64", title: "Redis with TLS, 64 at once", peer: "pipelined redis-semaphore" },
         { id: "calls/cluster", title: "Redis Cluster, one at a time", peer: "redis-semaphore" },
-        { id: "calls/pg", title: "PostgreSQL, one at a time, `async () => {}`", peer: "pg_advisory_lock", token: false,
-            headline: "PostgreSQL" },
-        { id: "calls/pgtoken", title: "PostgreSQL, one at a time, `(lock) => lock.token`", peer: "pg_advisory_lock",
-            headline: "PostgreSQL, with a fencing token" },
-        { id: "calls/pg64", title: "PostgreSQL, 64 at once, `async () => {}`", peer: "pg_advisory_lock", token: false,
-            headline: "PostgreSQL, 64 calls at once" }
+        { id: "calls/pg", title: "PostgreSQL, one at a time, `async () => {}`", peer: "pg_advisory_lock", token: false },
+        { id: "calls/pgtoken", title: "PostgreSQL, one at a time, `(lock) => lock.token`", peer: "pg_advisory_lock" },
+        { id: "calls/pg64", title: "PostgreSQL, 64 at once, `async () => {}`", peer: "pg_advisory_lock", token: false }
     ] },
     { title: "A server 2 ms away", rows: [
         { id: "network/redisfree", title: "Redis, one call at a time", peer: "redis-semaphore" },
         { id: "network/redisbusy", title: "Redis, 20 callers on one name", peer: "redis-semaphore" },
         { id: "network/redispermits100", title: "Redis, 100 callers on 100 permits", peer: "redis-semaphore" },
         { id: "network/pgsqlbusy", title: "PostgreSQL, 20 callers on one name, `async () => {}`", peer: "pg_advisory_lock", token: false },
-        { id: "records/tablefree", title: "PostgreSQL table, one at a time", peer: "@verrou/core", headline: "PostgreSQL table, 2 ms away" },
+        { id: "records/tablefree", title: "PostgreSQL table, one at a time", peer: "@verrou/core" },
         { id: "records/mysqlfree", title: "MariaDB, one at a time", peer: "@verrou/core" }
     ] }
 ]

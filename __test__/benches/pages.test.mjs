@@ -13,7 +13,7 @@ const PAGES = [ "README.md", "docs/performance.md", "docs/hand-over.svg" ]
 const scenarios = await Promise.all([ ...PUBLISHED ].map(async ([ id, peers ]) => {
     const [ group, name ] = id.split("/")
     const { metrics, contenders } = (await import(`../../benches/groups/${group}.mjs`)).group.scenarios.find((each) => each.name === name)
-    const result = (role, label, rounds) => ({ role, label, values: { [metrics[0].key]: rounds } })
+    const result = (role, label, rounds) => ({ role, label, values: Object.fromEntries(metrics.map(({ key }) => [ key, rounds ])) })
     return { id, metrics, contenders, results: [ result("ours", "ours", [ 10, 30 ]), ...peers.map((label) => result("peer", label, [ 50, 110 ])) ] }
 }))
 const run = { machine: "a machine", rounds: 2, scenarios }
@@ -58,6 +58,7 @@ test("a run writes the tables, the headline and the picture, and leaves the othe
     assert.match(performance, /\| Redis, one call at a time, with a token \| redis-semaphore, no token \| 20\/s \| 80\/s \| 0\.25 \| 0\.20–0\.27 \|\n/)
     assert.match(performance, /`async \(\) => \{\}` \| pg_advisory_lock \| 20\/s /)
     assert.match(performance, /`\(lock\) => lock\.token`, with a token \| pg_advisory_lock, no token \| 20\/s /)
+    assert.match(performance, /commands per call, .* \| 20 \| 80 \| 4\.0 /)
     assert.match(readme, /\| Redis, 64 calls at once \| 20\/s \| 4\.0× slower \| redis-semaphore \|\n/)
     assert.match(readme, /\| PostgreSQL table, 2 ms away \| 20\/s \| 4\.0× slower \| @verrou\/core \|\n/)
     assert.match(readme, /!\[.*0\.00002 ms for ipc-mutex, 0\.00008 ms for redis-semaphore.*80 % for redlock 5.*\]\(docs\/hand-over\.svg\)/)

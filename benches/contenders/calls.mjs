@@ -48,18 +48,18 @@ export async function redisSemaphore ({ host, port, ca, isCluster }, settings) {
 /** By default, ioredis writes each command by itself, and only TLS joins writes. That makes many calls at once faster with TLS than without. */
 export const pipelined = (target) => redisSemaphore(target, { enableAutoPipelining: true })
 
-/** A pool of the default size, ten connections. */
+/** A pool of the default size, ten connections. The statements have names, so each connection prepares them once. */
 export function pgPool ({ host, port, user }) {
     const pool = new (require("pg").Pool)({ host, port, user, database: "template1" })
     return {
         async under (name, fn) {
             const client = await pool.connect()
-            await client.query("SELECT pg_advisory_lock(hashtext($1))", [ name ])
+            await client.query({ name: "lock", text: "SELECT pg_advisory_lock(hashtext($1))", values: [ name ] })
             try {
                 return await fn()
             }
             finally {
-                await client.query("SELECT pg_advisory_unlock(hashtext($1))", [ name ])
+                await client.query({ name: "unlock", text: "SELECT pg_advisory_unlock(hashtext($1))", values: [ name ] })
                 client.release()
             }
         },

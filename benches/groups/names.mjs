@@ -17,6 +17,7 @@ const local = [
     ...threads.locks === undefined ? [] : [ contender("peer", "worker_threads.locks", "webLocks") ]
 ]
 const withOptions = [ local[0], contender("peer", "with signal", "withSignal"), contender("peer", "with maxHold", "withMaxHold") ]
+const route = [ { ...local[0], file: "route", name: "manager" }, ...local.slice(1) ]
 const redisPeers = [ contender("peer", "redlock 5", "redlock5"), contender("peer", "redis-semaphore", "redisSemaphore") ]
 /** The floor of a name that is used for the first time is an open mutex. */
 const firstUse = [ local[0], contender("floor", "100 open Mutexes", "openMutexes") ]
@@ -49,6 +50,7 @@ export const group = {
         inProcess("hot", "100 names in turn", 100),
         inProcess("fresh", "A new name each time", Infinity),
         { ...inProcess("options", "100 names in turn, beside calls with an option", 100), contenders: withOptions },
+        { ...inProcess("spmroute", "100 names in turn, a route's call", 100), contenders: route },
         onMachine("lpm", inNewFolder),
         onMachine("mpm", () => ({ url: "mpm:" })),
         onServer("redis", [ ...firstUse, ...redisPeers ], 5000),

@@ -44,6 +44,8 @@ export const group = {
             scenario(where, "busy", "20 callers on one name", [ manager, peer ], backlog({ callers: 20 })),
             scenario(where, "free", "one free name", [ manager, peer ], free)
         ]),
+        scenario("redis", "transfer", "two free names",
+            [ contender("ours", "ipc-mutex", "transfer", "route"), contender("peer", "redlock 5", "redlockTransfer", "route") ], calls({ slice: 40 })),
         scenario("redis", "readers", "100 readers, 20 ms each",
             [ contender("ours", "ipc-mutex", "readers", "records"), contender("floor", "no lock", "unlocked", "records") ],
             backlog({ callers: 100, permits: Infinity, work: 20 })),

@@ -76,6 +76,10 @@ async function backlogForPermits (agents, { milliseconds, relays, logged }) {
 /** Those with `measure` need seconds to reach a steady state, so they have no slices. */
 const WORK = {
     free: { title: "one free name", rounds: 3, contenders: [ ours, verrou ], metrics: [ RATE ], load: calls({ names: 1, warmUp: 0, slice: 40 }) },
+    route: {
+        title: "one free name, a route's call", rounds: 3, contenders: [ { ...ours, file: "route" }, verrou ],
+        metrics: [ RATE ], load: calls({ names: 1, warmUp: 0, slice: 40 })
+    },
     turns: {
         title: "8 processes take turns of 50 ms", rounds: 3, contenders: [ ours, verrou ],
         metrics: [ metric("gap", "hand-over", "ns"), IN_ORDER ], load: turns({ processes: 8, work: 50 })

@@ -39,6 +39,15 @@ export const calls = ({ slice = 25, ...argument }) => ({
     }
 })
 
+/** As `calls`, on Redis. After the slices, while the other contenders rest, it counts the server's commands per call. */
+export const countedCalls = (argument) => ({
+    ...calls(argument),
+    async start ([ agent ]) {
+        const { slice, values } = await calls(argument).start([ agent ])
+        return { slice, values: async () => ({ ...values(), commands: await agent.call("commandsPerCall", { milliseconds: 100 }) }) }
+    }
+})
+
 /** One caller on each of `ids` open locks, all at once. */
 export const many = (ids) => ({
     slices: 8,

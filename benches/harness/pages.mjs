@@ -9,9 +9,10 @@ const BEGIN = "<!-- figures: written by npm run bench -->", END = "<!-- end of f
 const PICTURE = "hand-over.svg"
 const HEAD = [ "case", "compared with", "ipc-mutex", "peer", "ratio", "range" ]
 
-/** The figures of ipc-mutex and of the peers with these labels, for the first metric of a scenario. */
-function figuresOf (scenarios, id, labels, show = display) {
-    const { metrics: [ metric ], results } = scenarios.find((scenario) => scenario.id === id)
+/** The figures of ipc-mutex and of the peers with these labels, for the metric with this `key`, or else the first. */
+function figuresOf (scenarios, id, labels, { show = display, key } = {}) {
+    const { metrics, results } = scenarios.find((scenario) => scenario.id === id)
+    const metric = key === undefined ? metrics[0] : metrics.find((each) => each.key === key)
     const { ours, peers } = compare(metric, results)
     const peer = (label) => {
         const found = peers.find((each) => each.label === label)
@@ -28,8 +29,8 @@ const inOneUnit = (value, unit) => unit === "ns" ? display(value / 1e6, "ms") : 
 const line = (cells) => `| ${cells.join(" | ")} |`
 
 function table (scenarios, rows) {
-    const lines = rows.map(({ id, title, peer: label, token = true }) => {
-        const [ ours, peer ] = figuresOf(scenarios, id, [ label ])
+    const lines = rows.map(({ id, title, peer: label, token = true, metric: key }) => {
+        const [ ours, peer ] = figuresOf(scenarios, id, [ label ], { key })
         return [ token ? `${title}, with a token` : title, token ? `${label}, no token` : label, ours.shown, peer.shown, ...displayRatio(peer) ]
     })
     return [ HEAD, [ "---", "---", "--:", "--:", "--:", "--:" ], ...lines ].map(line).join("\n")
@@ -66,7 +67,7 @@ function withFigures (file, paragraphs) {
  * @param {{ machine: string, rounds: number, scenarios: object[] }} run as saved in benches/results/
  */
 export function writePages (root, { machine, rounds, scenarios }) {
-    const panels = PANELS.map((panel) => ({ ...panel, bars: figuresOf(scenarios, panel.id, panel.peers, inOneUnit) }))
+    const panels = PANELS.map((panel) => ({ ...panel, bars: figuresOf(scenarios, panel.id, panel.peers, { show: inOneUnit }) }))
     const image = (folder) => `![${description(panels)}](${folder}${PICTURE})`
     const page = join(root, "docs/performance.md"), readme = join(root, "README.md")
     const files = [

@@ -37,3 +37,16 @@ export async function prepareCalls ({ client, callers = 1, names = 128, warmUp =
 
 /** @returns {Promise<{ count: number, nanoseconds: number }>} of all callers together, until the last call has ended */
 export const calls = ({ client, milliseconds }) => run(client, round.callers, milliseconds)
+
+/** @returns {Promise<number>} by the count of Redis, which includes the commands inside scripts */
+export async function commandsPerCall ({ client, target: { host, port }, milliseconds }) {
+    const redis = new (await import("ioredis")).Redis({ host, port })
+    const processed = async () => Number(/total_commands_processed:(\d+)/.exec(await redis.info("stats"))[1])
+    try {
+        const before = await processed(), { count } = await calls({ client, milliseconds })
+        return (await processed() - before) / count
+    }
+    finally {
+        redis.disconnect()
+    }
+}

@@ -1,0 +1,49 @@
+// The call of docs/web-servers.md: it has a timeout, and reads `lock.signal`. As in calls.mjs, `under(name, fn)` runs a function under a lock.
+import { once } from "node:events"
+import { createRequire } from "node:module"
+
+const require = createRequire(import.meta.url)
+
+const accountsOf = (name) => [ `${name}:from`, `${name}:to` ]
+
+export function manager ({ url, options }, settings) {
+    const locks = new (require("../../index.js").LockManager)(url, { prefix: "shop:", maxPending: 100, ...settings })
+    const given = { timeout: 20_000, ...options }
+    return {
+        under: (name, fn) => locks.withLock(name, given, (lock) => {
+            lock.signal.throwIfAborted()
+            return fn()
+        }),
+        close: () => locks.close()
+    }
+}
+
+/** With a label, `warnAfter` and the Prometheus example. */
+export async function monitored (target) {
+    const { measureLocks } = await import("../../examples/prometheus/metrics.mjs")
+    measureLocks()
+    return manager(target, { label: "web-1", warnAfter: 30_000 })
+}
+
+/** Each call locks two names. */
+export function transfer (target) {
+    const { under, close } = manager(target)
+    return { under: (name, fn) => under(accountsOf(name), fn), close }
+}
+
+export async function redlockTransfer ({ host, port }, settings) {
+    const redis = new (require("ioredis"))({ host, port, ...settings })
+    const redlock = new (require("redlock5").default)([ redis ])
+    await once(redis, "ready")
+    return {
+        under: (name, fn) => redlock.using(accountsOf(name), 10_000, (signal) => {
+            if (signal.aborted)
+                throw signal.error
+            return fn()
+        }),
+        close: () => redis.quit()
+    }
+}
+
+/** See `pipelined` in calls.mjs. */
+export const pipelinedTransfer = (target) => redlockTransfer(target, { enableAutoPipelining: true })
