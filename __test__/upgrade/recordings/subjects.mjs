@@ -14,6 +14,9 @@ export const RESERVATIONS = [
     { name: "released", owner: "worker", ms: 9e11, isReleased: true }
 ]
 
+/** Jobs with `record`, and how their runs end, day by day. The process of a run that hangs is killed, and its lock stolen. */
+export const RUNS = { "run/é": [ "returns" ], [`run-${LONG}`]: [ "returns", "throws" ], "run-killed": [ "hangs" ] }
+
 const plain = (value) => JSON.parse(JSON.stringify(value, (_, each) => typeof each === "bigint" ? String(each) : each))
 
 async function isGranted (attempt) {
@@ -31,10 +34,10 @@ async function surveyReservation (locks, { name, owner }) {
 
 /**
  * Queries, tries and runs each name with the package `Mutex`. Resolves to the results, as JSON has them.
- * @param {boolean} hasReservations whether the recorded release has them
+ * @param {{ hasReservations: boolean, hasRuns: boolean }} features of the recorded release
  * @param {string[]} [refused] the locks and jobs to leave out, because the server refuses their names
  */
-export async function survey (Mutex, url, hasReservations, refused = []) {
+export async function survey (Mutex, url, { hasReservations, hasRuns }, refused = []) {
     const isAccepted = (name) => !refused.includes(name)
     const locks = new Mutex.LockManager(url), seen = { locks: {}, semaphores: {}, jobs: {} }
     try {
@@ -59,6 +62,8 @@ export async function survey (Mutex, url, hasReservations, refused = []) {
         }
         for (const each of hasReservations ? RESERVATIONS : [])
             (seen.reservations ??= {})[each.name] = await surveyReservation(locks, each)
+        for (const name of hasRuns ? Object.keys(RUNS) : [])
+            (seen.runs ??= {})[name] = await locks.lastRun(name)
         return plain(seen)
     }
     finally {

@@ -25,6 +25,11 @@ const calls = {
         if (isReleased)
             await reservation.release()
     },
+    /** Answers at the end of the run, or when its function hangs. */
+    run: ({ name, end, at }) => new Promise((resolve) => {
+        const ends = { returns () {}, throws: () => Promise.reject(new Error("failed")), hangs: () => new Promise(() => resolve()) }
+        locks.once(name, { at, record: true }, ends[end]).then(resolve, () => resolve())
+    }),
     once: ({ name, ...options }) => locks.once(name, options, () => {})
 }
 process.on("message", async ({ name, options }) => process.send({ name, result: await calls[name](options) }))
