@@ -2,7 +2,8 @@
 //   npm run test:upgrade -- <commit or tag>       builds that release in target/upgrade/, where it stays for the next run
 //   npm run test:upgrade -- <folder>              takes a release that is built or installed there
 //   ... --only <store>                            may be repeated
-// The stores are lpm, redis, pgsql, pgsql+table, mysql (MariaDB), oracle-mysql, consul, etcd and kubernetes. Those that the release lacks are left out.
+// The stores are lpm, redis, pgsql, pgsql+table, mysql (MariaDB), oracle-mysql, mongodb, consul, etcd and kubernetes.
+// Those that the release lacks are left out.
 import { spawnSync } from "node:child_process"
 import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs"
 import { join, resolve } from "node:path"

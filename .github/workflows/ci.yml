@@ -42,7 +42,7 @@ jobs:
             # A release takes nothing from a cache.
             - if: github.ref_type != 'tag'
               uses: Swatinem/rust-cache@6323deb102c322ba6fcbdcafc7e3dddab59af2b6 # v2.9.2
-            # For MySQL and kube-apiserver.
+            # For MySQL, MongoDB and kube-apiserver.
             - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
               with:
                   micromamba-binary-path: /usr/local/bin/micromamba
@@ -255,7 +255,7 @@ jobs:
             - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
               with:
                   name: addon-linux-x64-gnu
-            # For kube-apiserver.
+            # For MongoDB and kube-apiserver.
             - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
               with:
                   micromamba-binary-path: /usr/local/bin/micromamba

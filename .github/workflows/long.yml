@@ -30,7 +30,7 @@ jobs:
                   node-version: 22
                   package-manager-cache: false
             - uses: ./.github/actions/rust
-            # For MySQL and kube-apiserver.
+            # For MySQL, MongoDB and kube-apiserver.
             - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
               with:
                   micromamba-binary-path: /usr/local/bin/micromamba

@@ -29,6 +29,11 @@ jobs:
             - uses: ./.github/actions/rust
               with:
                   version: stable
+            # For MongoDB.
+            - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
+              with:
+                  micromamba-binary-path: /usr/local/bin/micromamba
+                  init-shell: none
             - run: npm install && npm test
             - name: Warnings, which do not fail the job
               if: ${{ !cancelled() }}

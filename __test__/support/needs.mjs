@@ -15,6 +15,7 @@ const STARTS = [
     [ /etcd|kubernetes/i, [ "etcd" ] ],
     [ /consul/i, [ "consul" ] ],
     [ /mysql/i, [ MYSQL ] ],
+    [ /mongodb/i, [ "mongodb" ] ],
     [ /promtool/, [ "promtool" ] ],
     [ /^(servers|serversWith|stores|contractStores|\*)$/, OF_EVERY_STORE ]
 ]
@@ -31,9 +32,10 @@ const WITHOUT_IMPORTS = [ "rust: tests with servers", "__test__/support/install.
 export function serversOf (name) {
     const imported = WITHOUT_IMPORTS.includes(name) ? [ "*" ] : importedFrom(SERVERS, name)
     const servers = new Set(STARTS.filter(([ pattern ]) => imported.some((each) => pattern.test(each))).flatMap(([ , started ]) => started))
-    // Shared modules import it for these files only.
-    if (imported.length > 0 && /\/kubernetes[./]/.test(name))
-        servers.add("kubernetes")
+    // Shared modules import them for these files only.
+    for (const server of [ "kubernetes", "mongodb" ])
+        if (imported.length > 0 && name.split(/[./]/).includes(server))
+            servers.add(server)
     return [ ...servers ].filter((server) => !(isStandard(name) && EXTENDED_SERVERS.includes(server)))
 }
 

@@ -9,12 +9,12 @@ const STANDARD_FILES = [
     /^__test__\/model\/(calls|churn-map|local|remote-calls|transitions)\./,
     /^__test__\/(adapters|footprint|testing|url)\//,
     /^__test__\/frameworks\/(nestjs|node-cron)\./,
-    /^__test__\/conformance\/(spm|mpm|mpm-messages|lpm|lpm-calls|redis|pgsql|pgbouncer|pgsql\+table|consul|etcd)\./,
-    /^__test__\/manager\/(?!(backlog|consul|etcd|exchanges|kubernetes|memory|mysql|pgsql|redis-cluster|redis-sentinel|workers)\.)/,
+    /^__test__\/conformance\/(spm|mpm|mpm-messages|lpm|lpm-calls|redis|pgsql|pgbouncer|pgsql\+table|mongodb|consul|etcd)\./,
+    /^__test__\/manager\/(?!(backlog|consul|etcd|exchanges|kubernetes|memory|mongodb|mysql|pgsql|redis-cluster|redis-sentinel|workers)\.)/,
     /^__test__\/jobs\/(redis|pgsql\+table)\./,
     /^__test__\/reservations\/(local|redis|pgsql\+table)\./,
     /^__test__\/leaders\/(calls|exits|local|redis|pgsql\+table)\./,
-    /^__test__\/((redis|pgsql|consul|etcd)\/formats|upgrade\/recorded)\./,
+    /^__test__\/((redis|pgsql|consul|etcd)\/formats|mongodb\/(documents|urls)|upgrade\/recorded)\./,
     /^__test__\/cli\/(?!operators\.)/,
     /^__test__\/examples\/(api|examples|readme|reentrancy|shutdown|web-servers)\./
 ]

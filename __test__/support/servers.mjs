@@ -27,6 +27,9 @@
 // - Consul: `acl: true` (as with a password): deny by default, `server.password` is a token for keys and sessions.
 //   `config`: an object, merged with the others' settings.
 // - MySQL: MariaDB, unless `software` is "mysql". The user "tester" may do anything in the database "app". `config`: command line arguments.
+// - MongoDB: standalone, or a replica set of so many `nodes`, or with `mongos: true` a sharded cluster. With a password, "tester" has the role `readWrite`
+//   in "app". A set elects only on `elect()`, unless it has an `electionTimeout` (milliseconds). `settings`: those of the set. `config`: command line
+//   arguments. servers/mongodb.mjs has the failovers, and `uri()`, the standard URL.
 //
 // What they resolve with is described at class `Server` in servers/server.mjs; in short: `name`, `host`, `port`, `pid`, `pids`,
 // `user`, `password`, `tlsFiles`, `url(id, params, where)`, `stop()`, `kill()`, `start()`, `restart({ wipe, kill })`, `pause()`,
@@ -49,12 +52,13 @@ import { startEtcd, store as etcdStore } from "./servers/etcd.mjs"
 import { startConsul, store as consulStore } from "./servers/consul.mjs"
 import { startMysql, store as mysqlStore } from "./servers/mysql.mjs"
 import { startKubernetes } from "./servers/kubernetes.mjs"
+import { startMongodb } from "./servers/mongodb.mjs"
 import { startPgBouncer } from "./servers/pgbouncer.mjs"
 import { atEnd } from "./ending.mjs"
 import { ensureServers, requiresAll } from "./install.mjs"
 import { waitFor } from "./waiting.mjs"
 
-export { startRedis, startRedisCluster, startRedisSentinel, startPostgres, startEtcd, startConsul, startMysql, startPgBouncer }
+export { startRedis, startRedisCluster, startRedisSentinel, startPostgres, startEtcd, startConsul, startMysql, startMongodb, startPgBouncer }
 export { tlsFiles } from "./servers/server.mjs"
 export { base64, text } from "./servers/etcd.mjs"
 
@@ -76,6 +80,8 @@ export const consul = ending(startConsul)
 export const mysql = ending(startMysql)
 /** As `redis`, without options. It is not among `stores`: its start is too costly for every shared test. */
 export const kubernetes = ending(startKubernetes)
+/** As `redis`. It is not among `stores`, whose tests also run without conda-forge. */
+export const mongodb = ending(startMongodb)
 
 /**
  * A private PgBouncer in front of `server`, a PostgreSQL without password and TLS, that ends with test `t`.
@@ -133,6 +139,7 @@ export const stores = Object.freeze({
 export const contractStores = Object.freeze({
     ...stores,
     kubernetes: { start: startKubernetes, capabilities: [ "records" ], shortTtl: 3, software: "kubernetes" },
+    mongodb: { start: () => startMongodb({ password: true }), capabilities: [ "records" ], shortTtl: 3, software: "mongodb" },
     pgsql: { ...postgresStore, start: () => startPostgres({ database: "postgres", marks: true }) },
     "oracle-mysql": { ...mysqlStore, start: () => startMysql({ software: "mysql" }), software: "mysql" }
 })

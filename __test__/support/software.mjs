@@ -17,6 +17,7 @@ export const SOFTWARE = {
     consul: { brew: "hashicorp/tap/consul", find: () => need({ consul: inPath("consul") ?? inFolders([ cacheFolder() ], "consul") }) },
     kubernetes: fromConda("kubernetes-server=1.34.3", "kube-apiserver"),
     mariadb: { apt: [ "mariadb-server-core" ], dnf: "mariadb-server", brew: "mariadb", find: findMariadb },
+    mongodb: fromConda("mongodb=8.0.23", "mongod"),
     mysql: fromConda("mysql-server=9.6.0", "mysqld"),
     pgbouncer: { apt: [ "pgbouncer" ], dnf: "pgbouncer", brew: "pgbouncer", find: () => findAll("pgbouncer", [ "pgbouncer" ]) },
     promtool: { apt: [ "prometheus" ], dnf: "golang-github-prometheus", brew: "prometheus", find: () => findAll("promtool", [ "promtool" ]) },

@@ -28,8 +28,8 @@ const STORES = [ "lpm", ...Object.keys(contractStores) ]
 const hasRecords = (name) => contractStores[name]?.capabilities.includes("records")
 
 function whyNot (name) {
-    // The record engine came with `shutdown()`, and lpm: with the manager.
-    if (hasRecords(name) && !earlierManager?.shutdown || name === "lpm" && !earlierManager)
+    // The record engine came with `shutdown()`, lpm: with the manager, and MongoDB with `lastRun()`.
+    if (hasRecords(name) && !earlierManager?.shutdown || name === "lpm" && !earlierManager || name === "mongodb" && !earlierManager?.lastRun)
         return "the earlier release does not have this store"
     const software = contractStores[name]?.software
     return software && whyLeftOut(software)

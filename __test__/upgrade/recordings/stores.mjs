@@ -105,6 +105,16 @@ const mysql = {
     heartbeats: ({ rows }) => rows.filter(([ , space, , , , body ]) => space === "beat" && body !== null)
 }
 
+const mongodb = {
+    /** `write` matters only to the call that has set it. */
+    dump: async ({ admin }) => (await admin.documents())
+        .map(({ _id, version, space, body, deletedAt }) => ({ _id, version: version?.toString(), space, body, deletedAt })),
+    restore: ({ admin }, documents) => admin.command({ insert: "ipc_mutex_records", documents: documents.map(({ version, deletedAt, ...rest }) => (
+        { ...rest, version: version && BigInt(rest.space === "beat" ? Date.now() * 1000 : version), deletedAt: deletedAt && new Date(deletedAt) }
+    )) }),
+    heartbeats: (documents) => documents.filter(({ space }) => space === "beat")
+}
+
 const consul = {
     dump: async ({ admin }) => (await admin.call("GET", "/v1/kv/IPC-Mutex-RPM/?recurse"))
         .sort((a, b) => a.CreateIndex - b.CreateIndex)
@@ -149,7 +159,7 @@ const kubernetes = {
  * @type {Record<string, { dump: Function, restore: Function, heartbeats?: Function, notRestored?: string[] }>}
  * `heartbeats` finds those of the record engine in a dump. `notRestored` names the properties of `LockInfo` that the server itself assigns.
  */
-export const STORES = { redis, pgsql, "pgsql+table": table, mysql, consul, etcd, kubernetes }
+export const STORES = { redis, pgsql, "pgsql+table": table, mysql, mongodb, consul, etcd, kubernetes }
 
 /** A server that ends with test `t`. */
 export async function startStore (t, name) {
