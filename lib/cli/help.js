@@ -20,8 +20,8 @@ Usage: ipc-mutex exec [options] <url> -- <command> [args...]
 With --name <name>, <url> says where the lock is: lpm: for this machine,
 redis://cache.example or postgres://user:password@db.example/app for a server.
 With postgres+table://, locks are rows of a table and work behind any pooler.
-mysql://, rpm+consul://, rpm+etcd:// and kubernetes: work too. Without --name,
-<url> also names the lock: lpm:report, rpm+redis://cache.example/report.
+mysql://, mongodb://, rpm+consul://, rpm+etcd:// and kubernetes: work too.
+Without --name, <url> also names the lock: lpm:report, rpm+redis://host/report.
 You can set it as the environment variable IPC_MUTEX_URL instead, which keeps a
 password out of the list of processes.
 `

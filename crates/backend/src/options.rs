@@ -66,7 +66,7 @@ pub struct RemoteOptions {
     pub connect_timeout: Duration,
     /// Ends a hold, as lost, after this time. Default: never.
     pub max_hold: Option<Duration>,
-    /// When a process that neither calls nor holds closes its connections. Only PostgreSQL and MySQL have the parameter.
+    /// When a process that neither calls nor holds closes its connections. Only PostgreSQL, MySQL and MongoDB have the parameter.
     pub idle_timeout: IdleTimeout,
     /// Whether the client takes no locks, and must not create a table: its calls fail with `Condition::TableMissing` while there is none.
     /// No URL sets this.

@@ -129,6 +129,7 @@ fn remote(scheme: &'static Scheme, parts: Parts) -> Result<Parsed> {
     } = parts;
     let mut options = RemoteOptions::default();
     options.ttl = scheme.default_ttl.unwrap_or(options.ttl);
+    options.connect_timeout = scheme.default_connect_timeout.unwrap_or(options.connect_timeout);
     let (path, default_port) = match scheme.discovery_at(parts.prefix) {
         Some(discovery) => match (discovery.read_service)(path, &mut options)? {
             "" | "/" => {

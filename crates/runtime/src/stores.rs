@@ -13,6 +13,7 @@ static STORES: &[&Descriptor] = &[
     &ipc_mutex_consul::STORE,
     &ipc_mutex_etcd::STORE,
     &ipc_mutex_mysql::STORE,
+    &ipc_mutex_mongodb::STORE,
     &ipc_mutex_kubernetes::STORE,
 ];
 

@@ -20,6 +20,8 @@ pub struct Scheme {
     pub ttl: Span,
     /// If it is not that of [`RemoteOptions`].
     pub default_ttl: Option<Duration>,
+    /// If it is not that of [`RemoteOptions`].
+    pub default_connect_timeout: Option<Duration>,
     pub user: User,
     pub takes_host_list: bool,
     /// If not, a URL may leave the server and its TLS to the environment, and a standard URL needs no `//`.
@@ -123,6 +125,7 @@ impl Scheme {
             default_port,
             ttl,
             default_ttl: None,
+            default_connect_timeout: None,
             user: User::Named,
             takes_host_list: true,
             needs_host: true,

@@ -1,0 +1,111 @@
+//! What a server says about itself.
+
+use super::fields::{self, flag, text, texts};
+use crate::options::Mechanism;
+use bson::oid::ObjectId;
+use bson::{RawDocument, RawDocumentBuf, rawdoc};
+use ipc_mutex_backend::url::Address;
+use std::env::consts;
+
+/// That of MongoDB 5.0.
+const OLDEST_WIRE_VERSION: i64 = 13;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    Standalone,
+    Mongos,
+    Primary,
+    Secondary,
+    /// An arbiter, or a member that starts or recovers.
+    OtherMember,
+    /// Started with `--replSet`, but in no set.
+    Uninitiated,
+}
+
+impl Role {
+    pub fn is_writable(self) -> bool {
+        matches!(self, Self::Standalone | Self::Mongos | Self::Primary)
+    }
+}
+
+#[derive(Debug, Clone)]
+pub struct Hello {
+    pub role: Role,
+    pub is_too_old: bool,
+    pub set: Option<String>,
+    /// Of a primary. It grows with each election.
+    pub election: Option<ObjectId>,
+    /// The other members of the set. The server's own name is left out: behind a mapped port, that name leads nowhere, or to another server.
+    pub others: Vec<Address>,
+    pub knows_primary: bool,
+    /// The best one for the user that the command has named.
+    pub mechanism: Mechanism,
+    /// Milliseconds since 1970.
+    pub now: Option<u64>,
+}
+
+impl Hello {
+    pub fn of(reply: &RawDocument) -> Self {
+        let set = text(reply, "setName");
+        let role = match set {
+            _ if flag(reply, "isreplicaset") => Role::Uninitiated,
+            None if text(reply, "msg") == Some("isdbgrid") => Role::Mongos,
+            None => Role::Standalone,
+            Some(_) if flag(reply, "ismaster") || flag(reply, "isWritablePrimary") => Role::Primary,
+            Some(_) if flag(reply, "secondary") => Role::Secondary,
+            Some(_) => Role::OtherMember,
+        };
+        let members = ["hosts", "passives", "arbiters"]
+            .into_iter()
+            .flat_map(|list| texts(reply, list));
+        let own_name = text(reply, "me");
+        Self {
+            role,
+            is_too_old: fields::number(reply, "maxWireVersion") < Some(OLDEST_WIRE_VERSION),
+            set: set.map(str::to_owned),
+            election: reply.get_object_id("electionId").ok(),
+            others: members
+                .filter(|name| Some(*name) != own_name)
+                .filter_map(address)
+                .collect(),
+            knows_primary: text(reply, "primary").is_some_and(|name| Some(name) != own_name),
+            mechanism: match texts(reply, "saslSupportedMechs").contains(&Mechanism::ScramSha256.name()) {
+                true => Mechanism::ScramSha256,
+                false => Mechanism::ScramSha1,
+            },
+            now: fields::time(reply, "localTime"),
+        }
+    }
+}
+
+/// Port 0 would stand for a Unix socket, which only the URL may name.
+fn address(name: &str) -> Option<Address> {
+    let (host, port) = name.rsplit_once(':')?;
+    Some(Address {
+        host: host.trim_matches(['[', ']']).to_ascii_lowercase(),
+        port: port.parse().ok().filter(|port| *port != 0)?,
+    })
+}
+
+/// The first command of a connection.
+pub fn handshake() -> RawDocumentBuf {
+    let system = match consts::OS {
+        "linux" => "Linux",
+        "macos" => "Darwin",
+        "windows" => "Windows",
+        other => other,
+    };
+    rawdoc! {
+        "isMaster": 1,
+        "helloOk": true,
+        "client": {
+            "driver": { "name": "ipc-mutex", "version": env!("CARGO_PKG_VERSION") },
+            "os": { "type": system, "architecture": consts::ARCH },
+        },
+    }
+}
+
+/// The same question later on.
+pub fn again() -> RawDocumentBuf {
+    rawdoc! { "hello": 1 }
+}

@@ -1,0 +1,128 @@
+//! The hosts at which a search begins: those of the URL, or those that DNS lists for a `mongodb+srv://` name.
+
+use super::fault;
+use crate::options::Options;
+use hickory_resolver::TokioResolver;
+use hickory_resolver::config::ResolveHosts;
+use hickory_resolver::net::NetError;
+use hickory_resolver::proto::rr::{RData, RecordType};
+use ipc_mutex_backend::url::{Address, Server, query};
+use ipc_mutex_core::error::{Error, Kind, Result};
+use tokio::time::{Instant, timeout_at};
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Seeds {
+    /// Never empty.
+    pub hosts: Vec<Address>,
+    /// From the TXT record. The URL comes first.
+    pub auth_source: Option<String>,
+    pub replica_set: Option<String>,
+}
+
+impl Seeds {
+    pub async fn of(server: &Server, deadline: Instant) -> Result<Self> {
+        let own = Options::of(&server.options);
+        let Some(Address { host, .. }) = server.addresses.first().filter(|_| own.is_srv) else {
+            return Ok(Self {
+                hosts: server.addresses.clone(),
+                ..Self::default()
+            });
+        };
+        let name = canonical(host);
+        let failed = || fault::at(&name, Kind::Connect, "cannot be looked up in DNS");
+        let records = timeout_at(
+            deadline,
+            look_up(own.srv_service.as_deref().unwrap_or("mongodb"), &name),
+        )
+        .await;
+        let records = records.map_err(|_| failed().because("the name servers did not answer"))?;
+        let (mut hosts, mut texts) = (Vec::new(), Vec::new());
+        for record in records.map_err(|cause| failed().because(cause))? {
+            match record {
+                RData::SRV(srv) if srv.port != 0 => hosts.push(Address {
+                    host: canonical(&srv.target.to_ascii()),
+                    port: srv.port,
+                }),
+                RData::TXT(txt) => texts.push(String::from_utf8_lossy(&txt.txt_data.concat()).into_owned()),
+                _ => {}
+            }
+        }
+        Self::from_records(&name, hosts, &texts)
+    }
+
+    pub fn from_records(name: &str, hosts: Vec<Address>, texts: &[String]) -> Result<Self> {
+        if hosts.is_empty() {
+            return Err(fault::at(
+                &name,
+                Kind::Connect,
+                "has no SRV record: check the name, or use mongodb://",
+            ));
+        }
+        // DNS is not authenticated. A forged record must not lead to a host that has a valid certificate of its own.
+        let domain = name
+            .split_once('.')
+            .map(|(_, rest)| rest)
+            .filter(|rest| rest.contains('.'));
+        let suffix = format!(".{}", domain.unwrap_or(name));
+        if let Some(foreign) = hosts.iter().find(|each| !each.host.ends_with(&suffix)) {
+            return Err(refuse(
+                name,
+                &format!("has an SRV record outside its domain: {foreign}"),
+            ));
+        }
+        if texts.len() > 1 {
+            return Err(refuse(name, "has more than one TXT record"));
+        }
+        let mut seeds = Self {
+            hosts,
+            ..Self::default()
+        };
+        for part in texts
+            .iter()
+            .flat_map(|text| text.split('&'))
+            .filter(|part| !part.is_empty())
+        {
+            let (key, raw) = query::named(part);
+            let value = query::value(&key, raw).ok().filter(|value| !value.is_empty());
+            match (key.to_ascii_lowercase().as_str(), value.as_deref()) {
+                ("authsource", Some(_)) => seeds.auth_source = value,
+                ("replicaset", Some(_)) => seeds.replica_set = value,
+                ("loadbalanced", Some("false")) => {}
+                _ => {
+                    let what = format!(
+                        "has an unsupported or empty parameter \"{}\" in its TXT record",
+                        query::shown(&key)
+                    );
+                    return Err(refuse(name, &what));
+                }
+            }
+        }
+        Ok(seeds)
+    }
+}
+
+fn refuse(name: &str, what: &str) -> Error {
+    fault::at(&name, Kind::Server, what)
+}
+
+fn canonical(name: &str) -> String {
+    name.trim_end_matches('.').to_ascii_lowercase()
+}
+
+/// The SRV and TXT records, from the system's name servers. The final dot of each name rules out the search domains.
+async fn look_up(service: &str, name: &str) -> Result<Vec<RData>, NetError> {
+    let mut builder = TokioResolver::builder_tokio()?;
+    builder.options_mut().use_hosts_file = ResolveHosts::Never;
+    let resolver = builder.build()?;
+    let records = async |name: String, kind| match resolver.lookup(name, kind).await {
+        Ok(found) => Ok(Vec::from_iter(found.answers().iter().map(|record| record.data.clone()))),
+        Err(error) if error.is_no_records_found() => Ok(Vec::new()),
+        Err(error) => Err(error),
+    };
+    let (mut found, texts) = tokio::try_join!(
+        records(format!("_{service}._tcp.{name}."), RecordType::SRV),
+        records(format!("{name}."), RecordType::TXT)
+    )?;
+    found.extend(texts);
+    Ok(found)
+}

@@ -1,0 +1,228 @@
+//! One exchange of the engine, on one connection.
+//!
+//! A lone swap is one command. A batch reads first, which answers its reads and conflicts, and then writes the swaps that fit.
+//! A swap that loses a race between the two begins again with the read.
+
+use crate::client::fault::{DUPLICATE_KEY, Failure, NOT_PRIMARY};
+use crate::client::fields;
+use crate::client::session::{ReadConcern, Session};
+use crate::commands;
+use crate::document::{CLOCK, COLLECTION, Stored, id_of};
+use bson::{RawDocument, RawDocumentBuf};
+use ipc_mutex_core::error::{Error, Kind, Result};
+use ipc_mutex_records::store::{Key, Operation, Seen, Space, Swap};
+use std::collections::HashMap;
+
+pub struct Outcome {
+    /// One for each operation.
+    pub answers: Vec<Result<Seen>>,
+    /// Whether a read has missed the document [`CLOCK`].
+    pub lacks_clock: bool,
+}
+
+/// Exclusion survives a stale read of a lock, but jobs and reservations act on what they read.
+pub fn concern_for(mut spaces: impl Iterator<Item = Space>) -> ReadConcern {
+    match spaces.any(|space| matches!(space, Space::Mark | Space::Reservation)) {
+        true => ReadConcern::Linearizable,
+        false => ReadConcern::Majority,
+    }
+}
+
+/// The server's time from the documents that a read has `found`. Without any, that takes a command.
+pub async fn time_of(session: &mut Session, found: &[RawDocumentBuf]) -> Result<u64, Failure> {
+    match found.first() {
+        Some(document) => Ok(fields::time(document, "now").ok_or_else(|| session.unexpected())?),
+        None => session.ping().await,
+    }
+}
+
+/// Without operations, this only looks for the clock.
+pub async fn perform(session: &mut Session, operations: &[Operation]) -> Result<Outcome, Failure> {
+    if let [
+        Operation {
+            key, swap: Some(swap), ..
+        },
+    ] = operations
+        && let Some(seen) = swap_alone(session, key, swap).await?
+    {
+        return Ok(Outcome {
+            answers: vec![Ok(seen)],
+            lacks_clock: false,
+        });
+    }
+    let mut batch = Batch {
+        session,
+        operations,
+        answers: vec![None; operations.len()],
+        lacks_clock: false,
+    };
+    loop {
+        batch.round().await?;
+        if batch.answers.iter().all(Option::is_some) {
+            return Ok(Outcome {
+                answers: batch.answers.into_iter().flatten().collect(),
+                lacks_clock: batch.lacks_clock,
+            });
+        }
+    }
+}
+
+/// `None` if the swap has not taken place, and its answer needs a read.
+async fn swap_alone(session: &mut Session, key: &Key, swap: &Swap) -> Result<Option<Seen>, Failure> {
+    let Ok(write) = getrandom::u64().map(u64::cast_signed) else {
+        return Ok(None);
+    };
+    let reply = match session.write(commands::swap(key, swap, write)).await {
+        Ok(reply) => reply,
+        Err(failure) if failure.code == Some(DUPLICATE_KEY) => return Ok(None),
+        Err(failure) => {
+            session.may_have_written = failure.code != Some(NOT_PRIMARY);
+            return Err(failure);
+        }
+    };
+    let document = fields::child(&reply, "value");
+    let swapped = document.and_then(|document| fields::number(document, "write")) == Some(write);
+    session.may_have_written = swapped;
+    // A conflict writes nothing, so a primary that is cut off can report one.
+    let is_conclusive =
+        swapped || session.is_standalone() || concern_for([key.space].into_iter()) == ReadConcern::Majority;
+    let Some(document) = document.filter(|_| is_conclusive) else {
+        return Ok(None);
+    };
+    Ok(Some(Seen {
+        swapped,
+        record: Stored::of(document).ok_or_else(|| damaged(key))?.record(),
+        now: fields::time(document, "now").ok_or_else(|| session.unexpected())?,
+    }))
+}
+
+struct Batch<'a> {
+    session: &'a mut Session,
+    operations: &'a [Operation],
+    answers: Vec<Option<Result<Seen>>>,
+    lacks_clock: bool,
+}
+
+/// A swap that fits what the read has shown.
+struct Change {
+    /// Of its operation.
+    index: usize,
+    old: Stored,
+    new: Stored,
+}
+
+impl Batch<'_> {
+    /// Answers the open operations, except the swaps that lose a race.
+    async fn round(&mut self) -> Result<(), Failure> {
+        let open = Vec::from_iter(
+            self.operations
+                .iter()
+                .enumerate()
+                .filter(|(index, _)| self.answers[*index].is_none()),
+        );
+        let ids = Vec::from_iter(open.iter().map(|(_, operation)| id_of(&operation.key)));
+        let concern = concern_for(open.iter().map(|(_, operation)| operation.key.space));
+        let found = self.session.find(commands::read(&ids), ids.len() + 1, concern).await?;
+        let now = time_of(self.session, &found).await?;
+        let by_id = found
+            .iter()
+            .map(|document| Some((fields::text(document, "_id")?, document)));
+        let by_id = by_id
+            .collect::<Option<HashMap<_, _>>>()
+            .ok_or_else(|| self.session.unexpected())?;
+        self.lacks_clock = !by_id.contains_key(CLOCK);
+        let (mut changes, mut has_news) = (Vec::new(), false);
+        for ((index, operation), id) in open.into_iter().zip(&ids) {
+            let stored = by_id
+                .get(id.as_str())
+                .map_or(Some(Stored::default()), |document| Stored::of(document));
+            match (stored, &operation.swap) {
+                (None, _) => self.answers[index] = Some(Err(damaged(&operation.key))),
+                (Some(old), Some(swap)) if old.fits(swap.expect.as_ref()) => {
+                    let new = old.next(swap.body.clone(), now);
+                    changes.push(Change { index, old, new });
+                }
+                (Some(stored), _) => {
+                    has_news |= is_news(operation, &stored);
+                    self.answers[index] = Some(Ok(Seen {
+                        swapped: false,
+                        record: stored.record(),
+                        now,
+                    }));
+                }
+            }
+        }
+        if !changes.is_empty() {
+            self.write(changes, now).await?;
+        } else if has_news && self.session.is_standalone() && !self.session.connection.server.options.only_looks {
+            self.await_journal().await?;
+        }
+        Ok(())
+    }
+
+    async fn write(&mut self, changes: Vec<Change>, now: u64) -> Result<(), Failure> {
+        let statements = changes
+            .iter()
+            .map(|Change { index, old, new }| commands::replacement(&self.operations[*index].key, old, new, now));
+        let reply = self.session.write(commands::update(statements)).await?;
+        let listed = |name| by_statement(&reply, name, changes.len()).ok_or_else(|| self.session.unexpected());
+        let (errors, inserted) = (listed("writeErrors")?, listed("upserted")?);
+        let mut applied = 0;
+        for ((Change { index, old, new }, error), insertion) in changes.into_iter().zip(errors).zip(inserted) {
+            applied += i64::from(error.is_none());
+            self.answers[index] = match error.map(|report| self.session.failure(report)) {
+                Some(failure) if failure.code == Some(DUPLICATE_KEY) => None,
+                Some(failure) if failure.error.kind == Kind::Connect => return Err(failure),
+                Some(failure) => Some(Err(failure.error)),
+                None if insertion.is_some() && old.body.is_some() => None,
+                None => Some(Ok(Seen {
+                    swapped: true,
+                    record: new.record(),
+                    now,
+                })),
+            };
+        }
+        // A statement that the server has skipped must not count as a swap.
+        match fields::number(&reply, "n") == Some(applied) {
+            true => Ok(()),
+            false => Err(self.session.unexpected().into()),
+        }
+    }
+
+    /// A standalone server shows a write before its journal has it. A write on the connection of the read waits for the journal.
+    async fn await_journal(&mut self) -> Result<(), Failure> {
+        let may_have_written = self.session.may_have_written;
+        let outcome = self.session.write(commands::empty_write()).await;
+        self.session.may_have_written = may_have_written;
+        match outcome {
+            // A user who may only read gets no grant.
+            Err(failure) if failure.error.kind == Kind::Auth => Ok(()),
+            outcome => outcome.map(drop),
+        }
+    }
+}
+
+/// Whether a read shows a write that the caller has not seen, and may act on. A heartbeat or door leads only to swaps, which follow it in the journal.
+fn is_news(operation: &Operation, stored: &Stored) -> bool {
+    let is_known = stored.version == 0 || (stored.body.is_some() && stored.body == operation.known);
+    !is_known && !matches!(operation.key.space, Space::Beat | Space::Door)
+}
+
+/// For each of `count` statements, its item in the list `name`.
+fn by_statement<'a>(reply: &'a RawDocument, name: &str, count: usize) -> Option<Vec<Option<&'a RawDocument>>> {
+    let mut items = vec![None; count];
+    for item in fields::children(reply, name)? {
+        *items.get_mut(usize::try_from(fields::number(item, "index")?).ok()?)? = Some(item);
+    }
+    Some(items)
+}
+
+fn damaged(key: &Key) -> Error {
+    Error::new(
+        Kind::Server,
+        format!(
+            "the document {:?} in {COLLECTION} has no valid version: delete it",
+            id_of(key)
+        ),
+    )
+}

@@ -1,0 +1,30 @@
+//! MongoDB: a driver of the record engine. [`collection`] keeps records in documents, by the [`commands`] that an [`exchange`] sends through [`client`].
+
+mod client;
+mod collection;
+mod commands;
+mod document;
+mod exchange;
+mod indexes;
+mod options;
+mod scheme;
+#[cfg(test)]
+mod tests;
+
+use self::collection::Collection;
+use ipc_mutex_backend::url::Server;
+use ipc_mutex_backend::{Backend, Capabilities, Context, Descriptor};
+use ipc_mutex_core::error::Result;
+use ipc_mutex_records::Engine;
+use std::rc::Rc;
+
+pub static STORE: Descriptor = Descriptor {
+    scheme: &scheme::SCHEME,
+    capabilities: |_| Capabilities::default(),
+    connect: |server, context| Box::pin(connect(server, context)),
+};
+
+async fn connect(server: &Server, context: Context) -> Result<Rc<dyn Backend>> {
+    scheme::check_host_count(server.addresses.len(), options::Options::of(&server.options))?;
+    Engine::start(Collection::open(server, context.clone()), &server.options, context).await
+}

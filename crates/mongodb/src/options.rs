@@ -1,0 +1,75 @@
+//! The options that only MongoDB has.
+
+use ipc_mutex_backend::options::{RemoteOptions, StoreOptions};
+use ipc_mutex_backend::url::Server;
+
+/// The `authSource` of users who log in with a certificate.
+pub const EXTERNAL: &str = "$external";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Mechanism {
+    ScramSha256,
+    ScramSha1,
+    X509,
+}
+
+impl Mechanism {
+    pub const ALL: [Self; 3] = [Self::ScramSha256, Self::ScramSha1, Self::X509];
+
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::ScramSha256 => "SCRAM-SHA-256",
+            Self::ScramSha1 => "SCRAM-SHA-1",
+            Self::X509 => "MONGODB-X509",
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Options {
+    pub auth_source: Option<String>,
+    /// `None` lets the server choose among the two kinds of SCRAM.
+    pub mechanism: Option<Mechanism>,
+    pub replica_set: Option<String>,
+    /// Whether the members that a server names are left alone.
+    pub is_direct: bool,
+    /// Whether the URL's host is a name whose SRV records list the servers.
+    pub is_srv: bool,
+    pub srv_service: Option<String>,
+}
+
+impl StoreOptions for Options {
+    const DEFAULT: &'static Self = &Self {
+        auth_source: None,
+        mechanism: None,
+        replica_set: None,
+        is_direct: false,
+        is_srv: false,
+        srv_service: None,
+    };
+}
+
+impl Options {
+    pub fn of(options: &RemoteOptions) -> &Self {
+        options.own.get()
+    }
+}
+
+/// The database of the locks. The default is that of MongoDB's drivers.
+pub fn database(server: &Server) -> &str {
+    database_in_path(server).unwrap_or("test")
+}
+
+/// The database that knows the user. `from_dns` is the `authSource` of a TXT record.
+pub fn auth_source<'a>(server: &'a Server, from_dns: Option<&'a str>) -> &'a str {
+    let own = Options::of(&server.options);
+    if own.mechanism == Some(Mechanism::X509) {
+        return EXTERNAL;
+    }
+    let named = own.auth_source.as_deref().or(from_dns);
+    named.or(database_in_path(server)).unwrap_or("admin")
+}
+
+fn database_in_path(server: &Server) -> Option<&str> {
+    server.database.as_deref().filter(|name| !name.is_empty())
+}
