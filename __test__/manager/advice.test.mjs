@@ -14,7 +14,7 @@ test("a URL without a known scheme", () => {
         [ "localhost:6379", /^missing scheme in URL "localhost:6379": begin it with one such as redis:\/\// ],
         [ "mysql2://app:hunter2@db/shop", /^unknown scheme in URL "mysql2:\/\/app:\*\*\*@db\/shop": begin it with mysql:\/\/$/ ],
         [ "etcd://db", /begin it with rpm\+etcd:\/\/$/ ],
-        [ "mongodb://db", /^unknown scheme in URL "mongodb:\/\/db": begin it with one such as/ ],
+        [ "amqp://db", /^unknown scheme in URL "amqp:\/\/db": begin it with one such as/ ],
         [ "\"redis://db", /begins with a quote/ ]
     ]) {
         assert.throws(() => new LockManager(url), { code: "ERR_INVALID_URL", message })

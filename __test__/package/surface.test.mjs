@@ -73,13 +73,14 @@ test("URLs name the same locks", () => {
         assert.equal(new Mutex(url, { name: "a/b" }).id, "a%2Fb", url)
 })
 
-test("the URLs of tables, MySQL and Kubernetes name the same locks, and no parameter becomes unknown", (t) => {
+test("the URLs of tables, MySQL, MongoDB and Kubernetes name the same locks, and no parameter becomes unknown", (t) => {
     const warn = t.mock.method(process, "emitWarning", () => {})
     for (const url of words("rpm+pgsql+table://app@db.example/app/job rpm+mysql://app:secret@a.example,b.example:3307/app/job rpm+kubernetes:///job"))
         assert.equal(new Mutex(url).id, "job", url)
     for (const url of words(`postgres+table://app@db.example/app?table=jobs.locks&ttl=5&max_hold=60&application_name=web
         mysql://app:secret@db.example/app?table=jobs.locks&ssl-mode=VERIFY_IDENTITY mariadb://app@db.example/app?sslaccept=strict&connect_timeout=2
         mysql://app@localhost/app?socketPath=/run/db.sock mysql://app@db.example/app?ssl={"rejectUnauthorized":false} mysql://app@db.example/app?tls=prefer
+        mongodb://app:secret@a.example,b.example:27018/app?replicaSet=rs&authSource=admin mongodb+srv://app:secret@main.db.example/?w=majority
         kubernetes: kubernetes:?context=staging&namespace=jobs&service_account=/run/account kubernetes://x:token@api.example:6443?tls=false
         valkey://db.example valkeys://db.example redis+sentinel://a.example,b.example/main/2?sentinel_user=app&sentinel_password=secret
         rediss+sentinel://a.example/main postgres://app@db.example/app?search_path=jobs&lock_key=64&max_waiting=4

@@ -24,8 +24,9 @@ const causeOfTimeout = (locks, name) => locks.lock(name, { timeout: 100 }).then(
 /**
  * @param {{ port: number }} server
  * @param {(parameters: object, port: number) => string} url of a manager
+ * @param {{ isStrict?: boolean }} [store] `isStrict` if no release has accepted a malformed `idle_timeout` there
  */
-export function testIdleTimeout (server, url) {
+export function testIdleTimeout (server, url, { isStrict = false } = {}) {
     let count = 0
     const member = (t, parameters) => relayed(t, server, (port) => new LockManager(url({ ttl: 900, connect_timeout: 120, ...parameters }, port)))
     const fresh = () => `idle-${process.pid}-${++count}-${Math.random()}`
@@ -54,6 +55,8 @@ export function testIdleTimeout (server, url) {
         await waitFor(async () => await causeOfTimeout(locks, name) === "", { what: "a timeout behind the holder, without a cause" })
     })
 
+    if (isStrict)
+        return
     test("a value of idle_timeout that is no number of seconds only warns, because earlier releases accept it", (t) => {
         const { mock } = t.mock.method(process, "emitWarning", () => {})
         for (const value of [ "-1", "10s", "false", "1e3", "99999999999" ]) {
