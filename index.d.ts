@@ -26,20 +26,21 @@ declare global {
  * | `rpm+pgsql://[<user>:<password>@]<host>[:<port>][/<database>]/<id>` | all clients of this PostgreSQL database |
  * | `rpm+pgsql+table://...`, otherwise the same | all clients of a table in this database, see {@link LockManagerOptions.table} |
  * | `rpm+mysql://[<user>:<password>@]<host>[:<port>]/<database>/<id>` | all clients of this MySQL or MariaDB database |
+ * | `rpm+mongodb://[<user>:<password>@]<host>[:<port>][/<database>]/<id>` | all clients of this MongoDB database |
  * | `rpm+consul://[x:<token>@]<host>[:<port>]/<id>` | all clients of this Consul |
  * | `rpm+etcd://[<user>:<password>@]<host>[:<port>][,<host>[:<port>]...]/<id>` | all clients of this etcd |
  * | `rpm+kubernetes:///<id>[?namespace=<name>]` | all clients of this namespace of Kubernetes |
  *
- * Percent-encode user and password. PostgreSQL, MySQL, etcd, Sentinel and Redis Cluster accept several hosts.
+ * Percent-encode user and password. PostgreSQL, MySQL, MongoDB, etcd, Sentinel and Redis Cluster accept several hosts.
  *
  * Query parameters for all servers:
  *
- * - `ttl`: seconds a hold survives without renewal. Default 10, on Kubernetes 15.
- * - `connect_timeout`: seconds for connecting, and for each reply that needs no waiting. Default 5.
+ * - `ttl`: seconds a hold survives without renewal. Default 10, on Kubernetes 15, on MongoDB 30.
+ * - `connect_timeout`: seconds for connecting, and for each reply that needs no waiting. Default 5, on MongoDB 15.
  * - `max_hold`: seconds after which a hold ends, as lost. Default: never.
  * - `tls` (`true`, `false`, `verify-ca` or `insecure`), `ca`, `crt`, `key` (paths of PEM files, which imply `tls=true`).
  *
- * PostgreSQL and MySQL also have `idle_timeout`: seconds after which an idle process closes its connections. Default 10; 0 keeps them.
+ * PostgreSQL, MySQL and MongoDB also have `idle_timeout`: seconds after which an idle process closes its connections. Default 10; 0 keeps them.
  * docs/url.md lists the parameters of each server.
  *
  * Requests are served first come, first served. A mutex is not re-entrant: a second request on the same object waits for the first hold to end.
@@ -255,6 +256,7 @@ declare namespace Mutex {
      * | `redis://host` | all clients of this Redis or Valkey |
      * | `postgres://host/database` | all clients of this database; behind a pooler or for jobs, add {@link LockManagerOptions.table} |
      * | `mysql://host/database` | all clients of this MySQL or MariaDB database |
+     * | `mongodb://host/database`, `mongodb+srv://...` | all clients of this MongoDB database |
      * | `rpm+consul://host`, `rpm+etcd://host` | all clients of this Consul or etcd |
      * | `kubernetes:` | the pods of this namespace |
      *
@@ -277,7 +279,8 @@ declare namespace Mutex {
     export class LockManager extends EventEmitter implements AsyncDisposable {
         /**
          * Parses the URL, but does not connect; the first call does.
-         * @param url `redis://`, `rediss://`, `valkey://`, `valkeys://`, `mysql://`, `mariadb://`, `kubernetes:`, `postgres://`, `postgresql://` or `postgres+table://`,
+         * @param url `redis://`, `rediss://`, `valkey://`, `valkeys://`, `mysql://`, `mariadb://`, `mongodb://`, `mongodb+srv://`,
+         *   `kubernetes:`, `postgres://`, `postgresql://` or `postgres+table://`,
          *   or another URL of the table above. It does not name a lock
          * @throws {MutexError} `ERR_INVALID_URL`: the URL is invalid, or contains an id
          * @throws {TypeError} `ERR_INVALID_ARG_TYPE`: an option has the wrong type

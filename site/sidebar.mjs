@@ -30,6 +30,7 @@ export const sidebar = [
         page("PostgreSQL", "/docs/postgresql"),
         page("Advisory locks", "/docs/advisory-locks"),
         page("MySQL and MariaDB", "/docs/mysql"),
+        page("MongoDB", "/docs/mongodb"),
         page("Consul and etcd", "/docs/consul-etcd"),
         page("Kubernetes", "/docs/kubernetes"),
         page("Without a server", "/docs/local")
