@@ -1,6 +1,6 @@
 // Attacks on locks by clients at work and faults from a seeded schedule:
 //   npm run torture [-- <target> ...] [--seed <number>] [--minutes <number>] [--fault <text>] [--long <share>] [--held <number>] [--quiet]
-// A target is spm, mpm, lpm, redis, sentinel, cluster (of Redis), pgsql, pgbouncer, table (behind PgBouncer), mysql, consul, etcd or kubernetes;
+// A target is spm, mpm, lpm, redis, sentinel, cluster (of Redis), pgsql, pgbouncer, table (behind PgBouncer), mysql, mongodb, consul, etcd or kubernetes;
 // all by default.
 // `--minutes` is for each target (1 by default). `--fault` allows only
 // faults whose name contains the text, none if there is no such fault. A violation prints what was believed, the seed that plays the schedule

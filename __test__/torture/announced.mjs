@@ -1,4 +1,5 @@
-// Sentinels and cluster nodes tell a client where to connect. To keep a client behind its own proxies, those ports are rewritten in the replies.
+// Sentinels, cluster nodes and the members of a replica set tell a client where to connect.
+// To keep a client behind its own proxies, those ports are rewritten in the replies.
 
 /** A port behind its host in a message, a redirection or an array, or as the field "port". All ports of tests have five digits, so no length changes. */
 const PORT = /(?<=127\.0\.0\.1(?:[ :]|\r\n:|\r\n\$5\r\n)|\r\nport\r\n\$5\r\n)\d{5}\b/g

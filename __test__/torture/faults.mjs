@@ -273,13 +273,32 @@ const redisCluster = {
     }
 }
 
+/** Hits the members that `choose` picks from the primary and the secondaries, and brings them back. No acknowledged write may be lost. */
+const members = (how, choose) => async (world, random) => {
+    const { server } = world, primary = await server.primary()
+    await Promise.all(choose(primary, server.nodes.filter((node) => node !== primary)).map((node) => node[how]()))
+    await sleep(span(world, random))
+    await server.start()
+}
+
+const mongodb = {
+    async "the primary steps down" ({ server }) {
+        await server.stepDown()
+        await server.start()
+    },
+    "the primary is killed": members("kill", (primary) => [ primary ]),
+    "the primary stands still": members("pause", (primary) => [ primary ]),
+    "the primary loses its majority": members("pause", (_, secondaries) => secondaries),
+    "the primary is killed with all other members": members("kill", (primary, secondaries) => [ primary, ...secondaries ])
+}
+
 const kubernetes = {
     async "the API server's etcd stands still" (world, random) {
         await stopped(world.server.etcd.pids, span(world, random))
     }
 }
 
-const own = { redis: { ...redis, ...sharding }, sentinel, cluster: redisCluster, pgsql, pgbouncer, table, mysql, etcd, consul, kubernetes }
+const own = { redis: { ...redis, ...sharding }, sentinel, cluster: redisCluster, pgsql, pgbouncer, table, mysql, mongodb, etcd, consul, kubernetes }
 
 const PAGE = "<html><body>502 Bad Gateway</body></html>"
 const BAD_GATEWAY = Buffer.from(`HTTP/1.1 502 Bad Gateway\r\nContent-Type: text/html\r\nContent-Length: ${PAGE.length}\r\n\r\n${PAGE}`)
@@ -395,7 +414,7 @@ const cluster = {
 /** The faults of a target by their names: those that contain `only`, or one of its parts between "|". */
 export function faultsOf (target, only) {
     // These fail node by node.
-    const isTopology = target === "sentinel" || target === "cluster"
+    const isTopology = [ "sentinel", "cluster", "mongodb" ].includes(target)
     const remote = target in own ? { ...network, ...!isTopology && server, ...own[target] } : target === "mpm" ? cluster : {}
     const more = target in own && only !== "" ? { ...named, ...!isTopology && namedServer, ...namedOwn[target] } : {}
     return Object.fromEntries(Object.entries({ ...clients, ...remote, ...more }).filter(([ name ]) => only.split("|").some((part) => name.includes(part))))

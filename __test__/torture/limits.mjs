@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { startChild } from "../support/children.mjs"
-import { startPostgres, startRedisCluster, startRedisSentinel, stores } from "../support/servers.mjs"
+import { startMongodb, startPostgres, startRedisCluster, startRedisSentinel, stores } from "../support/servers.mjs"
 
 /** How often each work is done. What a process needs at first is no leak. */
 const TIMES = 6
@@ -14,7 +14,7 @@ const NOISE = 16_000_000
 const pgbouncer = () => startPostgres({ parameters: { pooler: "transaction" } })
 const servers = {
     ...Object.fromEntries(Object.entries(stores).map(([ name, { start } ]) => [ name, start ])),
-    sentinel: startRedisSentinel, cluster: startRedisCluster, pgbouncer, table: stores["pgsql+table"].start
+    sentinel: startRedisSentinel, cluster: startRedisCluster, pgbouncer, table: stores["pgsql+table"].start, mongodb: startMongodb
 }
 const local = { names: 100_000, waiters: 10_000, threads: 200, grants: 100_000 }
 const remote = { names: 1000, waiters: 1000, threads: 40, grants: 1000 }

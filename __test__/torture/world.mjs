@@ -9,6 +9,7 @@ import { History, now } from "../support/history.mjs"
 import { descendants } from "../support/processes.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { startKubernetes } from "../support/servers/kubernetes.mjs"
+import { startMongodb } from "../support/servers/mongodb.mjs"
 import { reshard, startShardingProxy } from "../support/sharding-proxy.mjs"
 import { announceProxies } from "./announced.mjs"
 import { Bystander } from "./bystander.mjs"
@@ -30,6 +31,11 @@ const TARGETS = {
         ttl: 3
     },
     mysql: { start: startMysql, ttl: 3 },
+    // A hold can outlast an election, as with the defaults of 30 s and 10 s.
+    mongodb: {
+        start: () => startMongodb({ nodes: 3, electionTimeout: 2000, settings: { heartbeatIntervalMillis: 500, catchUpTimeoutMillis: 1000 } }),
+        ttl: 6, isTopology: true
+    },
     kubernetes: { start: startKubernetes, ttl: 4 },
     etcd: { start: (options) => startEtcd({ nodes: 3, ...options }), ttl: 4 },
     // A node that is stopped stays a member.
