@@ -124,10 +124,9 @@ class LockManager extends ObservedEmitter {
      */
     tryLock (name, options, extra = undefined) {
         try {
-            if (typeof name === "string")
-                settings.checkNoSkippedFunction(options, extra)
+            settings.checkNoSkippedFunction(name, options)
             const given = settings.tryLockOptions(options), { connection, sets } = this.#parts
-            settings.checkNoFunction(extra, "TRY_LOCK")
+            settings.checkNoSkippedFunction(name, extra)
             return typeof name === "string" ? connection.request(name, "TRY_LOCK", given) : sets.take(arrayOf(name), "TRY_LOCK", given)
         }
         catch (error) {

@@ -314,9 +314,11 @@ function checkNoFunction (extra, kind = "LOCK") {
         throw wrongType("fn", "left out", extra, kind.startsWith("TRY") ? FUNCTION_FOR.TRY_LOCK : FUNCTION_FOR.LOCK)
 }
 
-/** For a manager's `tryLock()` of one name, which `request()` can replace. */
-function checkNoSkippedFunction (options, extra) {
-    if (typeof options === "function" || typeof extra === "function")
+/** For an argument of a manager's `tryLock()`. `request()` takes only one name. */
+function checkNoSkippedFunction (name, argument) {
+    if (typeof name !== "string")
+        checkNoFunction(argument, "TRY_LOCK")
+    else if (typeof argument === "function")
         throw wrongType("fn", "left out", undefined, "a function: call request(name, { ifAvailable: true }, fn); fn gets null if the lock is busy")
 }
 
