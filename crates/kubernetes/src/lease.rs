@@ -134,3 +134,28 @@ pub fn items(list: &Value) -> impl Iterator<Item = &Value> {
 pub fn next_page(list: &Value) -> Option<String> {
     Some(metadata(list, "continue").to_owned()).filter(|cursor| !cursor.is_empty())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ipc_mutex_core::fuzz::fuzz;
+
+    #[test]
+    fn whatever_stands_in_a_lease_its_version_fits_a_token_and_its_id_gives_a_valid_name() {
+        fuzz(include_str!("../../testing/corpus/leases.txt"), 2000, |bytes| {
+            let answer: Value = serde_json::from_slice(bytes).unwrap_or_default();
+            assert_ne!(next_page(&answer).as_deref(), Some(""));
+            for lease in items(&answer).chain([&answer]) {
+                let Ok(record) = record(lease, 1) else { continue };
+                assert!(record.version.number < VERSION_LIMIT);
+                let name = name(&Space::Lock.key(id(lease).unwrap_or_default()));
+                assert!(
+                    name.len() <= 253
+                        && name
+                            .bytes()
+                            .all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'))
+                );
+            }
+        });
+    }
+}

@@ -168,3 +168,23 @@ fn apply(event: &Value, view: &Sender<View>) -> Option<()> {
     });
     Some(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ipc_mutex_core::fuzz::fuzz;
+
+    #[test]
+    fn whatever_a_watch_reports_the_revision_never_falls_and_covers_each_lease() {
+        fuzz(include_str!("../../testing/corpus/lease-events.txt"), 2000, |bytes| {
+            let sender = Sender::<View>::default();
+            for line in bytes.split(|&byte| byte == b'\n') {
+                let before = sender.borrow().revision;
+                apply(&serde_json::from_slice(line).unwrap_or_default(), &sender);
+                let view = sender.borrow();
+                assert!(view.revision >= before);
+                assert!(view.versions.values().all(|&version| version <= view.revision));
+            }
+        });
+    }
+}

@@ -251,3 +251,36 @@ fn named<'a>(list: &'a Value, name: &str) -> Option<&'a Value> {
 fn listed<'a>(paths: impl Iterator<Item = &'a PathBuf>) -> String {
     Vec::from_iter(paths.map(|path| path.to_string_lossy())).join(", ")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ipc_mutex_core::error::Kind;
+    use ipc_mutex_core::fuzz::fuzz;
+
+    /// Does not call `login()`, which would read the files and run the programs that a mutation names.
+    fn read(config: &Kubeconfig) -> Result<()> {
+        let context = config.current_context()?;
+        config.namespace(&context)?;
+        assert_ne!(config.cluster(&context)?.address.port, 0);
+        config.cluster_entry(&context)?.pem("certificate-authority")?;
+        let user = config.entry("user", "u")?;
+        user.pem("client-certificate")?;
+        user.pem("client-key")?;
+        user.refuse(&["as"])
+    }
+
+    #[test]
+    fn whatever_stands_in_a_kubeconfig_it_is_read_or_refused() {
+        let mut understood = 0;
+        fuzz(include_str!("../../../testing/corpus/kubeconfig.txt"), 1000, |bytes| {
+            if let Ok(value) = document::parse(&String::from_utf8_lossy(bytes)) {
+                match read(&Kubeconfig(vec![("config".into(), value)])) {
+                    Ok(()) => understood += 1,
+                    Err(error) => assert_eq!(error.kind, Kind::InvalidUrl),
+                }
+            }
+        });
+        assert!(understood > 0);
+    }
+}

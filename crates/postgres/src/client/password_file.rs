@@ -139,6 +139,7 @@ fn password(mut rest: &[u8]) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ipc_mutex_core::fuzz::fuzz;
 
     fn found(text: &[u8], host: &str) -> Option<(usize, String)> {
         let (line, password) = first_match(&decoded(text.to_vec()), [host, "5432", "app", "me"])?;
@@ -185,5 +186,18 @@ mod tests {
         assert_eq!(names("/var/run/postgresql"), ["localhost", "/var/run/postgresql"]);
         assert_eq!(names("/sql/a"), ["/sql/a", "localhost"]);
         assert_eq!(names("127.0.0.1"), ["127.0.0.1"]);
+    }
+
+    #[test]
+    fn whatever_stands_in_the_file_a_password_ends_with_its_line_and_later_lines_change_nothing() {
+        let wanted = ["::1", "5432", "app", "me"];
+        fuzz(include_str!("../../../testing/corpus/passwords.txt"), 2000, |bytes| {
+            let mut text = decoded(bytes.to_vec());
+            let found = first_match(&text, wanted);
+            text.extend(b"\n*:*:*:*:last");
+            let (_, password) = first_match(&text, wanted).unwrap();
+            assert!(!password.contains(&b'\n') && !password.contains(&b'\r'));
+            assert_eq!(password, found.map_or(b"last".to_vec(), |(_, first)| first));
+        });
     }
 }

@@ -63,3 +63,41 @@ pub fn array(items: impl Iterator<Item = Option<impl AsRef<str>>>) -> String {
     }));
     literal(&format!("{{{}}}", items.join(",")))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ipc_mutex_core::fuzz::fuzz;
+
+    /// Reads up to the closing `quote` as the server does, and returns the content and the rest.
+    fn unquoted(text: &str, quote: char) -> (String, &str) {
+        let (mut content, mut rest) = (String::new(), text.chars());
+        loop {
+            match rest.next().unwrap() {
+                '\\' => content.push(rest.next().filter(|&next| next == '\\' || next == quote).unwrap()),
+                other if other != quote => content.push(other),
+                '\'' if rest.as_str().starts_with('\'') => content.extend(rest.next()),
+                _ => return (content, rest.as_str()),
+            }
+        }
+    }
+
+    fn constant(sql: &str) -> String {
+        let (content, rest) = unquoted(sql.strip_prefix("E'").unwrap(), '\'');
+        assert_eq!(rest, "");
+        content
+    }
+
+    #[test]
+    fn whatever_a_text_contains_it_stays_inside_its_quotes_and_comes_back_unchanged() {
+        fuzz(include_str!("../../../testing/corpus/table-text.txt"), 2000, |bytes| {
+            let text = String::from_utf8_lossy(bytes);
+            assert!(decode(&text).len() <= text.len());
+            let stored = encode(&text);
+            assert!(stored.bytes().all(|byte| matches!(byte, b' '..=b'~')) && !stored.contains("##"));
+            assert_eq!(decode(&constant(&literal(&stored))), text);
+            let items = constant(&array([Some(&stored), None].into_iter()));
+            assert_eq!(unquoted(items.strip_prefix("{\"").unwrap(), '"'), (stored, ",NULL}"));
+        });
+    }
+}

@@ -1,8 +1,10 @@
 //! What is stored, and what becomes of records that another release has written.
 
-use super::world::{Model, NEAR, World, millis, secs, within};
+use super::world::{Check, Model, NEAR, World, millis, secs, within};
+use crate::format::LockRecord;
 use crate::store::Space;
 use ipc_mutex_backend::{AcquireError, Attempt, Backend, LockRequest, Owner};
+use ipc_mutex_core::fuzz::fuzz;
 use ipc_mutex_core::mode::{Mode, Permits};
 use serde_json::{Value, json};
 use std::rc::Rc;
@@ -147,4 +149,26 @@ fn unknown_fields_are_kept_and_an_unknown_mode_is_exclusive() {
         serde_json::from_str::<Value>(&stored(&world, Space::Lock, "a")).unwrap(),
         body
     );
+}
+
+#[test]
+fn whatever_is_stored_a_query_and_a_try_end_and_an_unreadable_lock_stays_held() {
+    fuzz(include_str!("../../../testing/corpus/records.txt"), 500, |bytes| {
+        let text = String::from_utf8_lossy(bytes);
+        let (lock, beat) = text.split_once('\n').unwrap_or((&text, ""));
+        let world = world_with(&[(Space::Beat, "p1", beat)]);
+        // The history can judge only the locks that an engine has written.
+        world.history.only.set(Some(Check::Marks));
+        world.server.set(&Space::Lock.key("a"), Some(lock.into()));
+        let is_foreign = LockRecord::decode(world.server.get(&Space::Lock.key("a")).as_ref()).is_foreign();
+        world.run(&world.start(NEAR), async move |process| {
+            let snapshot = process.engine.query("a".into()).await.unwrap();
+            let outcome = process
+                .engine
+                .acquire(process.request("a", PERMITS, Attempt::Try))
+                .await;
+            assert!(!is_foreign || (snapshot.held.len() == 1 && outcome.is_err()));
+        });
+        assert!(!is_foreign || stored(&world, Space::Lock, "a") == lock);
+    });
 }

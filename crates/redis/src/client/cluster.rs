@@ -146,15 +146,9 @@ impl Cluster {
     /// Learns from an error of `node`, if that is a redirection.
     pub fn redirect(self: &Rc<Self>, node: &Rc<Node>, error: &ServerError) -> Option<Redirect> {
         let details = error.details().unwrap_or_default();
-        let target = || {
-            let (slot, address) = details.split_once(' ')?;
-            let (host, port) = address.rsplit_once(':')?;
-            let slot = slot.parse().ok().filter(|slot| *slot < SLOTS)?;
-            Some((slot, node.peer.announced(host, port.parse().ok()?)?))
-        };
         match error.code() {
             "MOVED" => {
-                let (slot, address): (usize, _) = target()?;
+                let (slot, address) = target(&node.peer, details)?;
                 if Rc::ptr_eq(&self.node_at(&address), node) {
                     // The URL's address stood in for this primary, and leads elsewhere now.
                     self.nodes.borrow_mut().remove(&address);
@@ -165,7 +159,7 @@ impl Cluster {
                 drop(self.refresh(None));
                 Some(Redirect::Moved)
             }
-            "ASK" => Some(Redirect::Ask(self.node_at(&target()?.1))),
+            "ASK" => Some(Redirect::Ask(self.node_at(&target(&node.peer, details)?.1))),
             "TRYAGAIN" => Some(Redirect::TryAgain),
             // A script has used a key that it could not declare, before its first write.
             _ => details.contains("non local key").then_some(Redirect::TryAgain),
@@ -247,6 +241,14 @@ impl Cluster {
     }
 }
 
+/// The slot and the node that `MOVED` or `ASK` names.
+fn target(peer: &Peer, details: &str) -> Option<(usize, Address)> {
+    let (slot, address) = details.split_once(' ')?;
+    let (host, port) = address.rsplit_once(':')?;
+    let slot = slot.parse().ok().filter(|slot| *slot < SLOTS)?;
+    Some((slot, peer.announced(host, port.parse().ok()?)?))
+}
+
 /// At least one range.
 async fn read(peer: &Peer, link: &Rc<Link>, live: &Live) -> Result<Vec<Range>, Fault> {
     let answer = link.ask(live, redis::cmd("CLUSTER").arg("SLOTS")).await?;
@@ -277,4 +279,25 @@ fn range(peer: &Peer, row: &Value) -> Option<Range> {
         primary: address(primary)?,
         replicas: replicas.iter().filter_map(address).collect(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client::tests::fuzz_replies;
+
+    #[test]
+    fn whatever_a_node_answers_its_slots_exist_and_have_a_host() {
+        fuzz_replies(include_str!("../../../testing/corpus/cluster.txt"), |peer, reply| {
+            if let Value::ServerError(error) = reply {
+                let (slot, address) = target(peer, error.details()?)?;
+                assert!(slot < SLOTS && !address.host.is_empty());
+            }
+            for row in reply.as_sequence()? {
+                let Range { slots, primary, .. } = range(peer, row)?;
+                assert!(!slots.is_empty() && *slots.end() < SLOTS && !primary.host.is_empty());
+            }
+            Some(())
+        });
+    }
 }

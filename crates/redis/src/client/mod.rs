@@ -23,6 +23,8 @@ pub mod scan;
 pub mod script;
 mod sentinel;
 pub mod slot;
+#[cfg(test)]
+mod tests;
 
 use self::cluster::{Cluster, HEAD_START, Redirect};
 use self::fault::{Fault, Peer, Retry, Role};

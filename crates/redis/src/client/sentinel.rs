@@ -226,6 +226,7 @@ fn read_report(peer: &Peer, address: &Value, state: &Value) -> Option<Report> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::client::tests::fuzz_replies;
 
     /// The report of one of three Sentinels.
     fn report(epoch: u64, port: u16, seconds: u64) -> Report {
@@ -270,5 +271,20 @@ mod tests {
     #[test]
     fn new_sentinels_are_followed_once_the_known_primary_is_gone() {
         assert_eq!(chosen(&[(0, 2)], false), 2);
+    }
+
+    #[test]
+    fn whatever_one_of_several_sentinels_answers_it_proves_no_age() {
+        fuzz_replies(include_str!("../../../testing/corpus/sentinel.txt"), |peer, reply| {
+            let [address, state] = reply.as_sequence()? else {
+                return None;
+            };
+            let report = read_report(peer, address, state)?;
+            assert!(!report.primary.host.is_empty());
+            let age = named_for(&Reports::from([(0, Ok(report.clone()))]), &report);
+            assert!(age.is_zero() || report.others == 0);
+            let _ = Tenure::named(report.epoch, age);
+            Some(())
+        });
     }
 }
