@@ -10,9 +10,9 @@ updates:
       schedule: { interval: weekly }
       cooldown: { default-days: 7 }
       groups: { dev: { patterns: [ "*" ] } }
-    # The NestJS module reads private fields, which any release may change. Each folder stays on the major version in its name.
+    # The NestJS module and fromRedis() read private fields, which any release may change. Each folder stays on the major version in its name.
     - package-ecosystem: npm
-      directories: [ "/__test__/frameworks/*" ]
+      directories: [ "/__test__/frameworks/*", "/__test__/clients/redis-6" ]
       schedule: { interval: weekly }
       cooldown: { default-days: 7 }
       groups: { frameworks: { patterns: [ "*" ] } }
