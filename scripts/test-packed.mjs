@@ -1,6 +1,7 @@
 // Runs the conformance suite with the packages that a user has: both tarballs, installed in an empty folder.
 //   node scripts/test-packed.mjs [npm | pnpm | yarn ...] [--only <model or server> ...]      default: npm, spm, mpm and lpm
 // pnpm and yarn are taken from the registry. The exit code is 1 if a test fails.
+import "./not-a-test.mjs"
 import { spawnSync } from "node:child_process"
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, realpathSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"

@@ -1,6 +1,7 @@
 // Runs the conformance suite under Bun and Deno, on Linux with glibc:
 //   node scripts/test-runtimes.mjs [bun | deno ...] [--only <model or server> ...]      default: both, with every model and server
 // The exit code is 1 if a test fails or a runtime is not installed.
+import "./not-a-test.mjs"
 import { spawnSync } from "node:child_process"
 import { parseArgs } from "node:util"
 import { stores } from "../__test__/support/servers.mjs"

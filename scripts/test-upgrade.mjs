@@ -4,6 +4,7 @@
 //   ... --only <store>                            may be repeated
 // The stores are lpm, redis, pgsql, pgsql+table, mysql (MariaDB), oracle-mysql, mongodb, consul, etcd and kubernetes.
 // Those that the release lacks are left out.
+import "./not-a-test.mjs"
 import { spawnSync } from "node:child_process"
 import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs"
 import { join, resolve } from "node:path"

@@ -3,6 +3,7 @@
 //   node scripts/test.mjs --extended            every other step and test file
 //   node scripts/test.mjs --only <text>         the steps whose name contains the text; if none does, the node:test
 //                                               files whose path contains it. Looks in both runs. May be repeated.
+//                                               Before test files, it builds the addon if a source is newer.
 //   node scripts/test.mjs --quick               lint, typings and the short test files that need no server
 //   node scripts/test.mjs --packets             the files that drop real packets, on the addon that is there; a skipped test fails the run
 //   node scripts/test.mjs --long                random walks and bursts at their full length
@@ -13,6 +14,7 @@
 // A run first installs the servers that its files need. It leaves out the files of a server that it cannot get, and says how to install it.
 // A failing step does not stop the others. At the end each failed test stands once more with its reason, and the last
 // line counts the tests of all steps: "N passed, N failed".
+import "./not-a-test.mjs"
 import { existsSync, readdirSync } from "node:fs"
 import { join } from "node:path"
 import { parseArgs } from "node:util"
@@ -55,6 +57,9 @@ const WITH_SERVERS = "with_servers"
 /** The Rust tests compile on Linux only. */
 const LINTED_TARGETS = process.platform === "linux" ? [ "--lib", "--bins", "--tests" ] : []
 
+/** Keeps an addon that is newer than its sources, such as a release build, or one that CI has downloaded after its checkout. */
+const buildAddon = () => command(node, "scripts/build.mjs", "--dev", "--if-needed")
+
 /** The runs that have a step. */
 const ALWAYS = [ "quick", "standard", "extended" ], QUICK = [ "quick", "standard" ]
 const STANDARD = [ "standard" ], EXTENDED = [ "extended" ]
@@ -68,7 +73,7 @@ const thisRun = options.packets ? "packets" : options.extended ? "extended" : op
  */
 const allPhases = [
     [
-        [ { name: "addon", runs: ALWAYS, run: () => command(node, "scripts/build.mjs", "--dev", "--if-needed") } ]
+        [ { name: "addon", runs: ALWAYS, run: buildAddon } ]
     ],
     [
         [
@@ -230,6 +235,12 @@ function chosen () {
     return [ [ [ ...new Set(found) ] ] ]
 }
 
+/** Whether `--only` has chosen test files, which would otherwise pass on the addon of earlier sources. */
+function buildsFirst (plan) {
+    const isAddonGiven = options.packets || process.env.IPC_MUTEX_NATIVE
+    return options.only && !isAddonGiven && plan.flat(2).some(({ files }) => files?.().some((path) => whyNotHere(path) === undefined))
+}
+
 /** The first lines of a text that may be long, such as the output of a program. */
 function indented (text) {
     const lines = text.trimEnd().split("\n")
@@ -251,6 +262,12 @@ async function main () {
     const started = Date.now()
     const rows = []
     const plan = chosen()
+    console.log(`IPC_MUTEX_TEST_SEED=${process.env.IPC_MUTEX_TEST_SEED} PROPTEST_RNG_SEED=${process.env.PROPTEST_RNG_SEED}`)
+    if (buildsFirst(plan) && (await buildAddon()).failed > 0) {
+        console.log("\nfailed: the addon could not be built, so no test has run\n0 passed, 1 failed")
+        process.exitCode = 1
+        return
+    }
     const missing = await provideServers(plan.flat(2))
     if (requiresAll() && missing.length > 0)
         rows.push({ name: "servers", passed: 0, failed: missing.length, ms: Date.now() - started })

@@ -4,7 +4,9 @@ import { spawnSync } from "node:child_process"
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
+import platforms from "../../lib/addon/platform.js"
 import { root } from "../../scripts/cargo.mjs"
+import { binaryName } from "../../scripts/platforms.mjs"
 import { runFiles } from "../../scripts/run-files.mjs"
 import count from "../../scripts/test-counter.mjs"
 import { ensureServers } from "./install.mjs"
@@ -12,6 +14,7 @@ import { serversOf } from "./needs.mjs"
 import { isStandard } from "./selection.mjs"
 import { RESTRICTED, onUnix, whyNot } from "./systems.mjs"
 
+const ADDON = join(root, binaryName(platforms.platformId()))
 const runner = (...args) => spawnSync(process.execPath, [ "scripts/test.mjs", ...args ], { cwd: root, encoding: "utf8" })
 
 test("Linux leaves nothing out, and each restriction applies to something", () => {
@@ -89,7 +92,7 @@ function bareMachine (t, scripts = {}) {
     for (const [ name, text ] of Object.entries(scripts))
         writeFileSync(join(folder, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 })
     return (args, env) => spawnSync(process.execPath, args,
-        { cwd: root, encoding: "utf8", env: { PATH: folder, IPC_MUTEX_TEST_CACHE: folder, PROTOC: "unused", ...env } })
+        { cwd: root, encoding: "utf8", env: { PATH: folder, IPC_MUTEX_TEST_CACHE: folder, PROTOC: "unused", IPC_MUTEX_NATIVE: ADDON, ...env } })
 }
 
 test("a run leaves out the files of a missing server and ends with its command, unless all are required", onUnix, (t) => {

@@ -49,7 +49,7 @@ export function testLocalCopies () {
                 assert.deepEqual(await run(t, "jobs", [ place, ...filesOf(order) ]), JOBS))
 
         test(title(shares ? "both copies use the test servers of both" : "the test server of a second copy refuses"), { skip }, async (t) =>
-            assert.deepEqual(await run(t, "test-server", filesOf(order)), shares ? { rounds: 4, warnings } : REFUSED))
+            assert.deepEqual(await run(t, "testing-server", filesOf(order)), shares ? { rounds: 4, warnings } : REFUSED))
 
         for (const [ way, env ] of [ [ "a shared table", {} ], [ "messages", { IPC_MUTEX_SHARED_TABLE: "off" } ] ]) {
             const cluster = (t, ...orders) => run(t, "cluster", orders.map((each) => JSON.stringify(filesOf(each))), env)

@@ -1,4 +1,4 @@
-// Each release makes a test server, and the managers of both use it: node test-server.mjs <index.js to load first> <index.js to load second>
+// Each release makes a test server, and the managers of both use it: node testing-server.mjs <index.js to load first> <index.js to load second>
 import assert from "node:assert/strict"
 import { createRequire } from "node:module"
 import { waitFor } from "../../support/waiting.mjs"
