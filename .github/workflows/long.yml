@@ -1,10 +1,14 @@
-# All tests, with random walks and bursts at their full length.
+# All tests with a fresh seed, longer fuzzing, and random walks and bursts at their full length. Then servers that answer nonsense.
 name: long
 
 on:
     schedule:
         - cron: "17 3 * * 2"
     workflow_dispatch:
+        inputs:
+            seed:
+                description: The seed of an earlier run, to repeat its cases. Empty for a fresh one.
+                type: string
 
 permissions:
     contents: read
@@ -12,6 +16,7 @@ permissions:
 # The tests install the servers that they start. One that is missing fails the job.
 env:
     IPC_MUTEX_TEST_REQUIRE: all
+    IPC_MUTEX_FUZZ: 100
 
 jobs:
     long:
@@ -20,7 +25,7 @@ jobs:
         container:
             image: rust:bookworm
             options: --init
-        timeout-minutes: 90
+        timeout-minutes: 150
         steps:
             - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
               with:
@@ -35,7 +40,17 @@ jobs:
               with:
                   micromamba-binary-path: /usr/local/bin/micromamba
                   init-shell: none
+            - name: Choose the seed
+              shell: bash
+              env:
+                  SEED: ${{ inputs.seed }}
+              run: |
+                  seed=${SEED:-$((RANDOM * 32768 + RANDOM))}
+                  [[ $seed =~ ^[0-9]{1,10}$ ]] || { echo "the seed must be a number of up to ten digits"; exit 1; }
+                  printf 'IPC_MUTEX_TEST_SEED=%s\nPROPTEST_RNG_SEED=%s\n' "$seed" "$seed" | tee -a "$GITHUB_ENV" "$GITHUB_STEP_SUMMARY"
             - run: npm ci --ignore-scripts
             - run: npm test -- --long
             - if: ${{ !cancelled() }}
               run: npm run test:extended -- --long
+            - if: ${{ !cancelled() }}
+              run: npm run torture -- --lies --seed "$IPC_MUTEX_TEST_SEED" --minutes 2

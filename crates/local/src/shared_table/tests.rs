@@ -35,7 +35,7 @@ use steps::*;
 fn the_same_calls_have_the_same_answers_as_at_the_table_of_one_process() {
     let (table, mut other) = (table(), model::Table::new(SEED));
     let mut mutexes = opened(&table);
-    let mut random = Random(0x1234_5678);
+    let mut random = Random::new(0x1234_5678);
     let mut known: Vec<(Ticket, u32)> = Vec::new();
     let mut theirs: HashMap<Ticket, Ticket> = HashMap::new();
     for _ in 0..20_000 {
@@ -119,7 +119,7 @@ fn the_same_calls_have_the_same_answers_as_at_the_table_of_one_process() {
 fn a_call_that_is_cut_off_anywhere_and_undone_has_changed_nothing() {
     let table = table();
     let mut mutexes = opened(&table);
-    let mut random = Random(0x9876_5432);
+    let mut random = Random::new(0x9876_5432);
     let mut known: Vec<(Ticket, u32)> = Vec::new();
     let mut cuts = 0;
     for _ in 0..150 {
@@ -167,7 +167,7 @@ fn a_call_that_is_cut_off_anywhere_and_undone_has_changed_nothing() {
 fn a_process_that_is_cut_off_while_it_ends_another_one_leaves_the_rest_to_the_next() {
     let table = table();
     let mut mutexes = opened(&table);
-    let mut random = Random(0x1357);
+    let mut random = Random::new(0x1357);
     for steps in 0..500 {
         let mut known = Vec::new();
         for _ in 0..12 {

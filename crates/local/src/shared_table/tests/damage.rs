@@ -36,7 +36,7 @@ fn a_queue_that_leads_back_to_its_head_is_damage_and_no_endless_grant() {
 
 #[test]
 fn whatever_is_in_the_memory_no_call_panics_or_runs_for_ever() {
-    let mut random = Random(0x2468);
+    let mut random = Random::new(0x2468);
     let table = table();
     for slot in 1..=4 {
         table.gone(slot, &mut Vec::new()).unwrap();

@@ -81,10 +81,14 @@ impl Table {
     }
 }
 
-/// Small numbers that are the same in each run.
+/// Small numbers that are the same in each run, unless `IPC_MUTEX_TEST_SEED` chooses others.
 pub struct Random(pub u64);
 
 impl Random {
+    pub fn new(start: u64) -> Self {
+        Self((start ^ (ipc_mutex_core::fuzz::seed().wrapping_sub(1) << 24)).max(1))
+    }
+
     pub fn below(&mut self, end: usize) -> usize {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;

@@ -59,7 +59,7 @@ impl World {
         let table = Rc::new(table());
         let words = Words(table.memory.all());
         let actors = (1..=ACTORS).map(|slot| Actor::open(&table, slot)).collect();
-        let random = Random(seed);
+        let random = Random::new(seed);
         Self {
             table,
             words,
