@@ -13,6 +13,7 @@ import { HOUR, LONG, cycle, manager, managerAt, names } from "./managers.mjs"
 watchLeaks({ grace: 120_000 })
 const server = await mongodb(after), { admin } = server
 const PERIOD = { at: new Date(1000) }
+const HELD = '{"v":1,"held":[{"p":"34908794f30766c7","o":7,"n":1,"ttl":900000,"host":"web-1","pid":14296}],"queue":[]}'
 
 const indexesOf = (database) => waitFor(async () => {
     const { firstBatch } = (await admin.command({ listIndexes: COLLECTION }, database)).cursor
@@ -21,10 +22,9 @@ const indexesOf = (database) => waitFor(async () => {
 
 test("recorded documents count", async (t) => {
     const database = "recorded", version = BigInt(Date.now()) * 1000n, ahead = version + BigInt(HOUR) * 1000n
-    const body = '{"v":1,"held":[{"p":"34908794f30766c7","o":7,"n":1,"ttl":900000,"host":"web-1","pid":14296}],"queue":[]}'
     await admin.command({ insert: COLLECTION, documents: [
         { _id: "clock" },
-        { _id: "lock/foo", version, space: "lock", body },
+        { _id: "lock/foo", version, space: "lock", body: HELD },
         { _id: "mark/a%2F%C3%A9", version: 1577836800000000n, space: "mark", body: "0001577836800000" },
         { _id: "reservation/seat", version, space: "reservation", body: '{"owner":"Ada","ms":3600000}' },
         ...names(9).map((name) => ({ _id: `lock/${name}`, version: ahead, deletedAt: new Date() }))
@@ -87,12 +87,13 @@ test("names, labels and owners that look like operators or paths stay text", asy
     await Promise.all(texts.map((name) => use(name, 2000)))
 })
 
-test("racing processes create the collection, also after it was dropped", async (t) => {
-    const database = "raced", all = names(3).map(() => manager(t, server, {}, { database }))
+test("racing processes create the collection again after it was dropped", async (t) => {
+    const database = "raced", three = () => names(3).map(() => manager(t, server, {}, { database })), all = three()
+    // With a clock, nobody is still preparing the old collection when it is dropped.
+    await admin.command({ insert: COLLECTION, documents: [ { _id: "clock" } ] }, database)
     const before = await Promise.all(all.map((locks) => cycle(locks)))
-    await indexesOf(database)
     await admin.command({ drop: COLLECTION }, database)
-    const tokens = await Promise.all([ ...all, manager(t, server, {}, { database }) ].map((locks) => cycle(locks)))
+    const tokens = await Promise.all([ ...all, ...three() ].map((locks) => cycle(locks)))
     assert.ok(before.every((earlier) => tokens.every((token) => earlier < token)))
     await indexesOf(database)
 })
@@ -107,9 +108,11 @@ test("a free lock and its release take two round trips, which concurrent calls s
     assert.ok(trips < 32, `${trips} round trips for 128 writes`)
 })
 
-test("query() reads beyond one page", async (t) => {
-    await manager(t, server).lock(names(600))
-    assert.deepEqual((await manager(t, server).query()).held.map(({ name }) => name).sort(), names(600).sort())
+test("query() reads beyond a page of 1,000 documents, and beyond a reply of 16 MiB", async (t) => {
+    const database = "long", all = names(1100), version = BigInt(Date.now()) * 1000n, body = HELD + " ".repeat(17_000)
+    for (const some of [ all.slice(0, 550), all.slice(550) ])
+        await admin.command({ insert: COLLECTION, documents: some.map((name) => ({ _id: `lock/${name}`, version, space: "lock", body })) }, database)
+    assert.deepEqual((await manager(t, server, {}, { database }).query()).held.map(({ name }) => name).sort(), all.sort())
 })
 
 test("a read survives the reset of an idle connection", (t) => checkReadsAfterResets(t, server))

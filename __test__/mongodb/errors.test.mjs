@@ -56,6 +56,14 @@ test("the role read can look, and cannot lock", async (t) => {
     await refuses(reader, "ERR_AUTH", /readWrite/)
 })
 
+test("a client's certificate logs in once it has a user", async (t) => {
+    const params = { ...AT_ONCE, authMechanism: "MONGODB-X509", tlsCertificateKeyFile: server.clientPem }
+    const certified = () => manager(t, server, params, { user: undefined, password: undefined })
+    await refuses(certified(), "ERR_AUTH", /no user for the client's certificate/)
+    await admin.command({ createUser: "CN=client", roles: [ { role: "readWrite", db: "app" } ] }, "$external")
+    assert.ok(await cycle(certified()))
+})
+
 const UNSUPPORTED = {
     "MongoDB 4.4": [ 9, /5\.0/ ],
     "a server without MongoDB's operators": [ 13, /is not supported/ ]

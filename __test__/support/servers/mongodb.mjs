@@ -87,7 +87,9 @@ class MongoServer extends Server {
             await eventually(async () => {
                 const primary = await this.elect()
                 await primary.command({ appendOplogNote: 1, data: { all: "follow" }, writeConcern: { w: this.nodes.length, wtimeout: 2000 } })
-                return (await primary.command({ replSetGetStatus: 1 })).members.every(({ self, stateStr }) => self || stateStr === "SECONDARY")
+                const { members } = await primary.command({ replSetGetStatus: 1 }), hellos = await Promise.all(this.nodes.map((node) => node.hello()))
+                // A member may copy the primary's writes before a heartbeat has told it who the primary is.
+                return members.every(({ self, stateStr }) => self || stateStr === "SECONDARY") && hellos.every((hello) => hello.primary === primary.address)
             }, "all members to follow a primary")
         }
         if (this.router !== undefined)
