@@ -51,6 +51,9 @@ function withRoutes (path, text) {
 /** Keeps a figure in a table on one line with its unit. */
 const withWholeFigures = (text) => text.replace(/^\|.*/gm, (row) => row.replace(/(?<=\d) (?=([kM]?\/s|[nµm]?s|[kM]B|%)(?!\w))/g, "\u00a0"))
 
+/** Puts the name of a block's file above the block, because VitePress ignores `file=`. */
+const withFileName = (block) => block.replace(/^(```\w+) file=(\S+)/, "**`$2`**\n\n$1")
+
 /** Converts the text outside the blocks of code. Each example follows the first paragraph, list or table that links to it, folded. */
 function converted (path, linked) {
     const included = new Set()
@@ -63,7 +66,7 @@ function converted (path, linked) {
     }
     // The site has HTML turned off, so it would print comments.
     const parts = read(path).replace(/^<!--.*-->$/gm, "").split(FENCED)
-    return parts.map((part, index) => index % 2 === 1 ? part : part.split("\n\n").map(paragraph).join("\n\n")).join("")
+    return parts.map((part, index) => index % 2 === 1 ? withFileName(part) : part.split("\n\n").map(paragraph).join("\n\n")).join("")
 }
 
 /** The text of each page and image, by its path in the folder that VitePress reads. Throws if a link leads to a source file that is missing. */

@@ -16,6 +16,7 @@ export const sidebar = [
     { text: "Operate", items: [
         page("Install and deploy", "/docs/deploy"),
         page("Going to production", "/docs/operations"),
+        page("In an incident", "/docs/incident"),
         page("Troubleshooting", "/docs/troubleshooting")
     ] },
     { text: "Look up", items: [
@@ -45,6 +46,7 @@ export const sidebar = [
         page("Architecture", "/docs/internals/architecture"),
         page("Protocols", "/docs/internals/protocols"),
         page("The record engine", "/docs/internals/records"),
+        page("The MongoDB driver", "/docs/internals/mongodb"),
         page("Rare limits", "/docs/internals/limits"),
         page("Stored formats", "/docs/internals/formats"),
         page("Processes, signals and terminals", "/docs/internals/exec"),

@@ -27,7 +27,7 @@ const place = mkdtempSync(join(tmpdir(), "ipc-mutex-readme-"))
 after(() => rmSync(place, { recursive: true, force: true }))
 mkdirSync(join(place, "node_modules"))
 symlinkSync(root, join(place, "node_modules", "ipc-mutex"), "junction")
-for (const name of [ "@nestjs", "@opentelemetry", "croner", "ioredis", "node-cron", "pg", "prom-client" ])
+for (const name of [ "@nestjs", "croner", "ioredis", "pg", "prom-client" ])
     symlinkSync(join(root, "node_modules", name), join(place, "node_modules", name), "junction")
 
 const programs = PAGES.flatMap((path) => blocks(path, [ "js", "ts" ]))
@@ -84,9 +84,13 @@ for (const path of PAGES)
         })
 
 test("the module for OpenTelemetry records spans below the caller's, and metrics", async (t) => {
-    const file = join(folderWithFiles("docs/operations.md"), "spans.mjs"), source = page("__test__/examples/spans.mjs")
-    writeFileSync(file, source)
-    await runs(t, file, source)
+    const path = "__test__/examples/spans.mjs"
+    await runs(t, join(root, path), page(path))
+})
+
+const NODE_CRON = "examples/node-cron/main.mjs"
+test(`${NODE_CRON} runs`, { skip: isTooNew({ code: page(NODE_CRON) }) }, async (t) => {
+    await runs(t, join(root, NODE_CRON), page(NODE_CRON), [ running.redis.url("", { ttl: 30, connect_timeout: 30 }) ])
 })
 
 test("the guide's unit test passes", async (t) => {

@@ -1,4 +1,4 @@
-// Prints what the module telemetry.mjs of docs/operations.md records. readme.test.mjs puts both into one folder.
+// Prints what the module of examples/opentelemetry records.
 import { context, metrics, trace } from "@opentelemetry/api"
 import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks"
 import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from "@opentelemetry/sdk-trace-base"
@@ -12,7 +12,7 @@ const reader = new PeriodicExportingMetricReader({ exporter: measured })
 const meters = new MeterProvider({ readers: [ reader ] })
 metrics.setGlobalMeterProvider(meters)
 
-await import("./telemetry.mjs")
+await import("../../examples/opentelemetry/main.mjs")
 const { default: Mutex } = await import("ipc-mutex")
 
 const mutex = new Mutex("spm:report")

@@ -5,7 +5,7 @@ import { basename, dirname, join } from "node:path"
 import { test } from "node:test"
 import { startChild } from "../support/children.mjs"
 import { lockFolder } from "../support/lock-folder.mjs"
-import { blocks, pagesIn, root, whole } from "./blocks.mjs"
+import { blocks, page, pagesIn, root, whole } from "./blocks.mjs"
 
 const TYPED_PACKAGES = [ "@nestjs", "@opentelemetry", "@types", "croner", "fastify", "ioredis", "node-cron" ]
 
@@ -51,6 +51,8 @@ test("the recipes compile under strict", async (t) => {
     assert.ok(recipes.length >= 50)
     for (const recipe of recipes)
         write(join(cwd, basename(recipe.path, ".md"), fileName(recipe)), whole(recipe.path, recipe.code))
+    for (const path of [ "opentelemetry/main.mjs", "node-cron/coordinator.mjs", "node-cron/main.mjs", "recipes/seats.mjs", "recipes/stream.mjs" ])
+        write(join(cwd, path), page(`examples/${path}`))
     copyFileSync(join(root, "examples/shutdown/shutdown.ts"), join(cwd, "web-servers/shutdown.mts"))
 
     const compiler = await startChild(t, join(root, "node_modules/typescript/bin/tsc"), [], { cwd })

@@ -1,4 +1,4 @@
-// The coordinator of docs/jobs.md in three processes, one of which gets SIGTERM in mid-run.
+// The coordinator of examples/node-cron in three processes, one of which gets SIGTERM in mid-run.
 import assert from "node:assert/strict"
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
@@ -12,7 +12,7 @@ import { postgresTable, redis } from "../support/servers.mjs"
 
 const LONG = { timeout: 180_000 }
 const skip = Number.parseInt(process.versions.node) < 20 && "node-cron needs Node.js 20"
-const [ , COORDINATOR ] = /^```js file=coordinator\.mjs\n([^]*?)^```$/m.exec(readFileSync(join(root, "docs/jobs.md"), "utf8"))
+const COORDINATOR = readFileSync(join(root, "examples/node-cron/coordinator.mjs"), "utf8")
 const PROGRAM = `
 import cron, { setRunCoordinator } from "node-cron"
 import { LockManager } from "ipc-mutex"

@@ -1,4 +1,4 @@
-// The bundlers' recipes of docs/deploy.md and examples/bundlers, run with the packages that a user has: the tarballs, installed in an empty folder.
+// The bundlers' recipes of the manual and examples/bundlers, run with the packages that a user has: the tarballs, installed in an empty folder.
 // Vite, Bun and Next.js are large, so their recipes run only if they are on the PATH, as in the job "bundlers" of the workflow.
 // time limit: 600 s
 import { after, before, test } from "node:test"
@@ -16,7 +16,8 @@ import { takePort } from "../support/ports.mjs"
 import { installed } from "../support/runtime.mjs"
 
 const page = readFileSync(join(root, "docs/deploy.md"), "utf8").split(/^## /m).find((section) => section.startsWith("Bundlers"))
-const files = [ ...page.matchAll(/^```js file=(\S+)\n([^]*?)^```$/gm) ]
+const nextjs = readFileSync(join(root, "docs/web-servers.md"), "utf8").split(/^### /m).find((section) => section.startsWith("Next.js"))
+const files = [ ...nextjs.matchAll(/^```js file=(\S+)\n([^]*?)^```$/gm) ]
 const example = join(root, "examples/bundlers")
 /** The commands of each paragraph after the first. */
 const recipes = readFileSync(join(example, "recipes.sh"), "utf8").split("\n\n").slice(1).map((text) => text.replace(/^#.*\n/gm, ""))

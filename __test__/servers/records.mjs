@@ -116,8 +116,8 @@ export function testFleet (server, { url, deleteUncommitted }) {
     })
 }
 
-/** The statement of docs/operations.md that begins so, for the lock `id`. */
+/** The statement of docs/incident.md that begins so, for the lock `id`. */
 export function documentedDelete (start, id) {
-    const page = readFileSync(new URL("../../docs/operations.md", import.meta.url), "utf8")
+    const page = readFileSync(new URL("../../docs/incident.md", import.meta.url), "utf8")
     return page.split("`").find((code) => code.startsWith(start)).replace("<id>", id)
 }
