@@ -50,3 +50,15 @@ test("a refused name does not fail the calls that share its transaction", async 
     assert.deepEqual(names.filter((_, at) => outcomes[at].status === "rejected"), [ "d e" ])
     assert.match(outcomes[3].reason.message, REFUSED.message)
 })
+
+test("once Consul has accepted a name with a space, further unused ones are locked without a read", async (t) => {
+    if (await server.admin.validatesKeys())
+        return t.skip("this Consul refuses such names")
+    const requests = []
+    const port = await startFront({ after: (end) => atEnd(t, end) }, server, () => {}, (body, url) => { requests.push(`${url} ${body}`) })
+    const locks = new LockManager(server.url("", {}, port))
+    atEnd(t, () => locks.close())
+    for (const name of [ "first order", "second order" ])
+        await locks.withLock(name, () => {})
+    assert.match(requests.find((request) => request.includes("/second")), /^\/v1\/txn/)
+})

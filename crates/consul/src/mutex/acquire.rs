@@ -13,7 +13,6 @@ use super::state::{Hold, Mutexes, RequestRecord, Write, record_key};
 use super::steps::{self, dismiss, is_about};
 use super::view::{Role, Step, View};
 use super::{keys, notify, release};
-use crate::client::kv;
 use crate::client::route::Priority;
 use crate::client::txn::{Objection, Op};
 use crate::session::sessions::Sessions;
@@ -89,10 +88,10 @@ async fn run(mutexes: &Mutexes, request: &Rc<LockRequest>) -> Result<Grant, Acqu
     let is_new = !mutexes.records.borrow().contains_key(&record_key(request));
     let reads = mutexes.shared_reads.of(&request.id, &mutexes.link);
     let remembered = mutexes.unlocked.borrow_mut().take(&request.id).filter(|_| is_new);
-    // A thief has to know whom it dismisses. Some versions of Consul would lock a key that they refuse to read.
-    let must_read = request.attempt == Attempt::Steal || kv::may_be_refused(&request.id);
+    // A thief has to know whom it dismisses.
+    let must_read = request.attempt == Attempt::Steal;
     let may_guess = remembered.is_none() && !must_read && !mutexes.has_records(&request.id);
-    let guessed = (may_guess && mutexes.expects_unused.get()).then(View::default);
+    let guessed = (may_guess && mutexes.expects_unused(&request.id).get()).then(View::default);
     let mut acquiring = Acquiring {
         mutexes,
         request,
@@ -142,7 +141,7 @@ impl<'a> Acquiring<'a> {
             None => {
                 let (view, is_stolen) = reads.look(&request.owner, since, true).await?;
                 if std::mem::take(&mut self.is_sample) {
-                    mutexes.expects_unused.set(view.leader.is_none());
+                    mutexes.expects_unused(&request.id).set(view.leader.is_none());
                 }
                 (view, is_stolen)
             }

@@ -5,6 +5,7 @@ use super::permit_view::PermitView;
 use super::shared_read::SharedReads;
 use super::view::View;
 use crate::client::fault::Fault;
+use crate::client::kv;
 use crate::client::link::Link;
 use crate::client::route::Priority;
 use crate::client::txn::{Objection, Op, Outcome};
@@ -59,7 +60,7 @@ pub struct Mutexes {
     pub unlocked: RefCell<Unlocked>,
     /// The last lock that was new to this process had no leader key, as is usual with one lock per record. Then the next one is taken without a read.
     /// Where locks are in use, reading first is cheaper: a transaction that is refused still goes into Consul's log.
-    pub expects_unused: Cell<bool>,
+    expects_unused: [Cell<bool>; 2],
     pub shared_reads: SharedReads,
     pub lines: Lines<PermitView>,
     /// What blocking queries are on, see [`super::watch`], and whether there will be more soon.
@@ -128,7 +129,7 @@ impl Mutexes {
             records: RefCell::default(),
             slots: Slots::default(),
             unlocked: RefCell::default(),
-            expects_unused: Cell::new(false),
+            expects_unused: Default::default(),
             shared_reads: SharedReads::default(),
             lines: Lines::default(),
             watched: RefCell::default(),
@@ -136,6 +137,11 @@ impl Mutexes {
         });
         session.subscribe(Rc::downgrade(&mutexes));
         mutexes
+    }
+
+    /// Names that Consul may refuse have their own expectation, so none is locked before one was read: some versions refuse only the read.
+    pub fn expects_unused(&self, id: &str) -> &Cell<bool> {
+        &self.expects_unused[usize::from(kv::may_be_refused(id))]
     }
 
     pub fn holds(&self) -> Vec<Hold> {

@@ -54,7 +54,7 @@ impl Server for Memory {
         let consul = Consul::new(&target, context).unwrap();
         consul.link.simulate(calls);
         // One begins with a transaction, the other with a read.
-        consul.mutexes.expects_unused.set(number == 0);
+        consul.mutexes.expects_unused("").set(number == 0);
         consul
     }
 
