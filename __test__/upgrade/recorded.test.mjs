@@ -47,6 +47,16 @@ test("lpm: a recorded mark counts, and the next one has its form", async (t) => 
     await checkMark(manager(t, `lpm:?dir=${encodeURIComponent(folder)}`), () => readFileSync(file, "utf8"))
 })
 
+test("lpm: a run that 2.4.0 stored is read", async (t) => {
+    const folder = lockFolder(t), period = 1577836800000, startedAt = 1798764817168, endedAt = 1798764817175
+    const body = { period, startedAt, token: "1798764817160000001", host: "web-1", pid: 17295, outcome: "succeeded", endedAt, lastSuccess: endedAt }
+    writeFileSync(join(folder, "run-0abedf87-8503-5c08-a87b-5a602d5cf85c"), `a%2F%C3%A9 1798764817178001 1798764817178 ${JSON.stringify(body)}\n`)
+    writeFileSync(join(folder, "runs"), "1798764817178001")
+    const run = await manager(t, `lpm:?dir=${encodeURIComponent(folder)}`).lastRun("a/é")
+    assert.deepEqual([ run.state, run.host, run.pid ], [ "succeeded", "web-1", 17295 ])
+    assert.deepEqual([ run.period, run.startedAt, run.endedAt, run.lastSuccess ].map(Number), [ period, startedAt, endedAt, endedAt ])
+})
+
 test("Redis: a recorded mark and recorded permits count", async (t) => {
     const server = await redis(t), { admin } = server, locks = manager(t, server.url("", PATIENT))
     const mark = "{a%2F%C3%A9/lock.IPC-Mutex-rpm}:period", main = "%permits%foo/lock.IPC-Mutex-rpm"
