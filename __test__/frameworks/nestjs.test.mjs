@@ -444,6 +444,35 @@ describe("ipc-mutex/nestjs", { skip }, async () => {
             assert.deepEqual(events, [ "billed", "closed" ])
         })
 
+    it("a subclass of the manager keeps its own member named schedule", async (t) => {
+        class WithMethod extends LockManager { schedule (...args) { return args } }
+        class WithField extends LockManager { schedule = "nightly" }
+        const managers = [ new WithMethod("spm:"), new WithField("spm:") ], args = [ "bill", EACH_SECOND, () => {}, "more" ]
+        for (const locks of managers)
+            await start(t, [], () => [ LocksModule.forRootAsync({ useFactory: () => locks }) ])
+        assert.deepEqual([ managers[0].schedule(...args), managers[1].schedule ], [ args, "nightly" ])
+    })
+
+    it("@Scheduled calls an override of schedule(), and a shutdown ends that call", async (t) => {
+        const ran = deferred(), ended = []
+        class Traced extends LockManager {
+            async schedule (name, options, fn) {
+                await super.schedule(name, options, fn)
+                ended.push(name)
+            }
+        }
+        const Jobs = decorate(class Jobs { async bill () { ran.resolve() } }, { bill: [ Scheduled("bill", EACH_SECOND) ] })
+        const { close } = await start(t, [ Jobs ], ({ url }) => [ LocksModule.forRootAsync({ useFactory: () => new Traced(url) }) ])
+        await ran.promise
+        await close()
+        assert.deepEqual(ended, [ "bill" ])
+    })
+
+    it("a scan of a method's metadata finds no key of these decorators", () => {
+        for (const each of [ Locked("bill"), Once("bill", { every: DAY }), Leader("bill"), Scheduled("bill", EACH_SECOND) ])
+            assert.deepEqual(Reflect.getMetadataKeys(decorate(class { async bill () {} }, { bill: [ each ] }).prototype, "bill"), [])
+    })
+
     it("LockBusyFilter answers 503 for a timeout and a full queue, and leaves other errors to other filters", async (t) => {
         const Routes = decorate(class {
             async timeout () {}
@@ -476,8 +505,11 @@ describe("ipc-mutex/nestjs", { skip }, async () => {
         assert.throws(() => LocksModule.forRootAsync({}), /useFactory/)
         await assert.rejects(start(t, [], () => [ LocksModule.forRoot("spm:") ]), /\{ url/)
         await assert.rejects(start(t, [], () => [ LocksModule.forRoot({ url: undefined }) ]), { code: "ERR_INVALID_URL" })
-        const Scoped = decorate(class Scoped { async tick () {} }, { tick: [ Leader("clock") ] })
-        Injectable({ scope: Scope.REQUEST })(Scoped)
-        await assert.rejects(start(t, [ Scoped ]), /Scoped is request-scoped/)
+        for (const [ title, trigger ] of [ [ "@Leader", Leader("clock") ], [ "@Scheduled", Scheduled("clock", EACH_SECOND) ] ]) {
+            const Scoped = decorate(class Scoped { async tick () {} }, { tick: [ trigger ] })
+            Injectable({ scope: Scope.REQUEST })(Scoped)
+            const message = `${title} needs a provider of the default scope, but Scoped is request-scoped or transient`
+            await assert.rejects(start(t, [ Scoped ]), { message })
+        }
     })
 })

@@ -195,7 +195,7 @@ class Application {
         const decorated = this.decorated(), { binding } = this
         for (const [ instance, { campaigns, isSingleton } ] of decorated) {
             if (campaigns.length > 0 && !isSingleton)
-                throw wrongType(`@Leader needs a provider of the default scope, but ${instance.constructor.name} is request-scoped or transient`)
+                throw wrongType(`${campaigns[0].title} needs a provider of the default scope, but ${instance.constructor.name} is request-scoped or transient`)
             // NestJS injects no properties into the objects of useFactory and useValue.
             if (isSingleton)
                 instance[MANAGER] = binding

@@ -7,6 +7,8 @@ const { Running, STOP_LOOPS } = require("./running.js")
 const { nextPause } = require("../../pause.js")
 const { escaped, escapedStack } = require("../../messages.js")
 
+/** @typedef {(...args: Parameters<import("../../../index.js").LockManager["schedule"]>) => Promise<unknown>} Schedule */
+
 /** The pause after a leader has thrown, in milliseconds. It doubles from the first to the longest, and starts anew after a longer run. */
 const FIRST_PAUSE = 1000, LONGEST_PAUSE = 30_000
 
@@ -34,16 +36,17 @@ class Background {
         if (!(locks instanceof LockManager))
             return
         const once = /** @type {(...args: any[]) => any} */ (locks.once.bind(locks)), lead = /** @type {(...args: any[]) => any} */ (locks.lead.bind(locks))
-        // A mock of the whole package may lack this method.
-        const schedule = locks.schedule?.bind(locks)
         /** @param {(...args: any[]) => unknown} value */
         const method = (value) => ({ value, configurable: true, writable: true })
         Object.defineProperties(locks, {
             // With a listener in place of the options, this is the method of EventEmitter.
             once: method((name, options, fn) => typeof options === "function" ? once(name, options, fn) : this.#once(name, () => once(name, options, fn))),
-            lead: method((name, options, fn) => fn === undefined ? this.#untilStop(lead, name, {}, options) : this.#untilStop(lead, name, options, fn)),
-            schedule: method((name, options, fn) => this.#untilStop(schedule, name, this.#withLog(name, options), fn))
+            lead: method((name, options, fn) => fn === undefined ? this.#untilStop(lead, name, {}, options) : this.#untilStop(lead, name, options, fn))
         })
+        // A subclass from before 2.5.0 may mean something else by this name. A mock of the whole package may lack the method.
+        const { schedule } = LockManager.prototype
+        if (schedule !== undefined && locks.schedule === schedule)
+            Object.defineProperty(locks, "schedule", method(this.supervised(schedule.bind(locks))))
         // A stub on the manager stays, and one on its prototype may come later.
         /** @type {(object: any, key: string, around: (call: () => any, args: any[]) => unknown) => any} */
         const wrap = (object, key, around) => !isObject(object) || Object.hasOwn(object, key)
@@ -60,6 +63,14 @@ class Background {
      */
     async #once (name, call) {
         return this.#isStopped ? { ran: false, reason: "closing" } : await this.#running.track(name, call)
+    }
+
+    /**
+     * @param {Schedule} schedule
+     * @returns {Schedule} the same function, but its calls end at `stop()` and log their errors
+     */
+    supervised (schedule) {
+        return (name, options, fn) => this.#untilStop(schedule, name, this.#withLog(name, options), fn)
     }
 
     /**

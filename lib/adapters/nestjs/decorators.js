@@ -7,9 +7,10 @@ const { scheduleOptions } = require("../../schedules/options.js")
 const { isObject, wrongType } = require("./arguments.js")
 
 /** @typedef {import("../../../index.js").LockManager} LockManager */
+/** @typedef {import("./background.js").Schedule} Schedule */
 /** @typedef {{ lock: unknown, outer: Call | undefined, isRunning: boolean }} Call */
-/** @typedef {{ key: string | symbol, title: string, name: string, start: (instance: any, locks: LockManager) => Promise<unknown> }} Campaign */
-/** @typedef {(locks: LockManager, method: (...args: unknown[]) => Promise<unknown>) => Promise<unknown>} Start */
+/** @typedef {{ key: string | symbol, title: string, name: string, start: (instance: any, schedule: Schedule) => Promise<unknown> }} Campaign */
+/** @typedef {(schedule: Schedule, method: (...args: unknown[]) => Promise<unknown>) => Promise<unknown>} Start */
 /** @typedef {(call: { locks: LockManager, self: object, args: any[] }, run: (lock: unknown, args: any[]) => Promise<unknown>) => Promise<unknown>} Guard */
 
 /** The token of the application's manager, and the property in which each decorated object has it. So each application keeps its own. */
@@ -37,8 +38,8 @@ const decorated = new WeakMap()
 /** @type {WeakSet<object>} the runs that schedules have passed to their methods */
 const scheduledRuns = new WeakSet()
 
-/** The key of the metadata that names the decorator which decides when a method runs. */
-const TRIGGER = Symbol("LocksModule: trigger")
+/** @type {WeakMap<object, Map<string | symbol, string>>} by prototype and method, the decorator that decides when the method runs */
+const triggers = new WeakMap()
 
 /** @type {AsyncLocalStorage<Call>} */
 const calls = new AsyncLocalStorage()
@@ -103,10 +104,10 @@ function copyIdentity (method, wrapper) {
  * @param {string | symbol} key
  */
 function claimTrigger (title, prototype, key) {
-    const reflect = /** @type {any} */ (Reflect), other = reflect.getOwnMetadata(TRIGGER, prototype, key)
+    const titles = triggers.get(prototype) ?? new Map(), other = titles.get(key)
     if (other !== undefined && [ title, other ].includes("@Scheduled"))
         throw wrongType(`${String(key)}() has both ${title} and ${other}; keep one of them`)
-    reflect.defineMetadata(TRIGGER, title, prototype, key)
+    triggers.set(prototype, titles.set(key, title))
 }
 
 /** @param {Pick<typeof import("@nestjs/common"), "Inject" | "Optional">} nest */
@@ -128,7 +129,9 @@ function decoratorsFor ({ Inject, Optional }) {
             Optional()(prototype, MANAGER)
         }
         if (campaign !== undefined)
-            decorated.get(prototype)?.push({ key, title, name: campaign.name, start: (self, locks) => campaign.start(locks, (...args) => self[key](...args)) })
+            decorated.get(prototype)?.push({
+                key, title, name: campaign.name, start: (self, schedule) => campaign.start(schedule, (...args) => self[key](...args))
+            })
         const label = `${prototype.constructor.name}.${String(key)}()`
         descriptor.value = copyIdentity(method, /** @this {any} */ async function (/** @type {any[]} */ ...args) {
             const binding = this?.[MANAGER]
@@ -186,7 +189,7 @@ function decoratorsFor ({ Inject, Optional }) {
         // A campaign would repeat the error forever.
         scheduleOptions(options)
         /** @type {Start} */
-        const start = (locks, method) => locks.schedule(name, options, (run) => {
+        const start = (schedule, method) => schedule(name, options, (run) => {
             scheduledRuns.add(run)
             return method(run)
         })

@@ -29,9 +29,11 @@ class Lifecycle {
     onApplicationBootstrap () {
         if (this.#application.binding !== this.#binding)
             return
+        // The manager's own method is not supervised if a subclass overrides it.
+        const schedule = this.#background.supervised((...args) => this.#binding.locks.schedule(...args))
         for (const [ instance, { campaigns } ] of this.#application.decorated())
             for (const { title, name, start } of campaigns)
-                this.#background.campaign(title, name, () => start(instance, this.#binding.locks))
+                this.#background.campaign(title, name, () => start(instance, schedule))
     }
 
     onModuleDestroy () {
