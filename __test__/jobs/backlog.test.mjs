@@ -3,9 +3,10 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import { setImmediate as nextTurn } from "node:timers/promises"
 import { REAL_TIME } from "../../lib/host/clock.js"
+import { Backlog } from "../../lib/jobs/backlog.js"
 import { RunStore } from "../../lib/jobs/run-store.js"
 import { createServer } from "../../lib/testing/index.mjs"
-import { fresh, manager } from "../manager/world.mjs"
+import { deferred, fresh, manager } from "../manager/world.mjs"
 import { startChild } from "../support/children.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { warningsOf } from "../support/warnings.mjs"
@@ -54,12 +55,48 @@ for (const ending of [ "close", "shutdown" ])
         assert.match(warnings.join("\n"), /^job .* cannot record its run: .*disconnected.*$/)
     })
 
-test("an unwritten record keeps no process alive, and is reported at the exit", async (t) => {
+test("an unwritten record leaves no fake timer, so a test can run all timers to their end", async (t) => {
+    const server = createServer({ fakeTimers: true }), locks = manager(t, { url: () => server.url })
+    warningsOf(t, "IPC_MUTEX_ONCE_RECORD")
+    const { mock } = t.mock.method(globalThis, "setTimeout")
+    await assert.rejects(locks.once(fresh(), recorded(1), () => server.disconnect()), { code: "ERR_CONNECT" })
+    await nextTurn()
+    assert.equal(mock.callCount(), 0)
+    await locks.close().then(nextTurn)
+})
+
+test("no write is repeated while only other writes keep the process alive", async (t) => {
+    const timers = [], rounds = [], first = deferred()
+    t.mock.method(REAL_TIME, "setTimeout", (call) => ({ unref: () => timers.push(call) }))
+    const passPauses = async () => {
+        await nextTurn()
+        timers.splice(0).forEach((call) => call())
+        await nextTurn()
+    }
+    for (const attempts of [ undefined, first.promise ]) {
+        const backlog = new Backlog()
+        t.after(() => backlog.close())
+        backlog.add("job", { isPending: true, attempts, flush: () => new Promise((end) => rounds.push(end)), abandon () {} })
+    }
+    t.after(() => rounds.forEach((end) => end()))
+    await nextTurn()
+    assert.equal(timers.length, 1, "a pause begins after the job's own attempt")
+    await passPauses()
+    first.resolve()
+    await passPauses()
+    rounds[0]()
+    await nextTurn()
+    assert.equal(rounds.length, 1, "the process can exit between the rounds of two managers")
+    await passPauses()
+    assert.ok(rounds.length > 1)
+})
+
+test("unwritten records keep no process alive, and their cause is reported once at the exit", async (t) => {
     const child = await startChild(t, `data:text/javascript,${encodeURIComponent(`
         import { LockManager } from "${new URL("../../index.mjs", import.meta.url)}"
         import { createServer } from "${new URL("../../lib/testing/index.mjs", import.meta.url)}"
-        const server = createServer()
-        await new LockManager(server.url).once("job", { every: 1000, record: true }, () => server.disconnect()).catch(() => {})`)}`)
+        const server = createServer(), locks = new LockManager(server.url), options = { every: 1000, record: true }
+        await locks.once("outer", options, () => locks.once("job", options, () => server.disconnect())).catch(() => {})`)}`)
     await child.success()
-    assert.match(child.stderr, /job "job" cannot record its run/)
+    assert.deepEqual(child.stderr.match(/job .* cannot record its run/g), [ "job \"job\" cannot record its run" ])
 })

@@ -1,6 +1,7 @@
 // @ts-check
 "use strict"
 
+const { REAL_TIME } = require("../host/clock.js")
 const { nextPause } = require("../pause.js")
 
 /** @typedef {import("./recording.js").Recording} Recording */
@@ -8,22 +9,20 @@ const { nextPause } = require("../pause.js")
 /** The pause between two rounds, in milliseconds. It doubles from the first to the longest. A round itself lasts up to `connect_timeout`. */
 const FIRST_PAUSE = 100, LONGEST_PAUSE = 10_000
 
+/** @type {Set<Promise<unknown> | undefined>} the rounds of all managers that are under way */
+const rounds = new Set()
+
 /**
  * The records of a manager that their jobs no longer wait for. Repeats their writes until the manager closes.
  * All writes go in rounds, and the pause between two rounds keeps no process alive.
  */
 class Backlog {
-    #clock
     /** @type {Map<string, Recording>} by job. A later run replaces an earlier one, as it does in the store */
     #recordings = new Map()
-    /** @type {any} set from the start of a pause to the end of its round */
+    /** @type {any} */
     #timer
+    #isRepeating = false
     #isClosed = false
-
-    /** @param {import("../host/clock.js").Clock} clock */
-    constructor (clock) {
-        this.#clock = clock
-    }
 
     /**
      * @param {string} id of the job
@@ -36,8 +35,8 @@ class Backlog {
         if (earlier !== recording)
             earlier?.abandon()
         this.#recordings.set(id, recording)
-        if (this.#timer === undefined)
-            this.#repeatAfter(FIRST_PAUSE)
+        if (!this.#isRepeating)
+            this.#repeat()
     }
 
     /** @returns {Promise<unknown> | undefined} the end of one round; undefined if all records are written */
@@ -48,7 +47,7 @@ class Backlog {
 
     close () {
         this.#isClosed = true
-        this.#clock.clearTimeout(this.#timer)
+        REAL_TIME.clearTimeout(this.#timer)
         this.#recordings.forEach((recording) => recording.abandon())
         this.#recordings.clear()
     }
@@ -60,15 +59,37 @@ class Backlog {
         return [ ...this.#recordings.values() ]
     }
 
-    /** @param {number} pause */
-    #repeatAfter (pause) {
-        this.#timer = this.#clock.setTimeout(async () => {
-            await this.write()
-            this.#timer = undefined
-            if (this.#unwritten().length > 0)
-                this.#repeatAfter(nextPause(pause, LONGEST_PAUSE))
-        }, pause)
-        this.#timer.unref()
+    async #repeat () {
+        this.#isRepeating = true
+        await Promise.all(this.#unwritten().map(({ attempts }) => attempts))
+        for (let pause = FIRST_PAUSE; this.#unwritten().length > 0; pause = nextPause(pause, LONGEST_PAUSE)) {
+            await this.#sleep(pause)
+            if (rounds.size > 0)
+                await this.#pauseAfterOthers()
+            const round = this.write()
+            rounds.add(round)
+            await round
+            rounds.delete(round)
+        }
+        this.#isRepeating = false
+    }
+
+    /** Managers whose rounds filled each other's pauses would keep the process alive for the whole outage. */
+    async #pauseAfterOthers () {
+        while (rounds.size > 0)
+            await Promise.all(rounds)
+        await this.#sleep(FIRST_PAUSE)
+    }
+
+    /**
+     * Counts real time, because a test that runs all its fake timers would never reach the last one.
+     * @param {number} pause
+     */
+    #sleep (pause) {
+        return new Promise((resolve) => {
+            this.#timer = REAL_TIME.setTimeout(resolve, pause)
+            this.#timer.unref()
+        })
     }
 }
 

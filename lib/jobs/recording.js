@@ -27,7 +27,6 @@ const LONGEST_WAIT = 1000
 const SPARE_HOLD = 5 * LONGEST_WAIT
 /** Only a late write of another run makes a swap fail. */
 const MOST_SWAPS = 5
-const WARNING = "IPC_MUTEX_ONCE_RECORD"
 
 /** @type {WeakMap<object, number>} */
 const exitCodes = new WeakMap()
@@ -74,6 +73,11 @@ class Recording {
 
     get isPending () {
         return this.#pending !== undefined
+    }
+
+    /** The end of the attempts so far. Never rejects. */
+    get attempts () {
+        return this.#writes
     }
 
     /** Reads the last run, and so saves `start()` its own read. A failure rejects. */
@@ -162,7 +166,7 @@ class Recording {
     #writeLater () {
         if (!this.isPending)
             return
-        this.#stopWatchingExit ??= warnAtExit(() => ({ message: this.#warning(this.#delay), code: WARNING }))
+        this.#stopWatchingExit ??= warnAtExit(() => this.#takeWarning(this.#delay))
         this.#host.writeLater(this)
     }
 
@@ -208,19 +212,24 @@ class Recording {
         return answer
     }
 
-    /** @param {string} cause */
-    #warning (cause) {
-        return `job ${JSON.stringify(this.#host.name)} cannot record its run: ${cause}`
+    /**
+     * @param {string} cause
+     * @returns undefined if this run has warned, or if the manager's last warning had this cause
+     */
+    #takeWarning (cause) {
+        const { name, coordinator } = this.#host, isKnown = this.#hasWarned || lastCauses.get(coordinator) === cause
+        this.#hasWarned = true
+        if (isKnown)
+            return undefined
+        lastCauses.set(coordinator, cause)
+        return { message: `job ${JSON.stringify(name)} cannot record its run: ${cause}`, code: "IPC_MUTEX_ONCE_RECORD" }
     }
 
     /** @param {string} cause */
     #warn (cause) {
-        const { coordinator } = this.#host
-        if (!this.#hasWarned && lastCauses.get(coordinator) !== cause) {
-            lastCauses.set(coordinator, cause)
-            warnOnce(this.#warning(cause), WARNING)
-        }
-        this.#hasWarned = true
+        const warning = this.#takeWarning(cause)
+        if (warning !== undefined)
+            warnOnce(warning.message, warning.code)
     }
 }
 

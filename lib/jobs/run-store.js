@@ -18,7 +18,7 @@ class RunStore {
         /** Says where the records are. */
         this.setup       = this.hashesNames ? tableSetup(setup) : setup
         this.#connection = this.hashesNames ? tableConnection(setup) : connection
-        this.backlog     = new Backlog(setup.place.clock)
+        this.backlog     = new Backlog()
         setup.shutdown.lastWrites = () => this.backlog.write()
         connection.beforeClose(async () => this.backlog.close())
         if (this.hashesNames)

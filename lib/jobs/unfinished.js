@@ -8,7 +8,7 @@ const { escaped } = require("../messages.js")
 
 /** @typedef {{ name: string, isMarkKept: boolean, isShutDown: () => boolean }} RunningJob `isMarkKept`: whether the job's mark outlasts the process */
 
-/** @typedef {() => { message: string, code: string }} ExitWarning */
+/** @typedef {() => { message: string, code: string } | undefined} ExitWarning */
 
 /** @type {Set<ExitWarning>} */
 const running = new Set()
@@ -25,10 +25,8 @@ const cutJob = ({ name, isMarkKept, isShutDown }) => () => {
 
 /** `emitWarning()` waits for a tick that never comes at an exit. The event reaches the same listeners, so `--no-warnings` and its relatives apply. */
 function warn () {
-    for (const warning of running) {
-        const { message, code } = warning()
+    for (const { message, code } of [ ...running ].flatMap((warning) => warning() ?? []))
         process.emit("warning", Object.assign(new Error(escaped(message)), { name: "MutexWarning", code }))
-    }
 }
 
 /**
