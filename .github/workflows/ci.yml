@@ -251,8 +251,8 @@ jobs:
                     - { server: redis, version: "6.2", image: "redis:6.2-bookworm", programs: "/usr/local/bin/redis-server" }
                     - { server: redis, version: "7.2", image: "redis:7.2-bookworm", programs: "/usr/local/bin/redis-server" }
                     - { server: redis, version: "7.4", image: "redis:7.4-bookworm", programs: "/usr/local/bin/redis-server" }
-                    - { server: redis, version: "8", image: "redis:8-bookworm", programs: "/usr/local/bin/redis-server" }
-                    - { server: redis, version: "Valkey 8", image: "valkey/valkey:8-bookworm", programs: "/usr/local/bin/valkey-server" }
+                    - { server: redis, version: "8.2", image: "redis:8.2-bookworm", programs: "/usr/local/bin/redis-server" }
+                    - { server: redis, version: "Valkey 8.1", image: "valkey/valkey:8.1-bookworm", programs: "/usr/local/bin/valkey-server" }
                     - { server: pgsql, version: "12" }
                     - { server: pgsql, version: "13" }
                     - { server: pgsql, version: "14" }
