@@ -174,6 +174,27 @@ test("a theft by another thread aborts a kept signal", async (t) => {
     }), { code: "ERR_LOCK_LOST" })
 })
 
+test("close() does not hide a theft that this thread has yet to hear of", async (t) => {
+    const locks = manager(t, world), main = createRequire(import.meta.url).resolve("../../index.js"), stolen = new Int32Array(new SharedArrayBuffer(4))
+    const THIEF = `const { parentPort, workerData: { main, stolen } } = require("node:worker_threads")
+        const locks = new (require(main).LockManager)("spm:")
+        parentPort.once("message", (name) => locks.withLock(name, { steal: true }, () => {
+            Atomics.store(stolen, 0, 1)
+            Atomics.notify(stolen, 0)
+        }))
+        locks.open().then(() => parentPort.postMessage("ready"))`
+    const thief = new Worker(THIEF, { eval: true, workerData: { main, stolen } }), exit = once(thief, "exit")
+    await Promise.all([ locks.open(), once(thief, "message") ])
+    const error = await rejection(locks.withLock("a", async (lock) => {
+        lock.signal.throwIfAborted()
+        thief.postMessage(lock.name)
+        Atomics.wait(stolen, 0, 0, 120_000)
+        await locks.close()
+    }))
+    await exit
+    assert.equal(error.code, "ERR_LOCK_LOST")
+})
+
 test("the module for NestJS sees the name of a function that checks for a loss", async (t) => {
     const locks = manager(t, world)
     await locks.open()
