@@ -29,11 +29,11 @@ for (const pod of [ "notification-service-7d9f8c6b54-x2k9p", "production-custome
     test(`the incident page's statement ends only the pod, whose name has ${pod.length} characters`, onLinux, async (t) => {
         const job = await hang(t, pod, pod)
         const { held: [ { host, pid, label } ] } = JSON.parse((await run(t, "ipc-mutex", [ "status", "--json", "--name", pod, url ])).stdout)
-        assert.match(host, new RegExp(`^${pod.slice(0, 22)}.*x2k9p$`))
+        assert.match(host, new RegExp(`^${pod.slice(0, 28)}.*k9p$`))
         assert.match(label, /^sleep/)
         const rows = await server.admin.query(`SELECT application_name FROM pg_stat_activity WHERE application_name LIKE 'ipc-mutex % ${pid}%' ORDER BY 1`)
-        const [ name ] = rows.flatMap(Object.values).filter((each) => each.includes("x2k9p"))
-        const others = [ [ name.replace("x2k9p", "m4q7z"), "postgres" ], [ name.replace(` ${pid}`, "$&0"), "postgres" ], [ name, "template1" ] ]
+        const [ name ] = rows.flatMap(Object.values).filter((each) => each.includes("#k9p"))
+        const others = [ [ name.replace("k9p", "q7z"), "postgres" ], [ name.replace(` ${pid}`, "$&0"), "postgres" ], [ name, "template1" ] ]
             .map(([ application, database ]) => new PgClient(server, { user: server.user, database, application }))
         t.after(() => Promise.all(others.map((other) => other.disconnect())))
         const sessions = () => Promise.all(others.map((other) => other.query("SELECT pg_backend_pid()"))), before = await sessions()

@@ -5,8 +5,8 @@
 //! because a session may hold several. A `+` before the thread says that all its locks have this label; earlier releases read it as a sign.
 //! The server keeps 63 bytes of it all, in ASCII, so that a long label is cut.
 //!
-//! The names of pods differ only at their ends, so a host that does not fit is split: `ipc-mutex <start> <pid> ~<end>`. Beside a label, `~<end>`
-//! follows the thread, where earlier releases still read the label. The second word must stay a prefix of the host, or 2.4.0 takes a running job for interrupted.
+//! The names of pods differ only at their ends, so a host that does not fit is split: `ipc-mutex <start> <pid> ~<end>`. Beside a label, the end
+//! replaces the mark, which no release reads before a `+`. The second word must stay a prefix of the host, or 2.4.0 takes a running job for interrupted.
 
 use super::key::Key;
 use crate::session::dedicated::Session;
@@ -14,10 +14,10 @@ use ipc_mutex_backend::{Identity, Info, LockRequest};
 
 /// The longest `application_name` that the server keeps.
 const LENGTH: usize = 63;
-/// How much of its start a host keeps without a label. Beside a label that needs the room, both parts share this length.
+/// How much of its start a host always keeps.
 const HOST_START: usize = 28;
-/// The random end of a pod's name.
-const HOST_END: usize = 5;
+/// How much of its end a host keeps beside a label. With the `+`, that is as long as a mark.
+const HOST_END: usize = 3;
 const PACKAGE: &str = "ipc-mutex";
 
 /// The name of a session that is used for nothing in particular.
@@ -48,12 +48,12 @@ fn without_long_domain(host: &str) -> &str {
 }
 
 /// The name of `session` while it is used for `request`, if that is to be another one: without a label it keeps its name, unless that
-/// was given for this lock, for a former label must not be taken for this one's.
+/// would be read for this lock, for a former label must not be taken for this one's.
 pub fn rename(session: &Session, key: Key, request: &LockRequest) {
     let identity = &session.group.login.context.identity;
-    let name = match noted(identity, key, request) {
+    let name = match noted_alone(identity, key, request) {
         Some(name) => name,
-        None if session.is_named_for(key.bits()) => plain(identity),
+        None if session.name().is_some_and(|name| read(&name, key).thread.is_some()) => plain(identity),
         None => return,
     };
     session.rename(key.bits(), name);
@@ -71,16 +71,30 @@ pub fn noted_for_all(identity: &Identity, key: Key, ask: &LockRequest) -> Option
         .map(cut)
 }
 
+/// [`noted`] for a session that has no other lock.
+pub fn noted_alone(identity: &Identity, key: Key, ask: &LockRequest) -> Option<String> {
+    with_host_end(identity, key, ask).or_else(|| noted(identity, key, ask))
+}
+
+/// Replaces [`noted_for_all`] if that would cut the host.
+pub fn with_host_end(identity: &Identity, key: Key, ask: &LockRequest) -> Option<String> {
+    let (name, host) = (note(identity, key, ask, "+")?, host_of(identity));
+    let is_cut = name.split(' ').nth(1) != Some(host.as_str());
+    is_cut.then(|| {
+        let end = &host[host.len() - HOST_END..];
+        cut(name.replacen(&format!(" #{} ", mark(key)), &format!(" #{end} "), 1))
+    })
+}
+
 fn note(identity: &Identity, key: Key, ask: &LockRequest, sign: &str) -> Option<String> {
     let label: String = ask.label.as_ref()?.chars().filter(|c| matches!(c, ' '..='~')).collect();
+    let rest = format!("{} #{} {sign}{} {label}", identity.pid, mark(key), ask.thread);
     let host = host_of(identity);
-    let numbers = format!("{} #{} {sign}{}", identity.pid, mark(key), ask.thread);
-    let whole = format!("{PACKAGE} {host} {numbers} {label}");
-    if whole.len() <= LENGTH || host.len() <= HOST_START {
-        return Some(whole);
-    }
-    let (start, end) = (&host[..HOST_START - HOST_END - 1], &host[host.len() - HOST_END..]);
-    Some(format!("{PACKAGE} {start} {numbers}~{end} {label}"))
+    let whole = format!("{PACKAGE} {host} {rest}");
+    Some(match whole.len() <= LENGTH {
+        true => whole,
+        false => format!("{PACKAGE} {host:.HOST_START$} {rest}"),
+    })
 }
 
 fn cut(mut name: String) -> String {
@@ -96,11 +110,14 @@ pub fn read(name: &str, key: Key) -> Info {
     if let (Some(PACKAGE), Some(host), Some(Ok(pid))) = (words.next(), words.next(), words.next().map(str::parse)) {
         let rest = words.next().unwrap_or_default();
         let note = rest.strip_prefix('#').and_then(|note| note.split_once(' '));
-        let (marked, about) = note.unwrap_or(("", rest));
-        let (word, label) = about.split_once(' ').unwrap_or((about, ""));
-        let (thread, end) = word.split_at(word.find('~').unwrap_or(word.len()));
-        (info.host, info.pid) = (Some([host, end].concat()), Some(pid));
-        if note.is_some() && (marked == mark(key) || about.starts_with('+')) {
+        let tag = note.map(|(tag, _)| tag).filter(|tag| tag.len() == HOST_END);
+        let end = rest.strip_prefix('~').or(tag);
+        info.host = Some(end.map_or_else(|| host.to_owned(), |end| format!("{host}~{end}")));
+        info.pid = Some(pid);
+        if let Some((marked, about)) = note
+            && (marked == mark(key) || about.starts_with('+'))
+        {
+            let (thread, label) = about.split_once(' ').unwrap_or((about, ""));
             info.thread = thread.parse().ok();
             info.label = Some(label.to_owned()).filter(|label| !label.is_empty());
         }
@@ -185,14 +202,15 @@ mod tests {
     fn a_host_of_any_length_keeps_its_end_and_leaves_the_label_its_room() {
         for length in 0..100 {
             let (key, host) = (Key::Big(1), format!("{}-x2k9p", "h".repeat(length)));
-            let labelled = noted(&identity(&host), key, &ask(Some("report"), 123)).unwrap();
+            let labelled = noted_alone(&identity(&host), key, &ask(Some("report"), 123)).unwrap();
             assert_eq!(read(&labelled, key).label.as_deref(), Some("report"));
-            for (name, longest_whole) in [(plain(&identity(&host)), 48), (labelled, 31)] {
+            for (name, longest_whole) in [(plain(&identity(&host)), 48), (labelled, 30)] {
                 let (shown, pid, thread, _) = seen(&name, key);
                 let shown = shown.unwrap();
-                assert!(name.len() <= LENGTH && shown.ends_with("x2k9p"), "{name}");
+                assert!(name.len() <= LENGTH && shown.ends_with("k9p"), "{name}");
                 assert_eq!(shown == host, host.len() <= longest_whole, "{name}");
                 assert!(host.starts_with(name.split(' ').nth(1).unwrap()), "{name}");
+                assert!(name.starts_with(&format!("ipc-mutex {host:.28}")), "{name}");
                 assert!(pid == Some(4711) && matches!(thread, None | Some(123)), "{name}");
             }
         }

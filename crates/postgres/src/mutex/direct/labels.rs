@@ -72,9 +72,15 @@ impl Labels {
             .iter()
             .all(|hold| hold.ask.label == ask.label && hold.ask.thread == ask.thread);
         // A name that is still true stays, so that a leader's short locks cost no statement for it.
-        let name = label::noted_for_all(identity, shown.key, ask)
-            .filter(|name| are_alike && (holds.len() > 1 || main.name().as_ref() == Some(name)))
-            .or_else(|| label::noted(identity, shown.key, ask))
+        let (current, for_one) = (main.name(), label::noted(identity, shown.key, ask));
+        let for_all = match label::with_host_end(identity, shown.key, ask) {
+            Some(name) => (holds.len() > 1 || current != for_one).then_some(name),
+            None => label::noted_for_all(identity, shown.key, ask)
+                .filter(|name| holds.len() > 1 || current.as_ref() == Some(name)),
+        };
+        let name = for_all
+            .filter(|_| are_alike)
+            .or(for_one)
             .unwrap_or_else(|| label::plain(identity));
         main.rename(shown.key.bits(), name);
     }

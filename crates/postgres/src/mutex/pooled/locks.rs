@@ -268,7 +268,7 @@ impl Locks {
     fn begin(self: &Rc<Self>, member: &Member, seat: Seat) -> impl Future<Output = Result<Option<Rc<Hold>>>> {
         let (request, keys, login) = (&member.request, member.lock.keys, &self.pool.login);
         let name = (Options::of(&login.options).application_name.clone())
-            .or_else(|| label::noted(&login.context.identity, keys.first, request))
+            .or_else(|| label::noted_alone(&login.context.identity, keys.first, request))
             .unwrap_or_else(|| label::plain(&login.context.identity));
         let select = sql::try_in_transaction(request.mode, keys);
         let ticket = seat.ticket;
