@@ -2,7 +2,9 @@
 // time limit: 600 s
 import { after, test } from "node:test"
 import assert from "node:assert/strict"
+import { LockManager } from "../../index.mjs"
 import { steerClock } from "../schedules/clock.mjs"
+import { atEnd } from "../support/ending.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { manager } from "./managers.mjs"
@@ -35,3 +37,15 @@ test("with 3 connections, a schedule runs", async (t) => {
     await Promise.all([ locks.shutdown(), call ])
     assert.deepEqual(seen, [ new Date("2030-03-02T03:00Z") ])
 })
+
+for (const order of [ [ "reserve", "lock" ], [ "lock", "reserve" ] ])
+    test(`reservations use the connections of a table manager with the same URL: ${order.join(", then ")}`, async (t) => {
+        await limitedTo(t, 10)
+        const url = server.url("", { idle_timeout: 0 }), advisory = new LockManager(url), table = new LockManager(url, { table: true })
+        atEnd(t, () => Promise.all([ advisory.close(), table.close() ]))
+        const steps = { reserve: () => advisory.tryReserve(order.join(), 600_000), lock: () => table.withLock("a", () => {}) }
+        for (const step of order)
+            await steps[step]()
+        const sessions = await server.admin.query(`SELECT 1 FROM pg_stat_activity WHERE usename = '${server.user}'`)
+        assert.ok(sessions.length <= 2, `${sessions.length} sessions`)
+    })

@@ -141,6 +141,10 @@ impl Backend for Engine {
         work.or_else(|error| renewal.map_err(|_| error))
     }
 
+    fn expect_locks(&self) {
+        self.session.store.expect_locks();
+    }
+
     fn answered_recently(&self) -> bool {
         self.session.store.answered_recently()
     }

@@ -207,6 +207,9 @@ pub trait Store {
     /// See [`ipc_mutex_backend::Backend::answered_recently`].
     fn answered_recently(&self) -> bool;
 
+    /// See [`ipc_mutex_backend::Backend::expect_locks`].
+    fn expect_locks(&self) {}
+
     /// Closes the connections without an event, and sends nothing until the next call.
     async fn rest(&self);
 

@@ -6,6 +6,7 @@ use crate::stores;
 use ipc_mutex_backend::url::Server;
 use ipc_mutex_backend::{Context, Latch};
 use ipc_mutex_core::error::Result;
+use std::borrow::Cow;
 use std::cell::{OnceCell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -23,6 +24,15 @@ struct Connection {
 #[derive(Default)]
 pub struct Servers(RefCell<HashMap<Server, Rc<Connection>>>);
 
+/// The records of advisory locks share their client with the locks in the same table.
+fn key(url: &Server) -> Cow<'_, Server> {
+    let mut key = Cow::Borrowed(url);
+    if url.options.only_records {
+        key.to_mut().options.only_records = false;
+    }
+    key
+}
+
 impl Servers {
     pub fn connected(&self) -> Vec<Rc<RemoteServer>> {
         self.0
@@ -35,10 +45,10 @@ impl Servers {
     /// The server at `url`, connected and not closed.
     pub async fn get(self: &Rc<Self>, url: &Server, process: &Rc<Process>) -> Result<Rc<RemoteServer>> {
         loop {
-            let known = self.0.borrow().get(url).cloned();
+            let known = self.0.borrow().get(&*key(url)).cloned();
             let connection = known.unwrap_or_else(|| {
                 let connection = Rc::new(Connection::default());
-                self.0.borrow_mut().insert(url.clone(), connection.clone());
+                self.0.borrow_mut().insert(key(url).into_owned(), connection.clone());
                 // In a task of its own, so that the future of each `open()` needs no room for connecting.
                 spawn_local(self.clone().connect(url.clone(), process.clone(), connection.clone()));
                 connection
@@ -47,6 +57,9 @@ impl Servers {
             if let Some(server) = connection.outcome.get().cloned().transpose()?
                 && !server.health.is_closed()
             {
+                if !url.options.only_records {
+                    server.backend.expect_locks();
+                }
                 return Ok(server);
             }
         }
@@ -61,13 +74,13 @@ impl Servers {
         let limit = url.options.connect_timeout + stores::capabilities(&url).login_time;
         let connected = timeout(limit, stores::connect(&url, context)).await;
         let outcome = connected.unwrap_or_else(|_| Err(no_answer(&url))).map(|backend| {
-            let server = Rc::new(RemoteServer::new(url.clone(), backend, process));
+            let server = Rc::new(RemoteServer::new(key(&url).into_owned(), backend, process));
             spawn_local(renew::run(server.clone(), received));
             server
         });
         if outcome.is_err() {
             // The next `open()` tries anew.
-            self.0.borrow_mut().remove(&url);
+            self.0.borrow_mut().remove(&*key(&url));
         }
         connection.outcome.get_or_init(|| outcome);
         connection.done.set();

@@ -50,17 +50,17 @@ impl Driver {
         let login = Rc::new(Login::new(server, context, own.application_name.clone()));
         // A renewal on a dead connection must leave time for another.
         let renewal_silence = (options.ttl / 3).max(Duration::from_secs(1));
-        let work = Line::new(&login, options.patience());
-        let renewal = if options.only_records {
-            // Nothing is renewed, so one connection serves both channels.
-            spawn_local(work.clone().yield_to_locks());
-            work.clone()
-        } else {
-            Line::new(&login, options.patience().min(renewal_silence))
-        };
+        let lines = Rc::new(Lines {
+            work: Line::new(&login, options.patience()),
+            renewal: Line::new(&login, options.patience().min(renewal_silence)),
+            has_locks: Cell::new(!options.only_records),
+        });
+        if options.only_records {
+            spawn_local(lines.clone().yield_to_locks());
+        }
         let driver = Self {
             statements: Statements::new(&own.table, options.connect_timeout),
-            lines: Rc::new(Lines { work, renewal }),
+            lines,
             stand_in: StandIn::default(),
             has_leftover: Cell::new(false),
             login,
@@ -244,8 +244,12 @@ impl Store for Driver {
         self.lines.ping(channel).await
     }
 
+    fn expect_locks(&self) {
+        self.lines.has_locks.set(true);
+    }
+
     fn answered_recently(&self) -> bool {
-        self.lines.work.answered_recently() && self.lines.renewal.is_open()
+        self.lines.work.answered_recently() && self.lines.of(Channel::Renewal).is_open()
     }
 
     async fn rest(&self) {

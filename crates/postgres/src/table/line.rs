@@ -29,13 +29,25 @@ const LINGER: Duration = Duration::from_secs(30);
 pub struct Lines {
     pub work: Rc<Line>,
     pub renewal: Rc<Line>,
+    /// Without locks, nothing is renewed, so one connection serves both channels.
+    pub has_locks: Cell<bool>,
 }
 
 impl Lines {
     pub fn of(&self, channel: Channel) -> &Rc<Line> {
         match channel {
-            Channel::Work => &self.work,
-            Channel::Renewal => &self.renewal,
+            Channel::Renewal if self.has_locks.get() => &self.renewal,
+            _ => &self.work,
+        }
+    }
+
+    /// While the table has no locks, frees its connection whenever the server has no room for a connection that locks need.
+    pub async fn yield_to_locks(self: Rc<Self>) {
+        loop {
+            tokio::select! {
+                () = self.work.closed.wait() => return,
+                () = shortage() => if !self.has_locks.get() && self.work.is_open() { self.work.rest().await },
+            }
         }
     }
 }
@@ -186,16 +198,6 @@ impl Line {
         let _turn = self.turn.lock().await;
         self.has_rested.set(true);
         self.connection.take();
-    }
-
-    /// Until the line is closed, frees its connection whenever the server has no room for a connection that locks need.
-    pub async fn yield_to_locks(self: Rc<Self>) {
-        loop {
-            tokio::select! {
-                () = self.closed.wait() => return,
-                () = shortage() => if self.is_open() { self.rest().await },
-            }
-        }
     }
 
     /// Fails all calls from now on. The future resolves when the connection has ended.
