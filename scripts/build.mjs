@@ -12,7 +12,7 @@ import { createRequire } from "node:module"
 import { copyFileSync, existsSync, readdirSync, renameSync, statSync, utimesSync } from "node:fs"
 import { join, relative } from "node:path"
 import { parseArgs } from "node:util"
-import { cargoEnvironment, root } from "./cargo.mjs"
+import { addonArguments, cargoEnvironment, root } from "./cargo.mjs"
 import { binaryName, packageFolder, platforms } from "./platforms.mjs"
 
 const { platformId } = createRequire(import.meta.url)("../lib/addon/platform.js")
@@ -52,8 +52,7 @@ else
     }
 
 function build () {
-    const args = [ options.zig ? "zigbuild" : "build", "--lib", "--package", "ipc-mutex", "--message-format", "json-render-diagnostics" ]
-    args.push("--profile", profile)
+    const args = [ options.zig ? "zigbuild" : "build", ...addonArguments(profile) ]
     if (options.locked)
         args.push("--locked")
     if (options.target)

@@ -20,6 +20,16 @@ const RUSTFLAGS = {
     darwin: "-C strip=none"
 }
 
+/** What the Rust tests turn on. These features do nothing until a test calls them. */
+const TEST_FEATURES = [ "--package", "ipc-mutex-redis", "--features", "ipc-mutex-core/testing,ipc-mutex-redis/testing" ]
+
+/**
+ * The arguments of `cargo build` for the addon. A debug build has the features of the Rust tests, which would otherwise compile each crate again.
+ * @param {string} profile
+ */
+export const addonArguments = (profile) =>
+    [ "--lib", "--package", "ipc-mutex", "--profile", profile, ...profile === "dev" ? TEST_FEATURES : [], "--message-format", "json-render-diagnostics" ]
+
 let protoc
 
 /** The environment in which cargo can build every dependency for platform `id`. The first call may compile for a moment. */

@@ -6,7 +6,7 @@ import { execFileSync } from "node:child_process"
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { parseArgs } from "node:util"
-import { cargoEnvironment, root } from "./cargo.mjs"
+import { addonArguments, cargoEnvironment, root } from "./cargo.mjs"
 
 const FILE = "lib/addon/generated.d.ts"
 const HEADER = "// Generated from src/binding/ by `node scripts/declarations.mjs`. Do not edit.\n"
@@ -17,7 +17,7 @@ const jsonLines = (text) => text.split("\n").filter((line) => line.startsWith("{
 
 /** Builds the addon, and returns what napi-derive has listed: `{ kind, name, def, js_doc }` for each item. */
 function definitions () {
-    const args = [ "build", "--lib", "--package", "ipc-mutex", "--message-format", "json-render-diagnostics" ]
+    const args = [ "build", ...addonArguments("dev") ]
     const settings = { cwd: root, env: cargoEnvironment(), stdio: [ "ignore", "pipe", "inherit" ], encoding: "utf8", maxBuffer: 1 << 28 }
     const output = execFileSync("cargo", args, settings)
     const [ , folder ] = jsonLines(output).flatMap((message) => message.env ?? []).find(([ name ]) => name === "NAPI_TYPE_DEF_TMP_FOLDER")

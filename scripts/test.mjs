@@ -62,7 +62,7 @@ const buildAddon = () => command(node, "scripts/build.mjs", "--dev", "--if-neede
 
 /** The runs that have a step. */
 const ALWAYS = [ "quick", "standard", "extended" ], QUICK = [ "quick", "standard" ]
-const STANDARD = [ "standard" ], EXTENDED = [ "extended" ]
+const STANDARD = [ "standard" ], EXTENDED = [ "extended" ], LINT = [ "quick", "extended" ]
 const thisRun = options.packets ? "packets" : options.extended ? "extended" : options.quick ? "quick" : "standard"
 
 /**
@@ -89,11 +89,11 @@ const allPhases = [
         [
             { name: "versions and platform packages", runs: QUICK, run: () => beside(node, "scripts/platforms.mjs", "--check") },
             { name: "rust: format", runs: QUICK, component: "rustfmt", run: () => beside("cargo", "fmt", "--all", "--check") },
-            { name: "javascript: lint", runs: QUICK, run: () => beside(...tool("eslint/bin/eslint.js"), "--max-warnings", "0", ".") },
+            { name: "javascript: lint", runs: LINT, run: () => beside(...tool("eslint/bin/eslint.js"), "--max-warnings", "0", ".") },
             { name: "typescript: typings", runs: QUICK, run: () => beside(...tool("typescript/bin/tsc"), "--project", "__test__/types/tsconfig.json") },
-            { name: "typescript: typings, inexact optional properties", runs: STANDARD,
+            { name: "typescript: typings, inexact optional properties", runs: EXTENDED,
                 run: () => beside(...tool("typescript/bin/tsc"), "--project", "__test__/types/tsconfig.inexact.json") },
-            { name: "typescript: checked JavaScript", runs: QUICK, run: () => beside(...tool("typescript/bin/tsc"), "--project", "jsconfig.json") }
+            { name: "typescript: checked JavaScript", runs: LINT, run: () => beside(...tool("typescript/bin/tsc"), "--project", "jsconfig.json") }
         ]
     ]
 ]

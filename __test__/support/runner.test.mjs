@@ -1,9 +1,9 @@
-// When the runner builds the addon, and what a plain `node --test` starts. Each test has a copy of the scripts, and a stand-in for cargo.
+// When the runner builds the addon, and what a plain `node --test` starts. Each test has a copy of the scripts, and stand-ins for cargo and the linters.
 import assert from "node:assert/strict"
 import { spawnSync } from "node:child_process"
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, utimesSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
-import { join } from "node:path"
+import { dirname, join } from "node:path"
 import test from "node:test"
 import platform from "../../lib/addon/platform.js"
 import { root } from "../../scripts/cargo.mjs"
@@ -24,6 +24,10 @@ function run (t, args, { cargo, micromamba, built, env }) {
     symlinkSync(join(root, "lib"), join(folder, "lib"))
     for (const path of [ "src", "crates" ])
         mkdirSync(join(folder, path))
+    for (const tool of [ "eslint/bin/eslint.js", "typescript/bin/tsc" ].map((path) => join(folder, "node_modules", path))) {
+        mkdirSync(dirname(tool), { recursive: true })
+        writeFileSync(tool, "")
+    }
     writeFileSync(join(folder, "cargo"), `#!/bin/sh\n${cargo}\n`, { mode: 0o755 })
     writeFileSync(join(folder, "__test__/sample.test.mjs"), `import test from "node:test"\ntest("passes", () => {})`)
     if (micromamba) {
