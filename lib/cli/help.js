@@ -167,7 +167,7 @@ const SCHEMA = `Prints the SQL for the table that a URL needs, with the grants f
 Usage: ipc-mutex schema <url>
 
   postgres+table://, mysql://   the table of locks
-  postgres://                   the table of marks, which only once() needs.
+  postgres://                   the table of marks, which only jobs need.
                                 Reservations need that of postgres+table://
 
   -h, --help      this text
