@@ -37,6 +37,14 @@ test("a write proves the primary's office, because a linearizable read waits for
     assert.ok((await clock()).reads - before.reads >= 3)
 })
 
+test("reads go on with a full disk", async (t) => {
+    const { locks } = await watched(t)
+    await locks.once("full", PERIOD, () => {})
+    const fail = (mode) => admin.command({ configureFailPoint: "failCommand", mode, data: { failCommands: [ "update" ], errorCode: 14031 } }, "admin")
+    await fail("alwaysOn")
+    assert.deepEqual(await locks.lastPeriod("full").finally(() => fail("off")), PERIOD.at)
+})
+
 test("a read is linearizable if that write is refused, or changes nothing", async (t) => {
     await admin.command({ createUser: "reader", pwd: server.password, roles: [ "read" ] })
     const writer = await watched(t), reader = await watched(t, { user: "reader" })

@@ -1,6 +1,6 @@
 //! Writes that change no record. They serve a read, by what their write concern waits for.
 
-use crate::client::fault::Failure;
+use crate::client::fault::{Failure, OUT_OF_DISK_SPACE};
 use crate::client::fields;
 use crate::client::hello::Role;
 use crate::client::session::{ReadConcern, Session};
@@ -48,16 +48,20 @@ async fn write(session: &mut Session, command: RawDocumentBuf) -> Result<RawDocu
     // A statement that was interrupted may not have waited for anything.
     let reports = fields::children(&reply, "writeErrors").ok_or_else(|| session.unexpected())?;
     let mut failures = reports.into_iter().map(|report| session.failure(report));
-    match failures.find(|failure| failure.error.kind == Kind::Connect) {
+    match failures.find(|failure| !is_refusal(failure)) {
         Some(failure) => Err(failure),
         None => Ok(reply),
     }
 }
 
-/// Reads must go on without the right to write, and with a full quota.
+/// Reads must go on without the right to write, and with a full quota or disk.
+fn is_refusal(failure: &Failure) -> bool {
+    failure.code == Some(OUT_OF_DISK_SPACE) || (failure.code.is_some() && failure.error.kind != Kind::Connect)
+}
+
 fn unless_refused(outcome: Result<RawDocumentBuf, Failure>) -> Result<Option<RawDocumentBuf>, Failure> {
     match outcome {
-        Err(failure) if failure.code.is_some() && failure.error.kind != Kind::Connect => Ok(None),
+        Err(failure) if is_refusal(&failure) => Ok(None),
         outcome => outcome.map(Some),
     }
 }

@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 
 /// How long a server may be silent before the next one is asked. A late answer still counts.
-const LONGEST_TURN: Duration = Duration::from_secs(2);
+const LONGEST_TURN: Duration = Duration::from_millis(200);
 
 /// No server has given an SRV record.
 pub struct NotFound {

@@ -10,7 +10,7 @@ use ipc_mutex_core::error::{Error, Kind};
 use std::fmt::Display;
 use std::io::{self, ErrorKind};
 
-pub use super::codes::{DUPLICATE_KEY, NOT_PRIMARY};
+pub use super::codes::{DUPLICATE_KEY, NOT_PRIMARY, OUT_OF_DISK_SPACE};
 
 pub const READ_ONLY: &str = "is read-only, as a secondary is: connect to the primary";
 pub const NO_MAJORITY: &str =
