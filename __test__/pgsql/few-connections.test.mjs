@@ -2,6 +2,8 @@
 // time limit: 600 s
 import { after, test } from "node:test"
 import assert from "node:assert/strict"
+import { readFileSync } from "node:fs"
+import { join } from "node:path"
 import { LockManager } from "../../index.mjs"
 import { steerClock } from "../schedules/clock.mjs"
 import { atEnd } from "../support/ending.mjs"
@@ -13,17 +15,31 @@ import { postgres } from "./patient.mjs"
 watchLeaks()
 const server = await postgres(after, { database: "postgres", marks: true, mayCreate: true })
 
+const tableMaker = new LockManager(server.url(""), { table: true })
+await tableMaker.open()
+await tableMaker.close()
+
+const sessionCount = async () => (await server.admin.query(`SELECT 1 FROM pg_stat_activity WHERE usename = '${server.user}'`)).length
+const setLimit = (limit) => server.admin.query(`ALTER ROLE "${server.user}" CONNECTION LIMIT ${limit}`)
+const refusals = () => readFileSync(join(server.folder, "log"), "utf8").split("too many connections").length
+
 /** Idle connections stay, so only giving one up can make room. */
 async function limitedTo (t, limit) {
-    await waitFor(async () => (await server.admin.query(`SELECT 1 FROM pg_stat_activity WHERE usename = '${server.user}'`)).length === 0)
-    await server.admin.query(`ALTER ROLE "${server.user}" CONNECTION LIMIT ${limit}`)
+    await waitFor(async () => await sessionCount() === 0, { timeout: 60_000 })
+    await setLimit(limit)
     return manager(t, server, { max_connections: limit, idle_timeout: 0 })
 }
+
+const connectRecords = (locks) => locks.nextRun("unknown")
 
 for (const limit of [ 3, 2 ])
     test(`with ${limit} connections, a job runs although the records have connected first`, async (t) => {
         const locks = await limitedTo(t, limit), name = `job-${limit}`
-        await locks.tryReserve(name, 600_000)
+        // The session that looks for the table may be slow to end.
+        await setLimit(10)
+        await connectRecords(locks)
+        await waitFor(async () => await sessionCount() <= 2, { timeout: 60_000 })
+        await setLimit(limit)
         assert.deepEqual(await locks.once(name, { at: new Date(1000), record: true }, () => 1), { ran: true, value: 1 })
         if (limit === 3)
             await waitFor(async () => (await locks.lastRun(name)).state === "succeeded")
@@ -38,14 +54,32 @@ test("with 3 connections, a schedule runs", async (t) => {
     assert.deepEqual(seen, [ new Date("2030-03-02T03:00Z") ])
 })
 
-for (const order of [ [ "reserve", "lock" ], [ "lock", "reserve" ] ])
-    test(`reservations use the connections of a table manager with the same URL: ${order.join(", then ")}`, async (t) => {
+for (const order of [ [ "read", "lock" ], [ "lock", "read" ] ])
+    test(`records use the connections of a table manager with the same URL: ${order.join(", then ")}`, async (t) => {
         await limitedTo(t, 10)
         const url = server.url("", { idle_timeout: 0 }), advisory = new LockManager(url), table = new LockManager(url, { table: true })
         atEnd(t, () => Promise.all([ advisory.close(), table.close() ]))
-        const steps = { reserve: () => advisory.tryReserve(order.join(), 600_000), lock: () => table.withLock("a", () => {}) }
+        const steps = { read: () => connectRecords(advisory), lock: () => table.withLock("a", () => {}) }
         for (const step of order)
             await steps[step]()
-        const sessions = await server.admin.query(`SELECT 1 FROM pg_stat_activity WHERE usename = '${server.user}'`)
-        assert.ok(sessions.length <= 2, `${sessions.length} sessions`)
+        await waitFor(async () => await sessionCount() <= 3, { timeout: 60_000, what: "one session for advisory locks, and two for the table" })
     })
+
+test("at a full server, a call that waits leaves the records their connection", async (t) => {
+    const locks = await limitedTo(t, 10), hold = await manager(t, server).lock("busy")
+    await connectRecords(locks)
+    await setLimit(1)
+    const before = refusals(), granted = locks.lock("busy", { token: false })
+    await waitFor(() => refusals() > before, { timeout: 60_000, what: "the waiter's login" })
+    await Promise.all([ hold.release(), granted ])
+    assert.equal(await locks.nextRun("unknown"), null)
+})
+
+test("at a full server, a mark leaves reservations their connection", async (t) => {
+    const locks = await limitedTo(t, 10)
+    await connectRecords(locks)
+    const reservation = await locks.tryReserve("seat", 600_000)
+    await setLimit(1)
+    await assert.rejects(locks.lastPeriod("job"), { code: "ERR_CONNECT" })
+    assert.equal(await reservation.release(), true)
+})

@@ -332,7 +332,7 @@ export declare function remoteLoss(env: number, request: number): Failure | null
  */
 export declare function remoteOpen(env: number, call: number, url: string, label: string | undefined | null, provider: number, variables: string, onlyLooks?: boolean | undefined | null): number
 
-/** As `remoteOpen`, for a client that takes no locks, and keeps the reservations and runs of advisory locks. */
+/** As `remoteOpen`, for a client that takes no locks, and keeps only the runs of advisory locks. */
 export declare function remoteOpenRecords(env: number, call: number, url: string, provider: number, variables: string): number
 
 /**

@@ -14,14 +14,19 @@ const { Connection } = require("./connection.js")
  * @param {Setup} setup of a manager of advisory locks
  * @returns {Setup}
  */
-function tableSetup (setup) {
-    const place = new Place(tableUrl(setup.url))
-    // Such a client has one connection, and gives it up if the locks get none.
-    place.target = Object.assign({ onlyRecords: true }, place.target)
-    return { ...setup, place, detector: undefined }
+const tableSetup = (setup) => ({ ...setup, place: new Place(tableUrl(setup.url)), detector: undefined })
+
+/**
+ * A client that keeps only runs has one connection, and gives it up if a job gets none. Reservations must keep theirs.
+ * @param {Setup} setup of a manager of advisory locks
+ */
+function runsSetup (setup) {
+    const table = tableSetup(setup)
+    table.place.target = Object.assign({ onlyRecords: true }, table.place.target)
+    return table
 }
 
-/** @param {Setup} setup of a manager of advisory locks */
-const tableConnection = (setup) => new Connection(tableSetup(setup), { manager: new EventEmitter(), isObserved: () => false })
+/** @param {Setup} table from `tableSetup()` or `runsSetup()` */
+const tableConnection = (table) => new Connection(table, { manager: new EventEmitter(), isObserved: () => false })
 
-module.exports = { tableConnection, tableSetup }
+module.exports = { runsSetup, tableConnection, tableSetup }

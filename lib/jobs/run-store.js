@@ -1,7 +1,7 @@
 // @ts-check
 "use strict"
 
-const { tableConnection, tableSetup } = require("../connection/table.js")
+const { runsSetup, tableConnection } = require("../connection/table.js")
 const { performOnRuns } = require("../models/runs.js")
 const { Backlog } = require("./backlog.js")
 
@@ -16,8 +16,8 @@ class RunStore {
     constructor (setup, connection) {
         this.hashesNames = setup.place.target.hashesNames
         /** Says where the records are. */
-        this.setup       = this.hashesNames ? tableSetup(setup) : setup
-        this.#connection = this.hashesNames ? tableConnection(setup) : connection
+        this.setup       = this.hashesNames ? runsSetup(setup) : setup
+        this.#connection = this.hashesNames ? tableConnection(runsSetup(setup)) : connection
         this.backlog     = new Backlog()
         setup.shutdown.lastWrites = () => this.backlog.write()
         connection.beforeClose(async () => this.backlog.close())

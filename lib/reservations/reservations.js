@@ -4,7 +4,7 @@
 const realm = require("../host/realm.js")
 const trace = require("../core/trace.js")
 const rules = require("./rules.js")
-const { tableConnection } = require("../connection/table.js")
+const { tableConnection, tableSetup } = require("../connection/table.js")
 const { retraced } = require("../errors.js")
 const { reserveArguments, wantedOwner } = require("./arguments.js")
 const { Reservation, dateOf } = require("./reservation.js")
@@ -35,7 +35,7 @@ class Reservations {
      */
     constructor (setup, connection, open) {
         const { clock, target: { hashesNames = false, connectTimeout = 0 } } = setup.place, closing = this.#closing.signal
-        const used = hashesNames ? tableConnection(setup) : connection
+        const used = hashesNames ? tableConnection(tableSetup(setup)) : connection
         /** @param {import("../models/model.js").RecordOperation} operation */
         const perform = (operation) => used.withModel((model) => model.reservations(operation))
         this.#setup           = setup

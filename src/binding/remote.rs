@@ -82,7 +82,7 @@ pub fn remote_open(
     })
 }
 
-/// As `remoteOpen`, for a client that takes no locks, and keeps the reservations and runs of advisory locks.
+/// As `remoteOpen`, for a client that takes no locks, and keeps only the runs of advisory locks.
 #[napi]
 pub fn remote_open_records(env: u32, call: u32, url: String, provider: u32, variables: String) -> guard::Result<u32> {
     guard::run(|| {

@@ -253,7 +253,7 @@ pub trait Backend {
     /// Whether the server answered so recently, on a connection that still lives, that a ping would add nothing.
     fn answered_recently(&self) -> bool;
 
-    /// A mutex that may take locks opens. The backend may have been connected with `only_records`.
+    /// A mutex that may take locks or reservations opens. The backend may have been connected with `only_records`.
     fn expect_locks(&self) {}
 
     /// [`Backend::ping`], unless the server answered recently.

@@ -71,7 +71,7 @@ pub struct RemoteOptions {
     /// Whether the client takes no locks, and must not create a table: its calls fail with `Condition::TableMissing` while there is none.
     /// No URL sets this.
     pub only_looks: bool,
-    /// Whether the client takes no locks, and keeps reservations and runs for a store that cannot. No URL sets this.
+    /// Whether the client takes no locks, and keeps only runs, for a store that cannot. No URL sets this.
     pub only_records: bool,
     /// The options that only this store has.
     pub own: Own,

@@ -143,10 +143,9 @@ impl<D: Database> Marks<D> {
     }
 
     async fn raise_row(&self, id: Arc<str>, period: u64, receipt: Option<Receipt>) -> Result<u64> {
-        self.raises
-            .submit(Raise { id, period, receipt })
-            .await
-            .map_err(closed)?
+        let raise = Raise { id, period, receipt };
+        let raised = async { self.raises.submit(raise).await.map_err(closed)? };
+        self.raises.exchange.0.login().budget.with_priority(raised).await
     }
 }
 

@@ -1,38 +1,34 @@
 //! How many connections a process may have to one server: the option `max_connections`, and the server's own refusals.
 
 use ipc_mutex_core::error::Error;
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell};
 use std::rc::Rc;
 use std::sync::Arc;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
 type OnRefusal = Box<dyn Fn(&Error)>;
 
-/// A job on advisory locks needs one connection for its lock, and one for its mark.
-const ESSENTIAL: usize = 2;
-
 thread_local! {
     static SHORTAGE: Rc<Notify> = Rc::default();
 }
 
-/// Resolves when a server refuses a client of this process one of its [`ESSENTIAL`] connections.
+/// Resolves when a server refuses this process the connection for a job's mark. Waits and tokens can do without theirs.
 pub async fn shortage() {
     SHORTAGE.with(Rc::clone).notified().await;
 }
 
 pub struct Budget {
-    most: usize,
     free: Arc<Semaphore>,
     on_refusal: OnceCell<OnRefusal>,
+    refusals: Cell<u64>,
 }
 
 impl Budget {
     pub fn new(max_connections: Option<usize>) -> Self {
-        let most = max_connections.unwrap_or(Semaphore::MAX_PERMITS);
         Self {
-            most,
-            free: Arc::new(Semaphore::new(most)),
+            free: Arc::new(Semaphore::new(max_connections.unwrap_or(Semaphore::MAX_PERMITS))),
             on_refusal: OnceCell::new(),
+            refusals: Cell::new(0),
         }
     }
 
@@ -50,11 +46,19 @@ impl Budget {
         let _ = self.on_refusal.set(Box::new(subscriber));
     }
 
-    /// The server has no connection left. The refused attempt still has its permit.
-    pub fn refused(&self, error: &Error) {
-        if self.most - self.free.available_permits() <= ESSENTIAL {
+    /// Reports a [`shortage`] if `work` fails after a refusal.
+    pub async fn with_priority<T>(&self, work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+        let before = self.refusals.get();
+        let outcome = work.await;
+        if outcome.is_err() && self.refusals.get() != before {
             SHORTAGE.with(|shortage| shortage.notify_waiters());
         }
+        outcome
+    }
+
+    /// The server has no connection left.
+    pub fn refused(&self, error: &Error) {
+        self.refusals.update(|count| count + 1);
         if let Some(subscriber) = self.on_refusal.get() {
             subscriber(error);
         }

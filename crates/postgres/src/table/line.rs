@@ -41,7 +41,7 @@ impl Lines {
         }
     }
 
-    /// While the table has no locks, frees its connection whenever the server has no room for a connection that locks need.
+    /// While the table has no locks, frees its connection whenever the server has no room for the one that a job needs.
     pub async fn yield_to_locks(self: Rc<Self>) {
         loop {
             tokio::select! {
