@@ -57,6 +57,17 @@ test("lpm: a run that 2.4.0 stored is read", async (t) => {
     assert.deepEqual([ run.period, run.startedAt, run.endedAt, run.lastSuccess ].map(Number), [ period, startedAt, endedAt, endedAt ])
 })
 
+test("lpm: a plan that 2.5.0 stored is read, and its missed time is made up", async (t) => {
+    const folder = lockFolder(t), pattern = { cron: "0 3 * * *", timeZone: "Asia/Tokyo" }, body = { ...pattern, since: 1577880000211, mark: 0 }
+    writeFileSync(join(folder, "run-6597e82c-68b3-5dd6-9583-d88e22726bd5"), `a%2F%C3%A9%plan 1798799589348001 1798799589348 ${JSON.stringify(body)}\n`)
+    writeFileSync(join(folder, "runs"), "1798799589348001")
+    const locks = manager(t, `lpm:?dir=${encodeURIComponent(folder)}`), missed = new Date("2020-01-02T03:00+09:00")
+    assert.deepEqual(await locks.nextRun("a/é"), missed)
+    const stop = new AbortController()
+    await locks.schedule("a/é", { ...pattern, catchUp: "each", maxDelay: Date.now(), signal: stop.signal }, () => stop.abort())
+    assert.deepEqual(await locks.lastPeriod("a/é"), missed)
+})
+
 test("Redis: a recorded mark and recorded permits count", async (t) => {
     const server = await redis(t), { admin } = server, locks = manager(t, server.url("", PATIENT))
     const mark = "{a%2F%C3%A9/lock.IPC-Mutex-rpm}:period", main = "%permits%foo/lock.IPC-Mutex-rpm"

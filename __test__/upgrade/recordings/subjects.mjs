@@ -17,6 +17,9 @@ export const RESERVATIONS = [
 /** Jobs with `record`, and how their runs end, day by day. The process of a run that hangs is killed, and its lock stolen. */
 export const RUNS = { "run/é": [ "returns" ], [`run-${LONG}`]: [ "returns", "throws" ], "run-killed": [ "hangs" ] }
 
+/** Scheduled jobs that have not run yet. `once()` has marked the second one before its plan was stored. */
+export const PLANS = [ { name: "plan/é", cron: "0 3 1 JUL *", timeZone: "Asia/Tokyo" }, { name: `plan-${LONG}`, cron: "30 0 0 29 2 *", isMarked: true } ]
+
 const plain = (value) => JSON.parse(JSON.stringify(value, (_, each) => typeof each === "bigint" ? String(each) : each))
 
 async function isGranted (attempt) {
@@ -34,10 +37,10 @@ async function surveyReservation (locks, { name, owner }) {
 
 /**
  * Queries, tries and runs each name with the package `Mutex`. Resolves to the results, as JSON has them.
- * @param {{ hasReservations: boolean, hasRuns: boolean }} features of the recorded release
+ * @param {{ hasReservations: boolean, hasRuns: boolean, hasPlans: boolean }} features of the recorded release
  * @param {string[]} [refused] the locks and jobs to leave out, because the server refuses their names
  */
-export async function survey (Mutex, url, { hasReservations, hasRuns }, refused = []) {
+export async function survey (Mutex, url, { hasReservations, hasRuns, hasPlans }, refused = []) {
     const isAccepted = (name) => !refused.includes(name)
     const locks = new Mutex.LockManager(url), seen = { locks: {}, semaphores: {}, jobs: {} }
     try {
@@ -64,6 +67,8 @@ export async function survey (Mutex, url, { hasReservations, hasRuns }, refused 
             (seen.reservations ??= {})[each.name] = await surveyReservation(locks, each)
         for (const name of hasRuns ? Object.keys(RUNS) : [])
             (seen.runs ??= {})[name] = await locks.lastRun(name)
+        for (const { name } of hasPlans ? PLANS : [])
+            (seen.plans ??= {})[name] = await locks.nextRun(name)
         return plain(seen)
     }
     finally {

@@ -1,6 +1,7 @@
 // A process whose locks are recorded. Arguments: the package's main file, the URL, an unused one, a label.
 import { createRequire } from "node:module"
 import os from "node:os"
+import { waitFor } from "../../support/waiting.mjs"
 import { PERMITS } from "./subjects.mjs"
 
 os.hostname = () => "web-1"
@@ -30,6 +31,13 @@ const calls = {
         const ends = { returns () {}, throws: () => Promise.reject(new Error("failed")), hangs: () => new Promise(() => resolve()) }
         locks.once(name, { at, record: true }, ends[end]).then(resolve, () => resolve())
     }),
+    /** Schedules a job until its plan is stored. */
+    async plan ({ name, ...options }) {
+        const stop = new AbortController(), ended = locks.schedule(name, { ...options, signal: stop.signal }, () => {})
+        await waitFor(() => locks.nextRun(name), { what: "the plan" })
+        stop.abort()
+        await ended
+    },
     once: ({ name, ...options }) => locks.once(name, options, () => {})
 }
 process.on("message", async ({ name, options }) => process.send({ name, result: await calls[name](options) }))
