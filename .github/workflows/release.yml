@@ -33,7 +33,7 @@ jobs:
         container:
             image: rust:bookworm
             options: --init
-        timeout-minutes: 180
+        timeout-minutes: 360
         env:
             IPC_MUTEX_TEST_REQUIRE: all
         steps:
