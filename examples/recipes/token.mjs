@@ -1,5 +1,5 @@
 /**
- * @template {{ expiresAt: number }} T
+ * @template {{ expiresAt: number }} T with a time in milliseconds
  * @param {import("ipc-mutex").LockManager} locks
  * @param {string} name
  * @param {{ read (): Promise<T>, write (token: T): Promise<unknown> }} saved

@@ -1,6 +1,6 @@
 /**
  * @param {import("ipc-mutex").LockManager} locks
- * @param {Record<"has" | "add", (id: string) => Promise<unknown>>} handled
+ * @param {{ has (id: string): Promise<boolean>, add (id: string): Promise<unknown> }} handled
  * @param {string} id
  * @param {(lock: import("ipc-mutex").Lock) => Promise<unknown>} handle
  */
