@@ -116,7 +116,7 @@ function ignoredOption (name, known) {
     if ((name === "ttl" || name === "duration") && known.includes("maxHold"))
         return `unknown option "${name}" is ignored: a lock is renewed until its release; to limit a hold, use "maxHold"`
     if (name === "maxHold")
-        return "option \"maxHold\" is ignored here: only lock(), tryLock(), withLock() and once() take it"
+        return "option \"maxHold\" is ignored here: only lock(), tryLock(), withLock(), once() and schedule() take it"
     return `unknown option ${quotedOption(name)} is ignored${adviceFor(name, known)}`
 }
 
