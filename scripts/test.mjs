@@ -43,6 +43,9 @@ process.env.PROPTEST_RNG_SEED ??= "1"
 process.env.PGPASSFILE = join(root, "no-password-file")
 // Many tests in Rust wait for a lease to end.
 process.env.RUST_TEST_THREADS ??= "4"
+// Incremental builds make the first one slower. They pay in the short runs between two edits.
+if (!options.only && !options.quick)
+    process.env.CARGO_INCREMENTAL ??= "0"
 
 // A test that is assigned to the wrong run then fails, and installs nothing.
 if (!options.extended && !options.packets && !options.only)
