@@ -25,7 +25,7 @@ const isAtLeast = (major, minor) => MAJOR > major || MAJOR === major && MINOR >=
 /** The deadlines are longer than the defaults, so that no machine is too slow. With CI or TEST, Nitro 3 does not handle signals. */
 const ENV = {
     NEXT_TELEMETRY_DISABLED: "1", DO_NOT_TRACK: "1", CI: undefined, TEST: undefined, IPC_MUTEX_NATIVE: undefined,
-    SHUTDOWN_TIMEOUT: "600000", NITRO_SHUTDOWN_TIMEOUT: "600000", SERVER_SHUTDOWN_TIMEOUT: "600"
+    SHUTDOWN_TIMEOUT: "600000", NITRO_SHUTDOWN_TIMEOUT: "600000", SERVER_SHUTDOWN_TIMEOUT: "600", SCHEDULE: "* * * * * *"
 }
 const NITRO = { files: { "examples/nitro": "." }, build: [ "node_modules/.bin/nitro", "build" ], start: [ ".output/server/index.mjs" ] }
 const FRAMEWORKS = {
@@ -34,7 +34,7 @@ const FRAMEWORKS = {
         files: { "examples/nextjs": ".", "examples/shutdown/shutdown.mjs": "shutdown.mjs" },
         build: [ NEXT, "build" ],
         start: [ NEXT, "start", "--hostname", HOST ],
-        env: { NEXT_MANUAL_SIG_HANDLE: "true", SCHEDULE: "* * * * * *" }
+        env: { NEXT_MANUAL_SIG_HANDLE: "true" }
     },
     "nitro-2": { ...NITRO, skip: !(MAJOR === 20 && MINOR >= 19 || isAtLeast(22, 12)) && "Nitro 2 needs Node.js 20.19 or 22.12" },
     "nitro-3": { ...NITRO, skip: !isAtLeast(22, 22) && "Nitro 3 needs Node.js 22.22" }

@@ -12,13 +12,13 @@ import { setTimeout as sleep } from "node:timers/promises"
 import { locks } from "./locks.mjs"
 
 const DEADLINE = Number(process.env.SHUTDOWN_TIMEOUT ?? 25_000) // milliseconds
-const HOUR = 3_600_000
+const { SCHEDULE = "0 * * * *" } = process.env
 
-const report = () => locks().once("report", { every: HOUR }, async () => {
+const schedule = () => locks().schedule("report", { cron: SCHEDULE, timeZone: "UTC", retry: true }, async () => {
     console.log("the job starts")
     await locks().withLock("stock", () => sleep(1000)) // stands in for your work
     console.log("the job ends")
-}).catch(console.error)
+})
 
 const lead = () => locks().lead("auditor", { retry: true }, async (term) => {
     console.log("the leader starts")
@@ -31,15 +31,13 @@ export default function (nitro) {
     // Plugins also run in the build, if it renders pages.
     if (import.meta.prerender)
         return
-    const schedule = setInterval(report, 60_000)
 
     // Nitro calls this hook when it has answered the requests in flight.
     nitro.hooks.hook("close", async () => {
         setTimeout(() => process.exit(1), DEADLINE).unref() // Nitro 3 has no deadline, and does not exit by itself
-        clearInterval(schedule)
         await locks().shutdown()
     })
 
-    report()
+    schedule()
     lead()
 }
