@@ -1,4 +1,4 @@
-// A partner's API allows three calls at a time. A semaphore keeps all copies of this program within that limit together.
+// A partner's API allows three calls at a time. A semaphore keeps all instances of this program within that limit together.
 //
 //     node examples/semaphore.mjs [any URL; the default is lpm:]
 import { LockManager } from "ipc-mutex"

@@ -3,7 +3,7 @@ import { open, readFile } from "node:fs/promises"
 
 const FILE = process.env.JOURNAL ?? "journal.txt"
 
-/** Stands in for a database: one file of lines, shared by all copies. */
+/** Stands in for a database: one file of lines, shared by all instances. */
 @Injectable()
 export class Database implements OnApplicationShutdown {
     private readonly file = open(FILE, "a")

@@ -28,7 +28,7 @@ async function outcomeOf (name, at, completion) {
 
 /** @param {import("ipc-mutex").LockManager} locks */
 export const coordinator = (locks, running = new Map()) => ({
-    /** @type {(key: string) => Promise<boolean>} the key is <name>:<planned time> */
+    /** @type {(key: string) => Promise<boolean>} the key is <name>:<scheduled time> */
     shouldRun: (key) => new Promise((answer, fail) => {
         const name = key.slice(0, -25), at = new Date(key.slice(-24))
         const run = () => outcomeOf(name, at, new Promise((complete) => { running.set(key, complete); answer(true) }))

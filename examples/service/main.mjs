@@ -1,11 +1,11 @@
-// A service of which any number of copies run. One copy bills all accounts each night, one is the leader, all take payments over HTTP,
+// A service with any number of instances. One instance bills all accounts each night, one is the leader, all take payments over HTTP,
 // and a deployment cuts nothing off.
 //
 //     IPC_MUTEX_URL=redis://localhost node main.mjs
 //     curl --data 100 localhost:3000/payments/ada
 //     curl localhost:3000/jobs/billing      # the state of the last run, the last success and the next time
 //
-// Without a URL, the copies of one machine share their locks. On PostgreSQL, write postgres+table://.
+// Without a URL, the instances on one machine share their locks. On PostgreSQL, write postgres+table://.
 import { LockManager } from "ipc-mutex"
 import { createServer } from "node:http"
 import { text } from "node:stream/consumers"
@@ -32,14 +32,14 @@ async function bill (day) {
     console.log(`billed ${day}`)
 }
 
-// Every copy makes this call, and one of them runs each night. Nights that failed or were missed are made up in order, for a week.
+// Every instance makes this call, and one of them runs each night. It catches up on failed or missed nights in order, for a week.
 const stopping = new AbortController()
 locks.schedule("billing", {
     cron: SCHEDULE, timeZone, retry: true, catchUp: "each", maxDelay: 7 * DAY, signal: stopping.signal,
     onError: (error) => console.error(`billing: ${error.code}: ${error.message}`)
 }, (run) => bill(calendar.format(run.period)))
 
-// Two copies may get a payment of one account at the same time. Without the lock, one payment would overwrite the other.
+// Two instances may get a payment of one account at the same time. Without the lock, one payment would overwrite the other.
 const pay = (account, amount) => locks.withLock(`account:${account}`, { timeout: 20_000 }, async (lock) => {
     const total = await readPayments(account) + amount
     lock.signal.throwIfAborted()
@@ -75,7 +75,7 @@ onShutdown(async () => {
 })
 
 console.log(`started on port ${server.address().port}`)
-// Without `retry`, one failed read would end this copy, and then each standby in turn.
+// Without `retry`, one failed read would end this instance, and then each standby in turn.
 await locks.lead("statistics", { retry: true }, async (term) => {
     for (;;) {
         console.log(`leading: ${await countInvoices()} invoices so far`)

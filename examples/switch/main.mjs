@@ -29,7 +29,7 @@ async function work (what, milliseconds, lock) {
     }
 }
 
-/** A restart of the server ends all advisory locks. The work of these requests is safe to repeat, so they try again. */
+/** A restart of the server ends all advisory locks. The work of these requests is idempotent, so they retry. */
 async function serve (path) {
     for (;;) {
         try {
@@ -50,7 +50,7 @@ const server = createServer(({ url }, response) => {
 const closeServer = serverCloser(server)
 server.listen(Number(PORT), "127.0.0.1", () => console.log(`listening on ${server.address().port}`))
 
-// Every process asks at every tick. So the first process of the last step makes up for a day that began while no process ran jobs.
+// Every process asks at every tick. So the first process of the last step catches up on a day that began while no process ran jobs.
 const stopping = new AbortController()
 const scheduler = (async () => {
     while (!stopping.signal.aborted) {
