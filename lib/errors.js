@@ -96,7 +96,8 @@ const withoutTable = (nothing) => (error) => error.code === "ERR_SERVER" && erro
  * Names a case within an error's code that the package itself acts upon. The field is not public, and so not enumerable.
  * @template {Error} T
  * @param {T} error
- * @param {"pool-exhausted" | "table-missing" | "certificate-refused" | "name-refused" | "shows-id" | "shows-name" | "held" | "named" | undefined} condition
+ * @param {"pool-exhausted" | "table-missing" | "certificate-refused" | "name-refused" | "server-full"
+ *     | "shows-id" | "shows-name" | "held" | "named" | undefined} condition
  *     see `Condition` in crates/core/src/error.rs. "shows-name" marks a loss whose message has the session's name, "held" a timeout's cause
  *     that only names the holders, and "named" a cause that only names the lock.
  */

@@ -3,6 +3,7 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import { setImmediate as nextTurn } from "node:timers/promises"
 import { REAL_TIME } from "../../lib/host/clock.js"
+import { Attempts } from "../../lib/jobs/attempts.js"
 import { Backlog } from "../../lib/jobs/backlog.js"
 import { Recording } from "../../lib/jobs/recording.js"
 import { RunStore } from "../../lib/jobs/run-store.js"
@@ -29,10 +30,13 @@ test("a success arrives after an outage that outlasts several attempts, without 
     assert.deepEqual(warnings, [])
 })
 
-test("a record whose logins are refused backs off, warns once, and arrives in the end", async (t) => {
+/** Starts a record in virtual time, on a store that fails until `back`. */
+async function failingUntil (t, back, failure) {
     const lock = await manager(t, { url: () => "spm:" }).lock(fresh()), warnings = warningsOf(t, "IPC_MUTEX_ONCE_RECORD")
     const timers = new Set(), logins = [], written = [], backlog = new Backlog()
     let now = 0
+    // The steps themselves take no time, however slow the machine is.
+    t.mock.method(Attempts.prototype, "complete", (step) => step)
     t.mock.method(REAL_TIME, "now", () => now)
     t.mock.method(REAL_TIME, "clearTimeout", (timer) => timers.delete(timer))
     t.mock.method(REAL_TIME, "setTimeout", (call, delay) => [ ...timers.add({ call, at: now + delay, unref () {} }) ].at(-1))
@@ -43,18 +47,30 @@ test("a record whose logins are refused backs off, warns once, and arrives in th
                     timer.call()
     }
     const performOnRuns = async ({ body }) => {
-        if (now < 90_000 && logins.push(now))
-            throw Object.assign(new Error("not available", { cause: new Error("too many connections") }), { code: "ERR_CONNECT" })
+        if (now < back && logins.push(now))
+            throw Object.assign(new Error("not available"), { code: "ERR_CONNECT" }, failure)
         return { records: [], swapped: body !== undefined && written.push(body) > 0 }
     }
-    const coordinator = { connectTimeout: 10_000, clock: REAL_TIME }
+    const coordinator = { connectTimeout: 5000, clock: REAL_TIME }
     const recording = new Recording({ name: "bill", id: "bill", coordinator, performOnRuns, writeLater: (late) => backlog.add("bill", late) }, 1000)
     await Promise.all([ recording.start(lock), passUntil(2000) ])
+    return { passUntil, logins, written, warnings }
+}
+
+for (const back of [ 9000, 14_000, 20_000, 30_000 ])
+    test(`a record arrives as soon as the store is back from an outage of ${back} ms`, async (t) => {
+        const { passUntil, written } = await failingUntil(t, back)
+        await passUntil(back + 350)
+        assert.equal(written.length, 1)
+    })
+
+test("a record whose logins are refused backs off, warns once, and arrives in the end", async (t) => {
+    const { passUntil, logins, written, warnings } = await failingUntil(t, 90_000, { cause: new Error("too many connections"), condition: "server-full" })
     await passUntil(20_000)
     assert.deepEqual(warnings, [ "job \"bill\" cannot record its run: not available (too many connections)" ])
     await passUntil(101_000)
     assert.deepEqual([ warnings.length, written.length, logins.filter((at) => at >= 30_000).length ], [ 1, 1, 6 ])
-    assert.ok(logins.length < 40, `${logins.length} logins`)
+    assert.ok(logins.length < 45, `${logins.length} logins`)
 })
 
 test("shutdown() writes the success at once", async (t) => {

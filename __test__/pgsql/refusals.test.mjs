@@ -124,7 +124,8 @@ test("an unknown database is ERR_SERVER, a database that may not be entered ERR_
 test("too many connections is ERR_CONNECT, and passes", async (t) => {
     const server = await postgres(t, { password: true })
     await server.admin.query(`ALTER ROLE ${server.user} CONNECTION LIMIT 0`)
-    assert.equal((await refusal(server.url("foo"), { port: server.port })).code, "ERR_CONNECT")
+    const { code, condition } = await refusal(server.url("foo"), { port: server.port })
+    assert.deepEqual([ code, condition ], [ "ERR_CONNECT", "server-full" ])
     // For another role, for a session that was refused counts as one of its role's until it has ended.
     await server.admin.query(`CREATE ROLE pair LOGIN PASSWORD '${server.password}' CONNECTION LIMIT 2`)
     const holder = await opened(t, server.url("foo", {}, { user: "pair" }))

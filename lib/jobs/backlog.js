@@ -6,7 +6,7 @@ const { nextPause } = require("../pause.js")
 
 /** @typedef {import("./recording.js").Recording} Recording */
 
-/** The pause between two rounds, in milliseconds. It doubles from the first to the longest. A round tries each write once. */
+/** The pause between two rounds, in milliseconds. It doubles from the first to the longest. A round itself lasts up to `connect_timeout`. */
 const FIRST_PAUSE = 100, LONGEST_PAUSE = 10_000
 
 /** @type {Set<Promise<unknown> | undefined>} the rounds of all managers that are under way */
@@ -69,7 +69,7 @@ class Backlog {
             await this.#sleep(pause)
             if (rounds.size > 0)
                 await this.#pauseAfterOthers()
-            const round = this.write({ retries: false })
+            const round = this.write({ isRound: true })
             rounds.add(round)
             await round
             rounds.delete(round)

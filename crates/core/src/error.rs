@@ -70,6 +70,8 @@ pub enum Condition {
     ShowsId,
     /// The server accepts no lock of this name.
     NameRefused,
+    /// PostgreSQL or its pooler has no connection to spare for a login.
+    ServerFull,
 }
 
 impl Condition {
@@ -81,6 +83,7 @@ impl Condition {
             Condition::CertificateRefused => "certificate-refused",
             Condition::ShowsId => "shows-id",
             Condition::NameRefused => "name-refused",
+            Condition::ServerFull => "server-full",
         }
     }
 }

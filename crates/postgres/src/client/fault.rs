@@ -2,7 +2,7 @@
 
 use super::login::Login;
 use ipc_mutex_backend::net::tls;
-use ipc_mutex_core::error::{Error, Kind, Result, chain};
+use ipc_mutex_core::error::{Condition, Error, Kind, Result, chain};
 use std::error::Error as _;
 use std::fmt::Display;
 use std::io;
@@ -84,6 +84,7 @@ pub fn describe(login: &Login, peer: &str, failure: &Failure) -> Error {
             cause.push_str(more);
         }
         return Error {
+            condition: is_out_of_connections(failure).then_some(Condition::ServerFull),
             sql_state: error.code().code().as_bytes().try_into().ok(),
             ..Error::new(kind, what).because(login.masked(&cause))
         };
