@@ -159,3 +159,89 @@ staged("an outage between two times causes no error", async ({ locks, server, jo
     await pass(HOUR)
     assert.deepEqual([ ran, warnings ], [ [ "03:00" ], [] ])
 })
+
+for (const ending of [ "shutdown()", "its signal" ])
+    staged(`a schedule that cannot write its mark tells onError, and ends at ${ending} while the clock stands`, async ({ locks, server, pass }) => {
+        const stop = new AbortController(), events = []
+        locks.schedule("job", { cron, retry: true, signal: stop.signal, onError: ({ code }) => events.push(code) }, () => server.disconnect())
+            .then(() => events.push("ended"))
+        await pass(HOUR + MINUTE)
+        assert.deepEqual(events, [ "ERR_CONNECT" ])
+        if (ending === "shutdown()")
+            locks.shutdown()
+        else
+            stop.abort()
+        await pass(0)
+        assert.equal(events.at(-1), "ended")
+    })
+
+for (const overlap of [ 4 * MINUTE, 2 * HOUR, 3 * HOUR ])
+    staged(`a rollback that takes ${overlap / MINUTE} minutes keeps its pattern stored`, async ({ locks, copy, job, ran, pass, step }, t) => {
+        const withdrawn = copy(), restored = copy()
+        locks.schedule("job", NIGHTLY, job)
+        await pass(10 * MINUTE)
+        withdrawn.schedule("job", { cron: "0 9 * * *" }, job)
+        await locks.shutdown()
+        await pass(4 * HOUR + 48 * MINUTE)
+        restored.schedule("job", NIGHTLY, job)
+        await pass(0)
+        const { mock } = t.mock.method(TestModel.prototype, "runs")
+        await pass(overlap)
+        assert.deepEqual(mock.calls.map((call) => call.arguments[0].body).filter(Boolean), [])
+        await Promise.all([ withdrawn.shutdown(), restored.shutdown() ])
+        step(DAY)
+        copy().schedule("job", NIGHTLY, job)
+        await pass(0)
+        assert.deepEqual(ran, [ "03:00" ])
+    })
+
+for (const pattern of [ "30 2 * * *", "0 3 * * *", "2 3 * * *", "30 * * * *", "0 */2 * * *" ])
+    for (const minutes of [ 70, 100, 130 ])
+        staged(`nextRun() of "${pattern}" names the run that follows a once() at minute ${minutes}`, async ({ locks, pass }) => {
+            const periods = []
+            locks.schedule("job", { cron: pattern }, ({ period }) => periods.push(period))
+            await pass(minutes * MINUTE)
+            await locks.once("job", { every: MINUTE }, () => {})
+            const before = periods.length, next = await locks.nextRun("job")
+            await pass(next - Date.now())
+            assert.deepEqual(periods.slice(before), [ next ])
+        })
+
+staged("two patterns beside a long run report each replaced time once", async ({ locks, copy, pass, warnings }) => {
+    await locks.lock("job")
+    for (const pattern of [ cron, "10 * * * *" ]) {
+        copy().schedule("job", { cron: pattern }, () => {})
+        await pass(SECOND)
+    }
+    await pass(1.5 * HOUR)
+    const replaced = warnings.filter((text) => text.includes("replaced pattern"))
+    assert.ok(replaced.length > 0)
+    assert.deepEqual(replaced, [ ...new Set(replaced) ])
+})
+
+for (const method of [ "nextRun", "jobStatus" ]) {
+    staged(`${method}() fails with its own read, however long the pending look takes`, async ({ locks, server, pass, job, work }, t) => {
+        const failures = []
+        t.mock.method(TestModel.prototype, "raiseMark", () => work(MINUTE).then(() => 0))
+        locks.schedule("job", { ...NIGHTLY, onError }, job)
+        await pass(0)
+        server.disconnect()
+        locks[method]("job").catch(({ code }) => failures.push([ code, Date.now() ]))
+        await pass(MINUTE)
+        assert.deepEqual(failures, [ [ "ERR_CONNECT", START ] ])
+    })
+
+    staged(`${method}() answers with the stored plan if the pending write fails`, async ({ locks, copy, server, job, pass, work }, t) => {
+        copy().schedule("job", NIGHTLY, job)
+        await pass(0)
+        const stored = await locks[method]("job"), { runs } = TestModel.prototype
+        t.mock.method(TestModel.prototype, "runs", async function (operation) {
+            if (operation.body !== undefined)
+                await work(SECOND).then(() => server.disconnect())
+            return await runs.call(this, operation)
+        })
+        locks.schedule("job", { cron, onError }, job)
+        const [ answer ] = await Promise.all([ locks[method]("job"), pass(SECOND) ])
+        assert.deepEqual(answer, stored)
+    })
+}

@@ -191,4 +191,4 @@ class Attempts {
     }
 }
 
-module.exports = { Attempts, isOutage }
+module.exports = { Attempts, LONGEST_PAUSE, isOutage }

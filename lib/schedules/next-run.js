@@ -2,7 +2,7 @@
 "use strict"
 
 const { Pattern } = require("./pattern.js")
-const { doneUntil } = require("./rules.js")
+const { nextTime } = require("./rules.js")
 
 /**
  * The first unmarked time of a stored plan. Failed attempts do not move it.
@@ -12,7 +12,7 @@ const { doneUntil } = require("./rules.js")
  * @throws {Error} if this process cannot read the plan's pattern or zone
  */
 function nextRunOf (state, now) {
-    const pattern = Pattern.of(state.plan.cron, state.plan.timeZone), time = pattern.next(doneUntil(pattern, state, now))
+    const time = nextTime(Pattern.of(state.plan.cron, state.plan.timeZone), state, now)
     return time === Infinity ? null : new Date(time)
 }
 

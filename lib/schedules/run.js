@@ -96,6 +96,11 @@ class Run {
         this.#job.ledger.settle(this.#time)
     }
 
+    /** @param {unknown} error */
+    onOutage (error) {
+        this.#job.reporter.error(error)
+    }
+
     /**
      * The function outlasts a hold that is lost or closed. Only after `close()` is it awaited, or one hung run would end the schedule.
      * @param {any} error of `start()`
