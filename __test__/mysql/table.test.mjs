@@ -199,6 +199,25 @@ for (const [ cause, statements ] of Object.entries(BLOCKS))
         await locks.close().catch(() => {})
     })
 
+test("reads go on in a backup after a write has timed out", async (t) => {
+    const [ locks, other ] = [ manager(t, server, { table: "saved", connect_timeout: 1 }), manager(t, server, { table: "saved" }) ]
+    const at = new Date(Date.UTC(2020, 0, 1))
+    await other.once("bill", { at }, () => {})
+    // A busy machine may exceed the timeout.
+    const answer = (read) => waitFor(async () => [ await read() ])
+    await answer(() => locks.open())
+    const backup = await rival(t, ...BLOCKS["a backup"])
+    try {
+        await assert.rejects(locks.unschedule("bill"), { code: "ERR_CONNECT" })
+        assert.deepEqual(await answer(() => locks.lastPeriod("bill")), [ at ])
+        assert.deepEqual(await answer(() => locks.nextRun("bill")), [ null ])
+    }
+    finally {
+        backup.disconnect()
+    }
+    await locks.close().catch(() => {})
+})
+
 test("a recorded table counts, and new tables and rows have its form", async (t) => {
     await admin.query(`CREATE TABLE recorded (digest BINARY(32) PRIMARY KEY, space VARBINARY(16) NOT NULL, id BLOB NOT NULL,
         version BIGINT NOT NULL, deleted_at BIGINT NOT NULL, body MEDIUMBLOB, KEY (deleted_at, space)) ENGINE=InnoDB`)

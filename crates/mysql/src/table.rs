@@ -175,6 +175,48 @@ impl Table {
         Ok(Snapshot { writes, now, rows })
     }
 
+    async fn perform(
+        &self,
+        channel: Channel,
+        operations: &[Operation],
+        barrier: Option<String>,
+        deadline: Instant,
+    ) -> Result<Answers> {
+        let digests = Vec::from_iter(operations.iter().map(|operation| sql::digest(&operation.key)));
+        let keyed = || operations.iter().zip(&digests);
+        // The keys are sorted, so all processes lock rows in one order.
+        let swaps = keyed().filter_map(|(operation, digest)| self.sql.swap(operation, digest));
+        let known = keyed().filter_map(|(operation, digest)| Some((digest, &**operation.likely_body()?)));
+        let read = self.sql.read(&digests, known);
+        let writes = swaps.chain(barrier).collect();
+        let Snapshot { writes, now, rows } = match self.snapshot(channel, writes, read, deadline).await {
+            Err(failure) if failure.is_blocked() => return Ok(Answers::Blocked),
+            outcome => outcome?,
+        };
+        if channel == Channel::Work {
+            self.purge_for(operations).await;
+        }
+        let found = rows.iter().map(|row| Ok((digest(row)?, row)));
+        let found = found.collect::<Result<HashMap<_, _>>>()?;
+        let mut writes = writes.into_iter();
+        let answers = keyed().map(|(operation, digest)| {
+            let written = operation
+                .swap
+                .as_ref()
+                .and_then(|swap| Some((writes.next()?.written_version()?, swap)));
+            let record = match written {
+                Some((version, swap)) => swap.body.clone().map(|body| record(version, body)),
+                None => found.get(digest).map(|row| answered(row, operation)).transpose()?,
+            };
+            Ok(Seen {
+                swapped: written.is_some(),
+                record,
+                now,
+            })
+        });
+        Ok(Answers::Each(answers.collect()))
+    }
+
     /// Purges twice as many rows as `operations` have emptied, once that fills a page.
     async fn purge_for(&self, operations: &[Operation]) {
         let swaps = operations.iter().filter_map(|operation| operation.swap.as_ref());
@@ -253,48 +295,31 @@ impl Store for Table {
     }
 
     async fn exchange(&self, channel: Channel, operations: &[Operation]) -> Result<Answers> {
-        let (deadline, unanswered) = (self.client.deadline(), self.unanswered[channel as usize].session());
+        let (deadline, unanswered) = (self.client.deadline(), &self.unanswered[channel as usize]);
+        // A backup blocks the barrier, and must not block the reads that do not need it.
+        if unanswered.session().is_some()
+            && operations.iter().all(|operation| operation.swap.is_none())
+            && let Answers::Each(answers) = self.perform(channel, operations, None, deadline).await?
+            && !(operations.iter().zip(&answers)).any(|(read, answer)| {
+                answer
+                    .as_ref()
+                    .is_ok_and(|seen| unanswered.may_show_in(&read.key, seen))
+            })
+        {
+            return Ok(Answers::Each(answers));
+        }
         // A stalled commit keeps its session though the connection has ended. Each further write would leave another one.
-        if let Some(session) = unanswered
+        if let Some(session) = unanswered.session()
             && self.is_committing(channel, session, deadline).await?
         {
             sleep(STALL_POLL).await;
             return Ok(Answers::Blocked);
         }
-        let barrier = unanswered.map(|_| self.sql.barrier(&format!("{}/{}", self.instance, channel as usize)));
-        let digests = Vec::from_iter(operations.iter().map(|operation| sql::digest(&operation.key)));
-        let keyed = || operations.iter().zip(&digests);
-        // The keys are sorted, so all processes lock rows in one order.
-        let swaps = keyed().filter_map(|(operation, digest)| self.sql.swap(operation, digest));
-        let known = keyed().filter_map(|(operation, digest)| Some((digest, &**operation.likely_body()?)));
-        let read = self.sql.read(&digests, known);
-        let writes = swaps.chain(barrier).collect();
-        let Snapshot { writes, now, rows } = match self.snapshot(channel, writes, read, deadline).await {
-            Err(failure) if failure.is_blocked() => return Ok(Answers::Blocked),
-            outcome => outcome?,
-        };
-        if channel == Channel::Work {
-            self.purge_for(operations).await;
-        }
-        let found = rows.iter().map(|row| Ok((digest(row)?, row)));
-        let found = found.collect::<Result<HashMap<_, _>>>()?;
-        let mut writes = writes.into_iter();
-        let answers = keyed().map(|(operation, digest)| {
-            let written = operation
-                .swap
-                .as_ref()
-                .and_then(|swap| Some((writes.next()?.written_version()?, swap)));
-            let record = match written {
-                Some((version, swap)) => swap.body.clone().map(|body| record(version, body)),
-                None => found.get(digest).map(|row| answered(row, operation)).transpose()?,
-            };
-            Ok(Seen {
-                swapped: written.is_some(),
-                record,
-                now,
-            })
-        });
-        Ok(Answers::Each(answers.collect()))
+        let barrier = unanswered
+            .session()
+            .map(|_| self.sql.barrier(&format!("{}/{}", self.instance, channel as usize)));
+        unanswered.note_swaps(operations);
+        self.perform(channel, operations, barrier, deadline).await
     }
 
     async fn locked(&self, channel: Channel, keys: &[Key]) -> Result<Vec<Key>> {

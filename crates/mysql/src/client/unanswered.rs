@@ -5,17 +5,46 @@
 
 use super::fault;
 use super::script::Interruption;
-use std::cell::Cell;
+use ipc_mutex_records::store::{Key, Operation, Seen, Version};
+use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
 use std::rc::Rc;
 
 /// The state of one channel, whose exchanges do not overlap. Clones share it.
 #[derive(Clone, Default)]
-pub struct UnansweredCommit(Rc<Cell<Option<u32>>>);
+pub struct UnansweredCommit(Rc<State>);
+
+#[derive(Default)]
+struct State {
+    session: Cell<Option<u32>>,
+    /// For each key that was swapped since the last answered commit, the version that its first swap expected.
+    expected: RefCell<HashMap<Key, Option<Version>>>,
+}
 
 impl UnansweredCommit {
-    /// The server's id of the session that got the commit. While there is one, each exchange must write the barrier.
+    /// The server's id of the session that got the commit. While there is one, each swap must come with the barrier.
     pub fn session(&self) -> Option<u32> {
-        self.0.get()
+        self.0.session.get()
+    }
+
+    /// Call this before `operations` are sent.
+    pub fn note_swaps(&self, operations: &[Operation]) {
+        let mut expected = self.0.expected.borrow_mut();
+        if self.session().is_none() {
+            expected.clear();
+        }
+        for Operation { key, swap, .. } in operations {
+            if let Some(swap) = swap {
+                expected.entry(key.clone()).or_insert_with(|| swap.expect.clone());
+            }
+        }
+    }
+
+    /// Whether a read of `key` may show the commit. Such an answer counts only after the barrier.
+    pub fn may_show_in(&self, key: &Key, seen: &Seen) -> bool {
+        let version = seen.record.as_ref().map(|record| &record.version);
+        let expected = self.0.expected.borrow();
+        expected.get(key).is_some_and(|before| before.as_ref() != version)
     }
 
     /// Runs `commit`, which is sent on `session`. If the future is dropped, the commit stays unanswered.
@@ -24,9 +53,9 @@ impl UnansweredCommit {
         session: u32,
         commit: impl Future<Output = Result<T, Interruption>>,
     ) -> Result<T, Interruption> {
-        let earlier = self.0.replace(Some(session));
+        let earlier = self.0.session.replace(Some(session));
         let outcome = commit.await;
-        self.0.set(match &outcome {
+        self.0.session.set(match &outcome {
             Ok(_) => None,
             // Reads must go on without the right to write, and with a full disk.
             Err(stop) => match fault::code(&stop.cause) {
