@@ -145,16 +145,20 @@ test("a check without a name is silent, and leaves the warnings to the job", (t)
 test("an error names the job, in schedule() and @Scheduled, and keeps its class, code and text", async (t) => {
     const check = freshCheck(t), locks = new LockManager(createServer().url)
     t.after(() => locks.close())
-    for (const [ wrong, name, code, text ] of [
+    for (const [ wrong, name, code, text, advice = "" ] of [
         [ { cron: "0 25 * * *" }, "TypeError", "ERR_INVALID_ARG_VALUE", "invalid cron pattern" ],
         [ { retry: 3 }, "TypeError", "ERR_INVALID_ARG_TYPE", "\"options.retry\" must" ],
         [ { timeZone: "Mars" }, "RangeError", "ERR_OUT_OF_RANGE", "\"options.timeZone\" must" ],
-        [ { disabled: true }, "TypeError", "ERR_INVALID_ARG_VALUE", "unknown option \"disabled\", expected .*scheduleConcurrency: 0.*do not call schedule" ]
+        [ { disabled: true }, "TypeError", "ERR_INVALID_ARG_VALUE", "unknown option \"disabled\", expected [^;]*$",
+            ": .*scheduleConcurrency: 0.*do not call schedule" ]
     ]) {
-        const options = { cron: DAILY, ...wrong }, message = new RegExp(`schedule\\("bill"\\): ${text}`)
-        await assert.rejects(locks.schedule("bill", options, () => {}), { name, code, message, stack: message })
-        assert.throws(() => Scheduled("bill", options), { name, code, message })
-        assert.throws(() => check(options, null), { name, code, message: new RegExp(`^${text}`) })
+        const options = { cron: DAILY, ...wrong }, message = new RegExp(`^${text}`)
+        const namesJob = ({ cause }) => new RegExp(`^in schedule\\("bill"\\)${advice}`).test(cause.message)
+        for (const expected of [ { name, code, message }, namesJob ]) {
+            await assert.rejects(locks.schedule("bill", options, () => {}), expected)
+            assert.throws(() => Scheduled("bill", options), expected)
+        }
+        assert.throws(() => check(options, null), { name, code, message })
     }
-    assert.throws(() => check({}, "a\n\u2028b"), { message: /^[ -~]+$/ })
+    assert.throws(() => check({}, "a\n\u2028b"), ({ cause }) => /^[ -~]+$/.test(cause.message))
 })

@@ -172,7 +172,7 @@ staged("a hung run frees its turn at maxHold", async ({ copy, job, ran, pass }) 
 
 staged("scheduleConcurrency: 0 stores and runs nothing, but checks the options", async ({ copy, job, ran, pass }) => {
     const locks = copy({ scheduleConcurrency: 0 }), call = locks.schedule("job", { cron }, job)
-    await assert.rejects(locks.schedule("other", { cron: "0 25 * * *" }, job), /"other".*hours/)
+    await assert.rejects(locks.schedule("other", { cron: "0 25 * * *" }, job), ({ message, cause }) => /hours/.test(message) && /"other"/.test(cause.message))
     await pass(2 * HOUR)
     assert.deepEqual([ ran, await locks.jobStatus("job") ], [ [], null ])
     await Promise.all([ locks.shutdown(), call ])
