@@ -205,7 +205,7 @@ test("adapters and commands stand on the package's public surface only", () => {
 })
 
 test("in JavaScript, imports lead from the manager down to the models and the core", () => {
-    const layers = [ [ "manager.js" ], [ "manager" ], [ "reentrancy" ], [ "schedules" ], [ "jobs", "reservations", "sets" ],
+    const layers = [ [ "manager.js" ], [ "manager" ], [ "reentrancy" ], [ "schedules" ], [ "cron" ], [ "jobs", "reservations", "sets" ],
         [ "connection" ], [ "models" ], [ "core" ] ]
     const layerOf = (path) => layers.findIndex((names) => names.includes(path.split("/")[1]))
     const imports = javascript.flatMap((path) => required(path).map((name) => [ path, name ])).filter((pair) => pair.every((each) => layerOf(each) >= 0))

@@ -1,6 +1,6 @@
 // The promise of schedules, checked from outside: each time starts or is reported by its deadline, while the store or an instance has its pattern.
 import assert from "node:assert/strict"
-import { Pattern } from "../../lib/schedules/pattern.js"
+import { Pattern } from "../../lib/cron/pattern.js"
 import { HOUR, MINUTE, SKEW } from "./simulation.mjs"
 
 /** After the last disturbance. An instance with the pattern may be in its longest backoff; any other instance may sleep for an hour. */

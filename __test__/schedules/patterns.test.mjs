@@ -3,7 +3,7 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import { CronExpression } from "@nestjs/schedule"
 import cronParser from "cron-parser"
-import { Pattern } from "../../lib/schedules/pattern.js"
+import { Pattern } from "../../lib/cron/pattern.js"
 
 /** Also checks that the search backwards finds the same times. */
 function timesOf (cron, timeZone, from, count) {

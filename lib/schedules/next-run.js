@@ -1,7 +1,7 @@
 // @ts-check
 "use strict"
 
-const { Pattern } = require("./pattern.js")
+const { Pattern } = require("../cron/pattern.js")
 const { nextTime } = require("./rules.js")
 
 /**

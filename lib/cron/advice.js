@@ -4,7 +4,7 @@
 /* Words for a cron pattern that is wrong. The addon alone decides whether a pattern is valid. Fields are separated by single spaces. */
 
 const native = require("../addon/native.js")
-const { FIELDS, fieldsOf, withWeekdayNames } = require("./pattern-fields.js")
+const { FIELDS, fieldsOf, withWeekdayNames } = require("./fields.js")
 
 /**
  * The addon's messages name no field, so this asks about one field alone.

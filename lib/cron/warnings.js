@@ -4,7 +4,7 @@
 /* Warns of doubtful patterns and zones. Thousands of schedules may share one mistake, so a warning names only the first job with its pattern. */
 
 const { warnOnce } = require("../settings.js")
-const { describeDoubt, doubtsOf } = require("./pattern-doubts.js")
+const { describeDoubt, doubtsOf } = require("./doubts.js")
 const { describeAmbiguousZone, describeMissingZone, differsLocally, isAmbiguousZone } = require("./zone-doubts.js")
 
 /** @typedef {import("./pattern.js").Pattern} Pattern */

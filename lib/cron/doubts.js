@@ -5,10 +5,10 @@
 
 const native = require("../addon/native.js")
 const { cached } = require("../jobs/time-zone.js")
-const { hasDisjointDays } = require("./pattern-days.js")
-const { FIELDS, fieldsOf, hasAllValues, withFields, withWeekdayNames } = require("./pattern-fields.js")
+const { hasDisjointDays } = require("./days.js")
+const { FIELDS, fieldsOf, hasAllValues, withFields, withWeekdayNames } = require("./fields.js")
 
-/** @typedef {import("./pattern-fields.js").Field} Field */
+/** @typedef {import("./fields.js").Field} Field */
 
 /**
  * @typedef {object} Doubt

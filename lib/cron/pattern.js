@@ -8,9 +8,9 @@ const { MutexError } = require("../errors.js")
 const { TimeZone, cached } = require("../jobs/time-zone.js")
 const { outOfRange } = require("../limits.js")
 const { wrongValue } = require("../settings.js")
-const { faultOf } = require("./pattern-advice.js")
-const { hasDisjointDays } = require("./pattern-days.js")
-const { fieldsOf, hasAllValues } = require("./pattern-fields.js")
+const { faultOf } = require("./advice.js")
+const { hasDisjointDays } = require("./days.js")
+const { fieldsOf, hasAllValues } = require("./fields.js")
 
 /** Characters of a pattern. That is enough to list each value of each field. */
 const MAX_PATTERN = 1000

@@ -3,7 +3,7 @@
 
 /* Finds a time zone that a schedule's author may not have meant. Uses `Date` alone, because the first use of `Intl` takes megabytes. */
 
-const { fieldsOf, hasAllValues, valuesOf } = require("./pattern-fields.js")
+const { fieldsOf, hasAllValues, valuesOf } = require("./fields.js")
 
 const MINUTES_PER_DAY = 1440
 
