@@ -13,7 +13,7 @@ const require = createRequire(import.meta.url), START = Date.UTC(2030, 0, 1), DA
 
 /** Returns a check of options that has not warned yet, in a process with that zone. The check returns its warnings. */
 function freshCheck (t, zone = "UTC") {
-    for (const file of [ "settings", "schedules/options", "schedules/pattern-warnings" ])
+    for (const file of [ "settings", "schedules/options", "cron/warnings" ])
         delete require.cache[require.resolve(`../../lib/${file}.js`)]
     const { scheduleOptions } = require("../../lib/schedules/options.js"), warnings = []
     process.env.TZ = zone
@@ -110,7 +110,7 @@ test("an ambiguous abbreviation warns, and names the zone that it stands for", (
 test("a missing zone warns only where local time differs, and does not use Intl", (t) => {
     for (const [ zone, differing, equal ] of [
         [ "UTC", [], [ DAILY ] ],
-        [ "America/Denver", [ DAILY, "@daily", "0 */2 * * *", "* * * * 1-5" ], [ "* * * * * *", "@hourly", "0 0-23/1 * * *", "5 * ? * 0-6" ] ],
+        [ "America/Denver", [ DAILY, "@daily", "0 */2 * * *", "* * * * 1-5" ], [ "* * * * * *", "@hourly", "0 0-23/1 * * *", "5 * ? * 0-6", "@every 1d" ] ],
         [ "Asia/Kolkata", [ "@hourly", "*/20 * * * *" ], [ "*/15 * * * *" ] ],
         [ "Asia/Tokyo", [ "0 */2 * * *" ], [ "0 */3 * * *" ] ],
         [ "Europe/London", [ DAILY, "0 9 * 3 *" ], [ "@yearly" ] ]

@@ -1,7 +1,7 @@
 // @ts-check
 "use strict"
 
-/* The planned times of a cron pattern in a time zone. The addon reads the pattern and searches. Times are milliseconds since 1970. */
+/* The scheduled times of a cron expression or an interval in a time zone. The addon searches those of an expression. Times are milliseconds since 1970. */
 
 const native = require("../addon/native.js")
 const { MutexError } = require("../errors.js")
@@ -11,6 +11,7 @@ const { wrongValue } = require("../settings.js")
 const { faultOf } = require("./advice.js")
 const { hasDisjointDays } = require("./days.js")
 const { fieldsOf, hasAllValues } = require("./fields.js")
+const { faultOfInterval, isInterval, lengthOfInterval, startsAround } = require("./interval.js")
 
 /** Characters of a pattern. That is enough to list each value of each field. */
 const MAX_PATTERN = 1000
@@ -38,6 +39,8 @@ function forRepeatedHour (cron) {
 class Pattern {
     /** @type {string | undefined} */
     #forRepeatedHour
+    /** @type {((instant: number) => number[]) | undefined} only for an interval */
+    #startsAround
     #offsetAt
     /** @type {Map<number, number>} by second */
     #next = new Map()
@@ -68,8 +71,12 @@ class Pattern {
         this.cron      = cron
         this.timeZone  = timeZone
         this.#offsetAt = (/** @type {number} */ second) => (zone?.offset(1000 * second) ?? 0) / 1000
-        const syntaxFault = faultOf(cron)
-        if (syntaxFault === undefined && zone !== undefined)
+        const syntaxFault = isInterval(cron) ? faultOfInterval(cron) : faultOf(cron)
+        if (isInterval(cron)) {
+            const every = lengthOfInterval(cron)
+            this.#startsAround = (instant) => startsAround(instant, every, zone)
+        }
+        else if (syntaxFault === undefined && zone !== undefined)
             this.#forRepeatedHour = forRepeatedHour(cron)
         const fault = syntaxFault ?? (hasDisjointDays(cron) || this.next(SAMPLE) === Infinity ? "no date matches it" : undefined)
         if (fault !== undefined)
@@ -103,11 +110,14 @@ class Pattern {
     }
 
     /**
-     * The nearest time of each spelling. Only `cron` itself has the run at the end of a skipped hour.
+     * Times on one side of `second`, among them the nearest.
      * @param {number} second
      * @param {boolean} backwards
      */
     #search (second, backwards) {
+        if (this.#startsAround !== undefined)
+            return this.#startsAround(1000 * second).filter((start) => backwards ? start <= 1000 * second : start > 1000 * second)
+        // Only `cron` itself has the run at the end of a skipped hour.
         const spellings = this.#forRepeatedHour === undefined ? [ this.cron ] : [ this.cron, this.#forRepeatedHour ]
         return spellings.flatMap((cron) => native.cronSearch(cron, second, backwards, this.#offsetAt) ?? []).map((found) => 1000 * found)
     }

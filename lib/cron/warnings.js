@@ -5,6 +5,7 @@
 
 const { warnOnce } = require("../settings.js")
 const { describeDoubt, doubtsOf } = require("./doubts.js")
+const { isInterval } = require("./interval.js")
 const { describeAmbiguousZone, describeMissingZone, differsLocally, isAmbiguousZone } = require("./zone-doubts.js")
 
 /** @typedef {import("./pattern.js").Pattern} Pattern */
@@ -51,7 +52,7 @@ function warnOfDoubts (pattern, hasZone, title) {
         if (isAmbiguousZone(timeZone) && admit(timeZone, cron))
             warnOnce(`${title()}: ${describeAmbiguousZone(timeZone)}`, ZONE)
     }
-    if (!hasZone && !checkedWithoutZone.has(pattern) && hasRoom(MISSING_ZONE)) {
+    if (!hasZone && !isInterval(cron) && !checkedWithoutZone.has(pattern) && hasRoom(MISSING_ZONE)) {
         checkedWithoutZone.add(pattern)
         if (differsLocally(pattern) && admit(MISSING_ZONE, cron))
             warnOnce(`${title()}: ${describeMissingZone(cron)}`, ZONE)
