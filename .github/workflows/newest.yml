@@ -113,7 +113,7 @@ jobs:
             fail-fast: false
             matrix:
                 include:
-                    - { server: redis, version: "8", image: "redis:8-bookworm", programs: "/usr/local/bin/redis-server" }
+                    - { server: redis, version: newest, conda: "redis-server>=8.8" }
                     - { server: consul, version: newest, image: "hashicorp/consul:latest", programs: "/bin/consul" }
                     - { server: mongodb, version: newest, conda: "mongodb>8.1" }
         uses: ./.github/workflows/server.yml
