@@ -31,8 +31,8 @@ function timesOf (cron, timeZone = "UTC", count = 30, time = START) {
 
 const spellingsIn = (warning) => [ ...warning.matchAll(/(?:write|or) (?:timeZone: )?"([^"]+)"/g) ].map(([ , text ]) => text)
 
-// The last column spells the other reading independently of the advice.
-for (const [ cron, effect, same, meant ] of [
+// The last columns spell the other readings independently of the advice.
+for (const [ cron, effect, same, ...meant ] of [
     [ "0 9 1-7 * 1", /^AMBIGUOUS.*either the day or the weekday matches;/, "0 9 1-7 * 1,1", "0 9 * * 1#1" ],
     [ "0 9 1-7 * MON,FRI#1", /either/, "0 9 1-7 * MON,FRI#1,FRI#1", "0 9 * * 1#1,5#1" ],
     [ "0 9 */1 * 1", /every day/, DAILY, "0 9 * * MON" ],
@@ -43,19 +43,21 @@ for (const [ cron, effect, same, meant ] of [
     [ "0 9 ? * 6L,2#3", /Quartz/, "0 9 ? * SAT#L,TUE#3", "0 9 * * 5L,1#3" ],
     [ "* /5 * * * *", /^AMBIGUOUS.*all seconds of the minutes/, "* */5 * * * *", "0-55/5 * * * *" ],
     [ "0 9-17 /4 * * *", /space before/, "0 9-17 */4 * * *", "0 9,13,17 * * *" ],
-    [ "*/45 * * * *", /^STEP.*not run every 45 minutes.*gaps of 30 minutes/, "0-59/45 * * * *", "0,30 * * * *" ],
-    [ "0 0/7 * * *", /gaps of 6 hours/, "0 0-23/7 * * *", "0 0,6,12,18 * * *" ],
+    [ "*/45 * * * *", /^STEP.*not run every 45 minutes.*gaps of 30 minutes.*interval, write "@every 45m"$/, "0-59/45 * * * *", "0,30 * * * *", "@every 2700s" ],
+    [ "0 0/7 * * *", /gaps of 6 hours/, "0 0-23/7 * * *", "0 0,6,12,18 * * *", "@every 420m" ],
     [ "0 0 1 */5 *", /gaps of 4 months/, "0 0 1 1-12/5 *", "0 0 1 1,5,9 *" ],
     [ "*/120 * * * *", /for every 120 minutes/, "0 * * * *", "0 0-22/2 * * *" ],
-    [ "*/90 * * * *", /every 90 minutes.*every: 5400000/, "0 * * * *" ],
-    [ "0 0 */2 * *", /every 2 days.*every: 172800000/, "0 0 1-31/2 * *" ]
+    [ "*/90 * * * *", /every 90 minutes/, "0 * * * *", "@every 90m" ],
+    [ "0 0 */2 * *", /every 2 days/, "0 0 1-31/2 * *", "@every 48h" ],
+    [ "0 9 */2 * *", /interval, without the other fields/, "0 9 1-31/2 * *", "@every 48h" ],
+    [ "*/90 * * * MON", /interval, without the other fields/, "0 * * * MON", "@every 90m" ]
 ])
     test(`${cron} warns, and each reading has a silent spelling`, (t) => {
         const check = freshCheck(t), [ warning, ...more ] = check({ cron }), advised = spellingsIn(warning)
         assert.match(warning, effect)
-        assert.match(warning, /^\w+ schedule\("job"\): /)
+        assert.match(warning, /^\w+ schedule\("job"\): cron expression /)
         assert.deepEqual([ advised[0], more, advised.flatMap((each) => check({ cron: each })) ], [ same, [], [] ])
-        assert.deepEqual(advised.map((each) => timesOf(each)), [ cron, meant ].filter(Boolean).map((each) => timesOf(each)))
+        assert.deepEqual(advised.map((each) => timesOf(each)), [ cron, ...meant ].map((each) => timesOf(each)))
     })
 
 test("with several doubts in a pattern, the advice is silent and keeps the times, also in the repeated hour", () => {
@@ -76,14 +78,34 @@ test("with several doubts in a pattern, the advice is silent and keeps the times
     }
 })
 
-test("the advised once() has the exact interval", async (t) => {
-    const every = Number(/every: (\d+)/.exec(freshCheck(t)({ cron: "*/45 * * * *" })[0])[1]), locks = new LockManager(createServer().url), ran = []
-    t.after(() => locks.close())
-    let minute = 0
-    t.mock.method(Date, "now", () => START + 60_000 * minute)
-    for (; minute < 150; minute += 5)
-        await locks.once("job", { every }, () => ran.push(minute))
-    assert.deepEqual([ ran, process.emitWarning.mock.callCount() ], [ [ 0, 45, 90, 135 ], 1 ])
+test("the error for weekdays of Quartz that wrap around names the days of both readings", (t) => {
+    const check = freshCheck(t)
+    for (const [ weekdays, ...meant ] of [ [ "6-2", "6,0-2", "5,6,0,1" ], [ "6-1", "6,0,1", "5,6,0" ], [ "2-3,5-1", "0-3,5,6", "0-2,4-6" ] ])
+        assert.throws(() => check({ cron: `0 0 9 ? * ${weekdays}` }), ({ message }) => {
+            const advised = /Monday, write (\D+);.*Quartz.*write (\D+)$/.exec(message).slice(1).map((days) => `0 0 9 ? * ${days}`)
+            assert.deepEqual(advised.map((cron) => timesOf(cron)), meant.map((days) => timesOf(`0 9 * * ${days}`)))
+            assert.deepEqual(advised.flatMap((cron) => check({ cron })), [])
+            return true
+        })
+    assert.throws(() => check({ cron: "0 9 * * 6-2" }), /around; write 6-6,0-2$/)
+    assert.throws(() => check({ cron: "0 0 22-2 ? * 2" }), /around; write 22-23,0-2$/)
+})
+
+test("a habit from another scheduler gets advice in the cause, and not in the message", (t) => {
+    const check = freshCheck(t), crons = (...texts) => texts.map((cron) => ({ cron }))
+    for (const [ advice, ...habits ] of [
+        [ /cron: "@every 10m"$/, { every: 600_000 }, { interval: "10m" }, ...crons("10 minutes", "10m", "Every 10 mins", "rate(10 minutes)") ],
+        [ /cron: "@every 2h"$/, ...crons("2 hours") ],
+        [ /immediately: true.*each start/, { runOnInit: true }, { immediate: true }, ...crons("@reboot") ],
+        [ /hash of the tenant/, { jitter: 5 } ],
+        [ /maxHold: <ms>/, { timeout: 5 } ],
+        [ /scheduleConcurrency: 0/, { enabled: false } ]
+    ])
+        for (const options of habits)
+            for (const name of [ "job", null ])
+                assert.throws(() => check(options, name), ({ message, cause }) => advice.test(cause.message) && !advice.test(message))
+    for (const options of [ { constructor: 1 }, ...crons("", "10", "1M", "2 months", "0 25 * * *") ])
+        assert.throws(() => check(options, null), (error) => !("cause" in error))
 })
 
 test("the patterns of NestJS, and others with one reading, are silent", (t) => {

@@ -4,7 +4,11 @@
 /* Words for a cron pattern that is wrong. The addon alone decides whether a pattern is valid. Fields are separated by single spaces. */
 
 const native = require("../addon/native.js")
-const { FIELDS, fieldsOf, withWeekdayNames } = require("./fields.js")
+const { quoted } = require("../errors.js")
+const { FIELDS, fieldsOf, mayHaveQuartzWeekdays, withWeekdayNames } = require("./fields.js")
+const { intervalFor } = require("./interval.js")
+
+const FIRST_RUN_ADVICE = "immediately: true runs a new job at once, in one instance; for work at each start, call your function yourself"
 
 /**
  * The addon's messages name no field, so this asks about one field alone.
@@ -36,6 +40,18 @@ function faultOfLayout (cron) {
 }
 
 /**
+ * Names the days of both readings. Advice in numbers would choose one reading, and its 0 would silence the warning about Quartz.
+ * @param {string} weekdays numbers from 1 to 7, with a range such as `6-2`
+ */
+function readingsOfWrappedWeekdays (weekdays) {
+    const listed = weekdays.replace(/\b0*([1-7])-0*([1-7])(?=,|$)/g, (range, from, to) => {
+        const days = [ 1, 2, 3, 4, 5, 6, 7 ]
+        return from > to ? [ ...days.slice(from - 1), ...days.slice(0, to) ].join(",") : range
+    })
+    return `if 1 is Monday, write ${withWeekdayNames(listed, 0)}; for the weekdays of Quartz and AWS, write ${withWeekdayNames(listed, 1)}`
+}
+
+/**
  * @param {string} cron
  * @returns {string | undefined} why the pattern is invalid
  */
@@ -53,9 +69,29 @@ function faultOf (cron) {
         return fault
     const { name, text, first, last } = field
     const split = text.replace(/\b(\w+)-(\w+)(?=,|$)/g, (range, from, to) => faultOfField({ name, text: range }) ? `${from}-${last},${first}-${to}` : range)
-    return faultOfField({ name, text: split }) === undefined
-        ? `a range of ${name} cannot wrap around; write ${split}`
-        : `in the ${name} (${first}-${last}): ${faultOfField(field)}`
+    if (faultOfField({ name, text: split }) !== undefined)
+        return `in the ${name} (${first}-${last}): ${faultOfField(field)}`
+    const hasTwoReadings = name === "weekdays" && mayHaveQuartzWeekdays(fieldsOf(cron))
+    return `a range of ${name} cannot wrap around; ${hasTwoReadings ? readingsOfWrappedWeekdays(text) : `write ${split}`}`
 }
 
-module.exports = { faultOf }
+/**
+ * What to write in place of another scheduler's `@reboot` or `10 minutes`.
+ * @param {string} cron is invalid
+ */
+function adviceForHabit (cron) {
+    if (/^@reboot$/i.test(cron))
+        return FIRST_RUN_ADVICE
+    const interval = intervalFor(cron.replace(/^every |^rate\(|\)$/gi, ""))
+    return interval && `for an interval, write cron: "${interval}"`
+}
+
+/**
+ * Leaves the message as it is, because programs compare it.
+ * @param {Error} error
+ * @param {string | undefined} text
+ */
+const withCause = (error, text) =>
+    text === undefined ? error : Object.defineProperty(error, "cause", { value: quoted(text), writable: true, configurable: true })
+
+module.exports = { FIRST_RUN_ADVICE, adviceForHabit, faultOf, withCause }

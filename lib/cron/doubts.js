@@ -6,7 +6,8 @@
 const native = require("../addon/native.js")
 const { cached } = require("../jobs/time-zone.js")
 const { hasDisjointDays } = require("./days.js")
-const { FIELDS, fieldsOf, hasAllValues, withFields, withWeekdayNames } = require("./fields.js")
+const { FIELDS, fieldsOf, hasAllValues, mayHaveQuartzWeekdays, withFields, withWeekdayNames } = require("./fields.js")
+const { spellInterval } = require("./interval.js")
 
 /** @typedef {import("./fields.js").Field} Field */
 
@@ -17,7 +18,7 @@ const { FIELDS, fieldsOf, hasAllValues, withFields, withWeekdayNames } = require
  * @property {string} effect what the pattern does
  * @property {string} same a pattern with the same times, and without this doubt
  * @property {{ meaning: string, cron: string }} [other] the other reading
- * @property {number} [every] the milliseconds of an interval that no pattern has
+ * @property {{ meaning: string, cron: string }} [interval] the reading that only `@every` has
  */
 
 const AMBIGUOUS = "IPC_MUTEX_SCHEDULE_AMBIGUOUS"
@@ -58,14 +59,13 @@ function detachedStep (cron, fields) {
 }
 
 /**
- * A `?` suggests Quartz, which counts the weekdays from 1 for Sunday, and has no 0.
  * @param {string} cron
  * @param {Field[]} fields
  * @returns {Doubt | undefined}
  */
 function quartzWeekdays (cron, fields) {
-    const [ days, , weekdays ] = fields.slice(-3)
-    if (days.text !== "?" || /\b0+(?!\d)|[a-z]{3}/i.test(weekdays.text))
+    const weekdays = fields[fields.length - 1]
+    if (!mayHaveQuartzWeekdays(fields))
         return undefined
     const here = withWeekdayNames(weekdays.text, 0), inQuartz = withWeekdayNames(weekdays.text, 1)
     if (here === inQuartz || hasAllValues(weekdays))
@@ -103,14 +103,30 @@ function dayWithWeekday (cron, fields) {
 }
 
 /**
+ * An interval cannot keep a time of day or a restriction such as `MON-FRI`, so the advice says when it drops one.
+ * @param {string} cron
+ * @param {string} name of the field that has the step
+ * @param {number} step
+ * @returns {Doubt["interval"]}
+ */
+function intervalOfStep (cron, name, step) {
+    const interval = spellInterval(step * (MILLISECONDS[name] ?? 0))
+    if (interval === undefined)
+        return undefined
+    const fields = fieldsOf(cron), at = fields.findIndex((field) => field.name === name)
+    const isStepAlone = fields.slice(0, at).every(({ text }) => text === "0") && fields.slice(at + 1).every(hasAllValues)
+    return { meaning: `the exact interval${isStepAlone ? "" : ", without the other fields"}`, cron: interval }
+}
+
+/**
  * The ways to equal gaps, for a step that does not divide its field.
  * @param {string} cron
  * @param {Field} field
  * @param {number} step
- * @returns {Pick<Doubt, "other" | "every">}
+ * @returns {Pick<Doubt, "other" | "interval">}
  */
 function equalGaps (cron, { name, first, last }, step) {
-    const size = last - first + 1, unit = MILLISECONDS[name], every = unit && step * unit
+    const size = last - first + 1, interval = intervalOfStep(cron, name, step)
     const larger = fieldsOf(cron).at(FIELDS.findIndex((field) => field.name === name) + 1 - FIELDS.length)
     if (size === 60 && larger?.text === "*" && step % size === 0 && (larger.last + 1) % (step / size) === 0)
         return { other: { meaning: `every ${step} ${name}`, cron: withFields(cron, { [name]: "0", [larger.name]: `*/${step / size}` }) } }
@@ -118,7 +134,7 @@ function equalGaps (cron, { name, first, last }, step) {
     while (size % divisor !== 0)
         divisor--
     const even = withFields(cron, { [name]: `*/${divisor}` })
-    return divisor > 1 && divisor < size && hasTimes(even) ? { every, other: { meaning: `equal gaps of ${divisor} ${name}`, cron: even } } : { every }
+    return divisor > 1 && divisor < size && hasTimes(even) ? { interval, other: { meaning: `equal gaps of ${divisor} ${name}`, cron: even } } : { interval }
 }
 
 /**
@@ -167,13 +183,13 @@ function doubtsOf (cron) {
  * @param {string} cron
  * @param {Doubt} doubt
  */
-function describeDoubt (cron, { effect, same, other, every }) {
+function describeDoubt (cron, { effect, same, other, interval }) {
     const quiet = (/** @type {string} */ advised) => JSON.stringify(doubtsOf(advised).at(-1)?.same ?? advised)
     return [
-        `cron pattern ${JSON.stringify(cron.slice(0, 64))} ${effect}`,
+        `cron expression ${JSON.stringify(cron.slice(0, 64))} ${effect}`,
         `to keep that, write ${quiet(same)}`,
         other && `for ${other.meaning}, write ${quiet(other.cron)}`,
-        every && `for the exact interval, call once() with { every: ${every} } from a timer`
+        interval && `for ${interval.meaning}, write "${interval.cron}"`
     ].filter(Boolean).join("; ")
 }
 

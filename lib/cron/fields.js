@@ -68,4 +68,13 @@ const withWeekdayNames = (text, sunday) => text
     .replace(/(?<![\d-])0*7\/\d+/g, "7")
     .replace(/(?<![\d/#])0*([1-7])(?!\d)(L?)/gi, (_, number, isLast) => `${WEEKDAYS[(number - sunday) % 7]}${isLast && "#L"}`)
 
-module.exports = { FIELDS, fieldsOf, hasAllValues, valuesOf, withFields, withWeekdayNames }
+/**
+ * A `?` as the day suggests Quartz, which counts the weekdays from 1 for Sunday, and has no 0.
+ * @param {Field[]} fields
+ */
+function mayHaveQuartzWeekdays (fields) {
+    const [ days, , weekdays ] = fields.slice(-3)
+    return days.text === "?" && !/\b0+(?!\d)|[a-z]{3}/i.test(weekdays.text)
+}
+
+module.exports = { FIELDS, fieldsOf, hasAllValues, mayHaveQuartzWeekdays, valuesOf, withFields, withWeekdayNames }

@@ -67,7 +67,7 @@ function differsLocally (pattern) {
 function describeMissingZone (cron) {
     const [ , named ] = /^:?([A-Z][A-Za-z]+\/[\w/+-]+)$/.exec(process.env.TZ ?? "") ?? []
     const local = named === undefined ? "Intl.DateTimeFormat().resolvedOptions().timeZone" : `"${named}"`
-    return `cron pattern ${JSON.stringify(cron.slice(0, 64))} runs in UTC, not in this process's time zone; ` +
+    return `cron expression ${JSON.stringify(cron.slice(0, 64))} runs in UTC, not in this process's time zone; ` +
         `to keep that, write timeZone: "UTC"; for local time, write timeZone: ${local}`
 }
 
