@@ -26,3 +26,9 @@ export function blocks (path, languages) {
 export function whole (path, code) {
     return path === "docs/api.md" && !/^import /m.test(code) ? `${blocks(path, [ "js" ])[0].code}{\n${code}}` : code
 }
+
+/** The two statements of the incident page for advisory locks. `end()` takes rows of `list`. */
+export function sessionStatements () {
+    const [ list, end ] = page("docs/incident.md").match(/(?<=```sql\n)[^`]+/g)
+    return { list, end: (rows) => end.replace("<sessions>", rows.map(([ session ]) => session).join(", ")) }
+}

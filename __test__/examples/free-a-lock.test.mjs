@@ -2,11 +2,11 @@
 import assert from "node:assert/strict"
 import { once } from "node:events"
 import { readFileSync } from "node:fs"
-import { hostname } from "node:os"
 import { test } from "node:test"
 import Mutex from "../../index.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { consul, etcd, mysql, postgres, postgresTable, redis } from "../support/servers.mjs"
+import { sessionStatements } from "./blocks.mjs"
 
 watchLeaks()
 
@@ -22,7 +22,10 @@ const SERVERS = {
     Redis: { start: redis, run: ({ admin }, id) => admin.command(...command("Redis", { id }).split(" ")) },
     PostgreSQL: {
         start: (t) => postgres(t, { database: "postgres" }),
-        run: ({ admin }) => admin.query(command("PostgreSQL", { host: hostname(), pid: process.pid }))
+        async run ({ admin }) {
+            const { list, end } = sessionStatements(), rows = await admin.query(list)
+            await admin.query(end(rows.filter(([ , name ]) => name.split(" ")[2] === String(process.pid))))
+        }
     },
     "a table of PostgreSQL": { start: postgresTable, run: ({ admin }, id) => admin.query(command("a table of PostgreSQL", { id })) },
     MySQL: { start: mysql, run: ({ admin }, id) => admin.query(command("MySQL", { id })) },
