@@ -6,6 +6,8 @@ import { once } from "node:events"
 import { request } from "node:http"
 import { text } from "node:stream/consumers"
 import { after, test } from "node:test"
+import { checkSchedule } from "../../examples/tenants/schedules.mjs"
+import { LockManager } from "../../index.mjs"
 import { postgresTable } from "../support/servers.mjs"
 import { onUnix } from "../support/systems.mjs"
 import { page } from "./blocks.mjs"
@@ -34,6 +36,18 @@ async function follows (fleet, instance, id, expression) {
 }
 
 test("the manual shows the tested recipe", () => assert.ok(page("docs/schedules.md").includes(page("examples/tenants/schedules.mjs"))))
+
+test("the check accepts intervals within its limit, also before a change of the clock, and previews no six fields", (t) => {
+    t.mock.method(Date, "now", () => Date.parse("2030-03-30T12:00Z"))
+    const timeZone = "Europe/Berlin"
+    for (const cron of [ "@every 15m", "@every 16m", "@every 17m", " @EVERY 1d 1h 30m 0s 0ms", "@every 366d", "@daily", " 0  3 * * * " ])
+        assert.deepEqual(checkSchedule({ cron, timeZone }), LockManager.previewSchedule({ cron, timeZone }))
+    assert.throws(() => checkSchedule({ cron: "@every 14m 59s", timeZone }), /15 minutes/)
+    assert.throws(() => checkSchedule({ cron: "@every 1h", timeZone: "Mars" }), /Mars/)
+    t.mock.method(LockManager, "previewSchedule", () => assert.fail("previewed"))
+    for (const cron of [ "* * 2 * 3 SUN#L", "*\t*\n2 * 3 SUN#L", "*\u0085* 2 * 3 SUN#L" ])
+        assert.throws(() => checkSchedule({ cron, timeZone }), /five fields/)
+})
 
 test("an edit reaches all instances, a pause and a removal outlast a restart, and bad input stops nobody", onUnix, async (t) => {
     const fleet = await fleetOf(t, server, "tenants"), ids = [ "edited", "paused", "removed", "deleted" ]
@@ -88,7 +102,7 @@ test("each step may fail once, and a request in flight outlasts SIGTERM", onUnix
     await fleet.stop(instance)
     assert.deepEqual([ await reportsOf(fleet), fleet.calls(REPORT).length ], [ [ "acme 31 03" ], 3 ])
 
-    const last = await fleet.start({ gate: { step: "INSERT INTO tenants", after: 0 } }), answer = send(last, "PUT", "late", { cron })
+    const last = await fleet.start({ gate: { step: "INSERT INTO tenants", after: 0 } }), answer = send(last, "PUT", "late", { cron: "@every 1h 30m" })
     await last.message("held", LONG)
     await Promise.all([ fleet.stop(last), last.message("stopping", LONG).then(() => last.send({ open: true })) ])
     assert.match(await answer, /^200/)

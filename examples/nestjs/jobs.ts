@@ -1,6 +1,6 @@
 import { Controller, Get, Injectable, Logger, type OnApplicationBootstrap } from "@nestjs/common"
 import { ConfigService } from "@nestjs/config"
-import { LockManager, type ScheduledRun, type Term } from "ipc-mutex"
+import { LockManager, type StoppableRun, type Term } from "ipc-mutex"
 import { Leader } from "ipc-mutex/nestjs"
 import { setTimeout as sleep } from "node:timers/promises"
 import { Accounts } from "./accounts.js"
@@ -24,7 +24,7 @@ export class Jobs implements OnApplicationBootstrap {
         void this.locks.schedule("interest", options, (run) => this.addInterest(run))
     }
 
-    async addInterest (run: ScheduledRun) {
+    async addInterest (run: StoppableRun) {
         const day = run.period.toISOString().slice(0, 10)
         await this.database.append(`job began ${day}`)
         await this.accounts.book("savings", "interest")

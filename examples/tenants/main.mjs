@@ -14,7 +14,8 @@ import { checkSchedule, scheduleSyncer } from "./schedules.mjs"
 
 const SYNC_INTERVAL = Number(process.env.SYNC_INTERVAL ?? 10_000)
 
-const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL, max: 10 }).on("error", console.error)
+// A hung query would keep its connection, and its place in scheduleConcurrency.
+const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL, max: 10, query_timeout: 60_000 }).on("error", console.error)
 const locks = new LockManager(process.env.IPC_MUTEX_URL, { scheduleConcurrency: 5 }) // leaves half of the pool to requests
 
 const readTenants = async () => (await pool.query("SELECT id, cron, time_zone AS \"timeZone\", paused, revision FROM tenants")).rows

@@ -4,10 +4,15 @@ const MIN_MINUTES = 15
 
 /** @param {{ cron: string, timeZone: string }} input of a customer */
 export function checkSchedule ({ cron, timeZone }) {
-    const times = LockManager.previewSchedule({ cron, timeZone }, 100)
+    const fields = String(cron).trim().split(/[\s\x85]+/), isInterval = /^@every/i.test(fields[0])
+    // With a field for seconds, a preview can block the process for over a second.
+    if (fields.length > 5 && !isInterval)
+        throw new RangeError("write five fields, or an interval such as @every 2h")
+    // A change of the clock can shorten one period of an interval, so measure it in UTC.
+    const times = LockManager.previewSchedule({ cron, timeZone: isInterval ? "UTC" : timeZone }, 100)
     if (times.slice(1).some((time, index) => time.getTime() - times[index].getTime() < MIN_MINUTES * 60_000))
         throw new RangeError(`runs must be at least ${MIN_MINUTES} minutes apart`)
-    return times.slice(0, 5)
+    return LockManager.previewSchedule({ cron, timeZone })
 }
 
 /**
