@@ -2,6 +2,7 @@
 import assert from "node:assert/strict"
 import { test } from "node:test"
 import pg from "pg"
+import { oncePerEvent } from "../../examples/recipes/webhook.mjs"
 import { atEnd } from "../support/ending.mjs"
 import { postgres } from "../support/servers.mjs"
 import { startFleet } from "./recipe-fleet.mjs"
@@ -24,6 +25,15 @@ test("the webhook recipe", async (t) => {
         for (const instance of fleet)
             instance.use({ has, add, handle })
     }
+
+    for (const records of [ [], [ "account:1" ] ])
+        await t.test(`gives the handler the fencing tokens of the event and of ${records.length} records`, async () => {
+            await handleBy(work)
+            let lock
+            await oncePerEvent(one.locks, { has, add }, "a", async (held) => { lock = held }, records)
+            assert.deepEqual([ ...lock.tokens.keys() ], [ ...records, "event:a" ])
+            assert.deepEqual([ lock.name, lock.token ], [ "event:a", lock.tokens.get("event:a") ])
+        })
 
     await t.test("accepts the first delivery if the work's transaction stores the id", async () => {
         await handleBy(workWithId)
