@@ -218,6 +218,28 @@ test("reads go on in a backup after a write has timed out", async (t) => {
     await locks.close().catch(() => {})
 })
 
+const TAKEN_NAMES = {
+    reservation: { take: (locks) => locks.tryReserve("seat", 600_000), isTaken: async (locks) => await locks.reservation("seat") !== null },
+    lock: { take: (locks) => locks.tryLock("seat"), isTaken: (locks) => locks.isLocked("seat") }
+}
+
+for (const [ kind, { take, isTaken } ] of Object.entries(TAKEN_NAMES))
+    test(`reads go on in a dump after a try for another manager's ${kind} has timed out`, async (t) => {
+        const [ locks, other ] = [ manager(t, server, { table: "dumped", connect_timeout: 1 }), manager(t, server, { table: "dumped" }) ]
+        await take(other)
+        // A busy machine may exceed the timeout.
+        await waitFor(() => locks.open().then(() => true))
+        const dump = await rival(t, "LOCK TABLES dumped READ")
+        try {
+            await assert.rejects(take(locks), { code: "ERR_CONNECT" })
+            assert.deepEqual(await waitFor(() => Promise.all([ isTaken(locks), locks.lastRun("bill") ])), [ true, null ])
+        }
+        finally {
+            dump.disconnect()
+        }
+        await locks.close().catch(() => {})
+    })
+
 test("a recorded table counts, and new tables and rows have its form", async (t) => {
     await admin.query(`CREATE TABLE recorded (digest BINARY(32) PRIMARY KEY, space VARBINARY(16) NOT NULL, id BLOB NOT NULL,
         version BIGINT NOT NULL, deleted_at BIGINT NOT NULL, body MEDIUMBLOB, KEY (deleted_at, space)) ENGINE=InnoDB`)

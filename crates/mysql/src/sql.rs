@@ -57,9 +57,10 @@ pub fn status() -> String {
 
 /// Answers a row while `session` waits in a commit. A user sees its own sessions without any right.
 /// After a restart, the id may be another session's, which then delays the caller only while it commits.
+/// On Aurora, an idle session can keep a state such as "delayed commit ok done".
 pub fn committing(session: u32) -> String {
     format!(
-        "SELECT 1 FROM information_schema.processlist WHERE id = {session} \
+        "SELECT 1 FROM information_schema.processlist WHERE id = {session} AND command <> 'Sleep' \
          AND (state LIKE '%semi-sync%' OR state LIKE '%commit%') LIMIT 1"
     )
 }

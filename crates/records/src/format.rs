@@ -170,6 +170,16 @@ pub struct LockRecord {
     pub size: usize,
 }
 
+/// Whether some process has an entry in both bodies of a lock. An unreadable body may have any entry.
+pub fn may_share_process(one: &str, other: &str) -> bool {
+    match [one, other].map(serde_json::from_str::<LockRecord>) {
+        [Ok(one), Ok(other)] if !one.is_foreign() && !other.is_foreign() => one
+            .entries()
+            .any(|(_, own)| other.entries().any(|(_, entry)| entry.process == own.process)),
+        _ => true,
+    }
+}
+
 impl LockRecord {
     pub fn decode(stored: Option<&Record>) -> Self {
         let Some(stored) = stored else {

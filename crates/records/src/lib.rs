@@ -32,6 +32,8 @@ mod turns;
 mod view;
 mod worker;
 
+pub use self::format::may_share_process;
+
 use self::claim::Claim;
 use self::lock::Lock;
 use self::session::Session;

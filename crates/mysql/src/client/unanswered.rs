@@ -5,7 +5,8 @@
 
 use super::fault;
 use super::script::Interruption;
-use ipc_mutex_records::store::{Key, Operation, Seen, Version};
+use ipc_mutex_records::may_share_process;
+use ipc_mutex_records::store::{Key, Operation, Record, Seen, Space, Swap};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -17,8 +18,8 @@ pub struct UnansweredCommit(Rc<State>);
 #[derive(Default)]
 struct State {
     session: Cell<Option<u32>>,
-    /// For each key that was swapped since the last answered commit, the version that its first swap expected.
-    expected: RefCell<HashMap<Key, Option<Version>>>,
+    /// The distinct swaps since the last answered commit.
+    swaps: RefCell<HashMap<Key, Vec<Swap>>>,
 }
 
 impl UnansweredCommit {
@@ -29,22 +30,25 @@ impl UnansweredCommit {
 
     /// Call this before `operations` are sent.
     pub fn note_swaps(&self, operations: &[Operation]) {
-        let mut expected = self.0.expected.borrow_mut();
+        let mut swaps = self.0.swaps.borrow_mut();
         if self.session().is_none() {
-            expected.clear();
+            swaps.clear();
         }
         for Operation { key, swap, .. } in operations {
             if let Some(swap) = swap {
-                expected.entry(key.clone()).or_insert_with(|| swap.expect.clone());
+                let sent = swaps.entry(key.clone()).or_default();
+                if !sent.contains(swap) {
+                    sent.push(swap.clone());
+                }
             }
         }
     }
 
     /// Whether a read of `key` may show the commit. Such an answer counts only after the barrier.
     pub fn may_show_in(&self, key: &Key, seen: &Seen) -> bool {
-        let version = seen.record.as_ref().map(|record| &record.version);
-        let expected = self.0.expected.borrow();
-        expected.get(key).is_some_and(|before| before.as_ref() != version)
+        let swaps = self.0.swaps.borrow();
+        let mut sent = swaps.get(key).into_iter().flatten();
+        sent.any(|swap| may_result_from(swap, key.space, seen.record.as_ref()))
     }
 
     /// Runs `commit`, which is sent on `session`. If the future is dropped, the commit stays unanswered.
@@ -68,3 +72,20 @@ impl UnansweredCommit {
         outcome
     }
 }
+
+/// An unexpected version alone proves nothing: a caller guesses that a name is free, and writes without a read.
+fn may_result_from(swap: &Swap, space: Space, record: Option<&Record>) -> bool {
+    if swap.expect.as_ref() == record.map(|record| &record.version) {
+        return false;
+    }
+    match (space, swap.body.as_deref(), record.map(|record| &*record.body)) {
+        // Each writer replaces the whole body.
+        (Space::Reservation | Space::Run, written, read) => written == read,
+        // Another process keeps our entries when it adds its own.
+        (Space::Lock, Some(written), Some(read)) if swap.expect.is_none() => may_share_process(written, read),
+        (Space::Lock | Space::Beat | Space::Door | Space::Mark, ..) => true,
+    }
+}
+
+#[cfg(test)]
+mod tests;
