@@ -176,6 +176,8 @@ pub enum Event {
     /// The connection was gone and is back. The runtime renews everything at once, since the server may have lost its data, and asks again for
     /// whatever waits if its `acquire` failed. It also looks by itself, by `ping`, whether the server is back.
     Reconnected,
+    /// The server answers, but the backend holds requests back. The runtime extends the deadlines of the calls under way.
+    Busy,
     Warning(Warning),
 }
 

@@ -97,6 +97,7 @@ fn take_event(server: &Rc<RemoteServer>, event: Event) {
         Event::Disconnected => server.disconnected(),
         Event::Warning(warning) => server.warn(warning),
         Event::Reconnected => server.reconnected(),
+        Event::Busy => server.health.served(tokio::time::Instant::now()),
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod logins;
 pub mod reply;
+mod window;
 
 use super::config::{Certificates, Config, Login};
 use ipc_mutex_backend::net::endpoints::Endpoints;
@@ -21,6 +22,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout_at};
+use window::{Slot, Window};
 
 /// How many idle connections a pool keeps.
 pub const POOL_SIZE: usize = 32;
@@ -31,6 +33,8 @@ const RECENT: Duration = Duration::from_secs(1);
 const LEAST_PATIENCE: Duration = Duration::from_secs(1);
 /// Seconds.
 const LONGEST_RETRY_AFTER: u64 = 60;
+/// The least time between two of [`Event::Busy`]. The runtime scans all its requests for each event.
+const BUSY_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Copy)]
 pub enum Verb {
@@ -85,16 +89,28 @@ fn request(verb: Verb, url: &str, login: &Login, body: Option<&Value>) -> Result
     Ok(request)
 }
 
+fn retry_after(response: &Response) -> Duration {
+    let header = response.headers().get("retry-after");
+    let seconds = header.and_then(|value| value.to_str().ok()?.parse().ok());
+    Duration::from_secs(seconds.unwrap_or(1).clamp(1, LONGEST_RETRY_AFTER))
+}
+
 #[derive(Clone, Copy)]
 struct Deadline {
     end: Instant,
     limit: Duration,
+    /// Whether the request waits for a slot, which moves `end`.
+    may_queue: bool,
 }
 
 impl Deadline {
     fn after(limit: Duration) -> Self {
         let end = Instant::now() + limit;
-        Self { end, limit }
+        Self {
+            end,
+            limit,
+            may_queue: false,
+        }
     }
 }
 
@@ -105,6 +121,7 @@ pub struct Pool {
     connections: RefCell<Option<(Connections, Certificates)>>,
     /// The end of the pause that a 429 has asked for.
     paused_until: Cell<Option<Instant>>,
+    window: Window,
     /// If the pool carries renewals: the `ttl`.
     lease: Option<Duration>,
 }
@@ -121,6 +138,20 @@ impl Pool {
     /// The pause after a 429. A renewal that waited for as long as the server may ask would come too late.
     fn pause(&self, asked: Duration) -> Duration {
         self.lease.map_or(asked, |ttl| asked.min(ttl / 10))
+    }
+
+    /// Waits for the end of the pause. Returns `false` at once if that comes too late.
+    async fn await_pause(&self, deadline: Deadline) -> bool {
+        match self.paused_until.get() {
+            Some(end) if end >= deadline.end => return false,
+            Some(end) if self.is_paused() => sleep_until(end).await,
+            Some(_) | None => {}
+        }
+        true
+    }
+
+    fn is_paused(&self) -> bool {
+        self.paused_until.get().is_some_and(|end| Instant::now() < end)
     }
 
     /// The next request makes a new connection.
@@ -146,6 +177,7 @@ pub struct Client {
     endpoints: Arc<Endpoints>,
     logins: Rc<Logins>,
     state: Cell<State>,
+    told_busy: Cell<Instant>,
     context: Context,
 }
 
@@ -168,6 +200,7 @@ impl Client {
             endpoints: Arc::new(Endpoints::new(std::slice::from_ref(&cluster.address))),
             logins: Logins::new(config.clone()).await?,
             state: Cell::new(State::New),
+            told_busy: Cell::new(Instant::now()),
             config,
             context,
         }))
@@ -175,20 +208,23 @@ impl Client {
 
     /// One request, bounded by the pool's limit. `tail` follows the URL of the Leases. The reply is one that [answers](Reply::answers) `verb`.
     pub async fn call(&self, pool: &Pool, verb: Verb, tail: &str, body: Option<&Value>) -> Result<Reply> {
-        self.call_until(Deadline::after(self.limit(pool)), pool, verb, tail, body)
-            .await
+        let deadline = Deadline {
+            may_queue: pool.lease.is_none(),
+            ..Deadline::after(self.limit(pool))
+        };
+        self.call_until(deadline, pool, verb, tail, body).await
     }
 
     async fn call_until(
         &self,
-        deadline: Deadline,
+        mut deadline: Deadline,
         pool: &Pool,
         verb: Verb,
         tail: &str,
         body: Option<&Value>,
     ) -> Result<Reply> {
         let url = format!("{}{tail}", self.base);
-        let (response, login) = self.send(pool, verb, &url, body, deadline).await?;
+        let (response, login) = self.send(pool, verb, &url, body, &mut deadline).await?;
         let reply = self.bounded(pool, deadline, Reply::read(response)).await?;
         if !reply.answers(verb) {
             return Err(self.refusal(pool, verb, &reply, &login, deadline).await);
@@ -199,9 +235,9 @@ impl Client {
 
     /// Begins a watch. The caller reads and bounds the body.
     pub async fn watch(&self, pool: &Pool, tail: &str) -> Result<Response> {
-        let deadline = Deadline::after(self.limit(pool));
+        let mut deadline = Deadline::after(self.limit(pool));
         let url = format!("{}{tail}", self.base);
-        let (response, login) = self.send(pool, Verb::Watch, &url, None, deadline).await?;
+        let (response, login) = self.send(pool, Verb::Watch, &url, None, &mut deadline).await?;
         if response.status() == StatusCode::OK {
             return Ok(response);
         }
@@ -242,29 +278,22 @@ impl Client {
         verb: Verb,
         url: &str,
         body: Option<&Value>,
-        deadline: Deadline,
+        deadline: &mut Deadline,
     ) -> Result<(Response, Rc<Login>)> {
         let (mut login, mut is_fresh) = (self.logins.current(), false);
         loop {
-            match pool.paused_until.get() {
-                Some(end) if end >= deadline.end => {
-                    return Err(self.config.error(Kind::Connect, "has too many requests (status 429)"));
-                }
-                Some(end) => sleep_until(end).await,
-                None => {}
-            }
+            let slot = self.admit(pool, deadline).await?;
             let connections = self.connections(pool, &login.certificates)?;
             let sent = async { connections.send(request(verb, url, &login, body)?).await };
-            let response = self.bounded(pool, deadline, sent).await?;
+            let response = self.bounded(pool, *deadline, sent).await?;
             connections.answered(http::peer(&response));
             match response.status() {
                 StatusCode::TOO_MANY_REQUESTS => {
-                    let seconds = response
-                        .headers()
-                        .get("retry-after")
-                        .and_then(|value| value.to_str().ok()?.parse().ok());
-                    let pause = Duration::from_secs(seconds.unwrap_or(1).clamp(1, LONGEST_RETRY_AFTER));
-                    pool.paused_until.set(Some(Instant::now() + pool.pause(pause)));
+                    let end = Instant::now() + pool.pause(retry_after(&response));
+                    pool.paused_until.set(Some(end));
+                    if let Some(slot) = slot {
+                        slot.refused(end);
+                    }
                 }
                 StatusCode::UNAUTHORIZED if !is_fresh => {
                     let late = |_| {
@@ -278,8 +307,43 @@ impl Client {
                     // A rotated certificate file takes effect with a new connection.
                     pool.clear();
                 }
-                _ => return Ok((response, login)),
+                _ => {
+                    if let Some(slot) = slot {
+                        slot.answered();
+                        self.tell_if_busy(pool);
+                    }
+                    return Ok((response, login));
+                }
             }
+        }
+    }
+
+    /// Waits until a request may leave. The time behind requests that the server answers does not count against `deadline`.
+    async fn admit<'a>(&self, pool: &'a Pool, deadline: &mut Deadline) -> Result<Option<Slot<'a>>> {
+        let (end, mut queued) = (deadline.end, None);
+        while pool.await_pause(*deadline).await {
+            if !deadline.may_queue {
+                return Ok(None);
+            }
+            let queued = *queued.get_or_insert_with(Instant::now);
+            // The deadlines of the requests ahead bound this wait.
+            let slot = pool.window.slot().await;
+            deadline.end = end + pool.window.busy_since(queued);
+            if pool.window.is_limited() && Instant::now() >= deadline.end {
+                break;
+            }
+            if !pool.is_paused() {
+                return Ok(Some(slot));
+            }
+        }
+        Err(self.config.error(Kind::Connect, "has too many requests (status 429)"))
+    }
+
+    /// With few slots, one exchange can outlast `connect_timeout`, and the runtime sees only its end.
+    fn tell_if_busy(&self, pool: &Pool) {
+        if pool.window.is_limited() && self.told_busy.get().elapsed() >= BUSY_INTERVAL {
+            self.told_busy.set(Instant::now());
+            self.context.tell(Event::Busy);
         }
     }
 
@@ -347,8 +411,8 @@ impl Client {
     }
 
     /// An API server that starts denies every request until it has loaded the Roles.
-    async fn check_ready(&self, pool: &Pool, deadline: Deadline) -> Result<()> {
-        let (response, _) = self.send(pool, Verb::Get, &self.readiness, None, deadline).await?;
+    async fn check_ready(&self, pool: &Pool, mut deadline: Deadline) -> Result<()> {
+        let (response, _) = self.send(pool, Verb::Get, &self.readiness, None, &mut deadline).await?;
         if self
             .bounded(pool, deadline, Reply::read(response))
             .await?
