@@ -83,3 +83,39 @@ test("at a full server, a mark leaves reservations their connection", async (t) 
     await assert.rejects(locks.lastPeriod("job"), { code: "ERR_CONNECT" })
     assert.equal(await reservation.release(), true)
 })
+
+test("an instance whose records get no connection gives back those that have only read marks", async (t) => {
+    const locks = await limitedTo(t, 10)
+    await locks.lastPeriod("job")
+    await setLimit(0)
+    const call = locks.schedule("stuck", { cron: "0 3 * * *", onError () {} }, () => {})
+    await waitFor(async () => await sessionCount() === 0, { timeout: 60_000, what: "the end of its sessions" })
+    await Promise.all([ locks.shutdown(), call ])
+})
+
+test("a job's try that has started nothing keeps no connection at a full server", async (t) => {
+    const locks = await limitedTo(t, 10), holder = manager(t, server)
+    await holder.lock("taken")
+    assert.equal((await locks.once("taken", { at: new Date(1000) }, () => {})).reason, "running")
+    await holder.close()
+    await setLimit(0)
+    const call = locks.schedule("taken", { cron: "0 3 * * *", onError () {} }, () => {})
+    await waitFor(async () => await sessionCount() === 0, { timeout: 60_000, what: "the end of its sessions" })
+    await Promise.all([ locks.shutdown(), call ])
+})
+
+for (const [ method, use ] of Object.entries({
+    withLock: (locks) => locks.withLock("a", () => {}),
+    tryLock: async (locks) => (await locks.tryLock("a")).release(),
+    once: (locks, at) => locks.once("plain", { at: new Date(at) }, () => {})
+}))
+    test(`${method}() keeps its connections although the records get none`, async (t) => {
+        const locks = await limitedTo(t, 10)
+        await use(locks, 1000)
+        await locks.lastPeriod("job")
+        await setLimit(0)
+        const before = refusals(), call = locks.schedule("stuck", { cron: "0 3 * * *", onError () {} }, () => {})
+        await waitFor(() => refusals() > before + 2, { timeout: 60_000, what: "the logins for the records" })
+        await use(locks, 2000)
+        await Promise.all([ locks.shutdown(), call ])
+    })

@@ -247,6 +247,11 @@ impl Control {
         self.commit_now(work, || None).await
     }
 
+    /// Resolves when the commits under way have ended.
+    pub async fn await_commits(&self) {
+        drop(self.commits.write().await);
+    }
+
     async fn commit_now<T>(
         &self,
         work: impl AsyncFn(&Session) -> Result<T, Fault>,

@@ -53,7 +53,6 @@ impl Driver {
         let lines = Rc::new(Lines {
             work: Line::new(&login, options.patience()),
             renewal: Line::new(&login, options.patience().min(renewal_silence)),
-            has_locks: Cell::new(!options.only_records),
         });
         if options.only_records {
             spawn_local(lines.clone().yield_to_locks());
@@ -245,7 +244,8 @@ impl Store for Driver {
     }
 
     fn expect_locks(&self) {
-        self.lines.has_locks.set(true);
+        self.lines.work.only_records.set(false);
+        self.lines.renewal.only_records.set(false);
     }
 
     fn answered_recently(&self) -> bool {

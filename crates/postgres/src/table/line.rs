@@ -1,7 +1,7 @@
 //! One connection that carries one message at a time, and is opened again when it has ended.
 
 use super::sql;
-use crate::client::budget::shortage;
+use crate::client::budget::Shortage;
 use crate::client::connect::to_any_host;
 use crate::client::connection::{Connection, Rows};
 use crate::client::fault;
@@ -9,7 +9,7 @@ use crate::client::login::Login;
 use ipc_mutex_backend::url::Address;
 use ipc_mutex_backend::{Event, Latch};
 use ipc_mutex_core::clock;
-use ipc_mutex_core::error::{Error, Kind, Result};
+use ipc_mutex_core::error::{Condition, Error, Kind, Result};
 use ipc_mutex_core::time::Moment;
 use ipc_mutex_records::stand_in::Connections;
 use ipc_mutex_records::store::Channel;
@@ -29,14 +29,13 @@ const LINGER: Duration = Duration::from_secs(30);
 pub struct Lines {
     pub work: Rc<Line>,
     pub renewal: Rc<Line>,
-    /// Without locks, nothing is renewed, so one connection serves both channels.
-    pub has_locks: Cell<bool>,
 }
 
 impl Lines {
+    /// Without locks, nothing is renewed, so one connection serves both channels.
     pub fn of(&self, channel: Channel) -> &Rc<Line> {
         match channel {
-            Channel::Renewal if self.has_locks.get() => &self.renewal,
+            Channel::Renewal if !self.work.only_records.get() => &self.renewal,
             _ => &self.work,
         }
     }
@@ -46,7 +45,7 @@ impl Lines {
         loop {
             tokio::select! {
                 () = self.work.closed.wait() => return,
-                () = shortage() => if !self.has_locks.get() && self.work.is_open() { self.work.rest().await },
+                () = Shortage::Marks.reported() => self.work.make_room().await,
             }
         }
     }
@@ -72,6 +71,8 @@ pub struct Line {
     answered: Cell<Option<Moment>>,
     /// Whether the last connection was closed on purpose, so that the next one ends no outage.
     has_rested: Cell<bool>,
+    /// Whether it carries only the records of jobs on advisory locks.
+    pub only_records: Cell<bool>,
     closed: Latch,
 }
 
@@ -84,6 +85,7 @@ impl Line {
             connection: RefCell::default(),
             answered: Cell::new(None),
             has_rested: Cell::new(false),
+            only_records: Cell::new(login.options.only_records),
             closed: Latch::default(),
         })
     }
@@ -115,6 +117,11 @@ impl Line {
         let outcome = match self.connect().await {
             Ok(_) if answer.is_closed() => return,
             Ok(connection) => self.send(&connection, sql).await,
+            // This is no outage: the runtime's pings would take the next free connection for nobody.
+            Err(error) if self.only_records.get() && error.condition == Some(Condition::ServerFull) => {
+                Shortage::Records.report();
+                Err(error)
+            }
             Err(error) => {
                 // No connection was open that could have shown the outage.
                 if error.kind == Kind::Connect && self.has_rested.take() {
@@ -198,6 +205,15 @@ impl Line {
         let _turn = self.turn.lock().await;
         self.has_rested.set(true);
         self.connection.take();
+    }
+
+    /// Closes the connection of records, also if its login is still under way.
+    async fn make_room(&self) {
+        let _turn = self.turn.lock().await;
+        if self.only_records.get() && self.is_open() {
+            self.has_rested.set(true);
+            self.connection.take();
+        }
     }
 
     /// Fails all calls from now on. The future resolves when the connection has ended.

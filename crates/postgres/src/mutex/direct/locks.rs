@@ -575,6 +575,11 @@ impl Locks {
         }
     }
 
+    /// `None` if unused connections stay open.
+    pub fn idle_timeout(&self) -> Option<Duration> {
+        self.idle.longest
+    }
+
     /// Whether `ask` needs a connection that was closed for being idle.
     pub fn needs_login(&self, ask: &LockRequest) -> bool {
         let draws = ask.fenced && (!ask.defers_token.get() || self.draws_all_tokens());

@@ -33,11 +33,13 @@ mod parts;
 mod permits;
 mod request;
 mod turns;
+mod usage;
 mod waiting;
 
 use self::locks::Locks;
 use self::permits::Semaphores;
 use self::request::{Claim, State};
+use self::usage::Usage;
 use super::names::Names;
 use super::query::{LockTable, Wanted};
 use crate::client::fault;
@@ -62,6 +64,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
 /// An answer that is not older than this is as good as a new one.
@@ -74,12 +77,16 @@ const GAP_EVERY: u8 = 17;
 pub async fn connect(server: &Server, login: Login) -> Result<Rc<dyn Backend>> {
     let locks = Locks::new(server, login);
     locks.main.session().await?;
+    let (usage, mut yielding) = (Rc::<Usage>::default(), JoinSet::new());
+    yielding.spawn_local(usage.clone().yield_in_shortage(locks.clone()));
     Ok(Rc::new(Direct {
         marks: Marks::new(locks.clone()),
         semaphores: Semaphores::new(&locks),
         locks,
         names: Names::default(),
         releases: Cell::new(0),
+        usage,
+        _yielding: yielding,
     }))
 }
 
@@ -90,6 +97,8 @@ struct Direct {
     semaphores: Semaphores,
     /// Counts up to [`GAP_EVERY`].
     releases: Cell<u8>,
+    usage: Rc<Usage>,
+    _yielding: JoinSet<()>,
 }
 
 impl Direct {
@@ -159,6 +168,7 @@ impl Backend for Direct {
     }
 
     async fn acquire(&self, ask: Rc<LockRequest>) -> Result<Grant, AcquireError> {
+        self.usage.note_lock(&ask);
         if self.locks.needs_login(&ask) {
             ask.needs_login();
         }
@@ -190,6 +200,7 @@ impl Backend for Direct {
     }
 
     async fn release(&self, ask: Rc<LockRequest>) -> Result<Released> {
+        self.usage.note_lock(&ask);
         match ask.mode.permits() {
             None => parts::release_keys(&self.locks, &ask).await,
             Some(_) => Box::pin(self.semaphores.release(&ask)).await,
@@ -266,10 +277,12 @@ impl Backend for Direct {
     }
 
     async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64> {
+        self.usage.note_mark(&id, period);
         self.marks.raise(id, period, None).await
     }
 
     async fn claim_mark(&self, id: Arc<str>, period: u64, receipt: Receipt) -> Result<u64> {
+        self.usage.note_mark(&id, period);
         self.marks.raise(id, period, Some(receipt)).await
     }
 
