@@ -9,6 +9,10 @@ const { withCallers } = require("../core/stacks.js")
 
 /** The pause before a repetition, in milliseconds. It doubles from the first to the longest. */
 const FIRST_PAUSE = 10, LONGEST_PAUSE = 250
+/** At a server without a free connection, the pause doubles further, up to this. */
+const LONGEST_BACKOFF = 2000
+/** Puts the backoffs of a fleet out of step. The jobs of one process stay in step, and so share their logins. */
+const JITTER = 1 - Math.random() / 2
 
 /**
  * What the jobs of a manager know of their coordinator.
@@ -32,12 +36,14 @@ class Attempts {
     /** Milliseconds. */
     #left
     #pause = FIRST_PAUSE
+    #backoff = LONGEST_PAUSE
     /** @type {unknown} */
     #lastFailure
 
     /**
      * @param {Contact} contact
-     * @param {{ name: string, timeout?: number, signal?: AbortSignal }} limits
+     * @param {{ name: string, timeout?: number, signal?: AbortSignal, slack?: () => number }} limits
+     *     `slack` allows a backoff from a full server. It says in how many milliseconds the step would come too late
      */
     constructor (contact, limits) {
         this.#contact = contact
@@ -115,14 +121,35 @@ class Attempts {
         if (!this.mayRepeat)
             throw withCallers(this.#limits.timeout === undefined ? failure : this.#timedOut(failure))
         this.#lastFailure = failure
-        const paused = await this.pause(Math.max(0, this.#left))
+        const paused = await this.#sleep(Math.min(this.#backoffAfter(failure) ?? this.#nextPause(), Math.max(0, this.#left)))
         this.#left -= paused
     }
 
     /** @returns {Promise<number>} the length of the pause, which is not counted against the timeout */
-    async pause (longest = LONGEST_PAUSE) {
-        const length = Math.min(this.#pause, longest)
-        this.#pause = nextPause(this.#pause, LONGEST_PAUSE)
+    pause () {
+        return this.#sleep(this.#nextPause())
+    }
+
+    #nextPause () {
+        const length = this.#pause
+        this.#pause = nextPause(length, LONGEST_PAUSE)
+        return length
+    }
+
+    /**
+     * @param {any} failure
+     * @returns {number | undefined} undefined unless the server is full and the step has time to spare
+     */
+    #backoffAfter (failure) {
+        if (failure?.condition !== "server-full" || (this.#limits.slack?.() ?? 0) < 2 * LONGEST_BACKOFF)
+            return undefined
+        const length = Math.ceil(this.#backoff * JITTER)
+        this.#backoff = nextPause(this.#backoff, LONGEST_BACKOFF)
+        return length
+    }
+
+    /** @param {number} length */
+    async #sleep (length) {
         await aborts.sleep(length, this.#limits.signal, this.#contact.clock)
         this.checkSignal()
         return length
