@@ -18,6 +18,9 @@ const TOMBSTONE_MS: u64 = 10 * 60 * 1000;
 
 const MILLISECONDS: &str = "(pg_catalog.date_part('epoch', pg_catalog.statement_timestamp()) * 1000)::bigint";
 const MICROSECONDS: &str = "(pg_catalog.date_part('epoch', pg_catalog.clock_timestamp()) * 1000000)::bigint";
+/// Replaces the existing row `r`. Its version grows even if the clock was set back.
+const OVERWRITE: &str = "ON CONFLICT (key) DO UPDATE SET version = GREATEST(r.version + 1, excluded.version), \
+     written_at = excluded.written_at, body = excluded.body, deleted_at = excluded.deleted_at";
 
 /// A stricter level would turn conflicts into errors. A standby refuses `READ WRITE`, so no read is stale.
 pub const BEGIN: &str = "SET TRANSACTION ISOLATION LEVEL READ COMMITTED READ WRITE;";
@@ -101,10 +104,42 @@ impl Statements {
     }
 
     /// Answers key, version and time of each swap that took place. If those rows could be too large, the answer is [`packed`].
-    ///
+    pub fn swap(&self, writes: &[Write]) -> String {
+        let swap = match writes {
+            [write] if write.pieces.is_empty() => self.swap_one(write),
+            _ => self.swap_batch(writes),
+        };
+        self.durably(&format!(
+            "SET LOCAL lock_timeout = {}; {swap}",
+            self.row_wait.as_millis()
+        ))
+    }
+
+    /// Has the effect of [`Self::swap_batch`]. The server parses and plans each statement anew, which is cheaper without the arrays.
+    fn swap_one(&self, write: &Write) -> String {
+        let (table, key, id) = (&self.table, literal(write.key), literal(&write.id));
+        let (body, deleted_at) = match &write.body {
+            Some(body) => (literal(body), "NULL"),
+            None => ("NULL".to_owned(), MILLISECONDS),
+        };
+        match write.expect {
+            Some(version) => format!(
+                "UPDATE {table} SET version = GREATEST(version + 1, {MICROSECONDS}), written_at = {MILLISECONDS}, \
+                 body = {body}, deleted_at = {deleted_at} WHERE key = {key} AND version = {version} AND body IS NOT NULL \
+                 RETURNING key, version, written_at"
+            ),
+            None => format!(
+                "INSERT INTO {table} AS r (key, id, version, written_at, body, deleted_at) \
+                 SELECT {key}, {id}, {MICROSECONDS}, {MILLISECONDS}, {body}, {deleted_at} \
+                 WHERE (SELECT t.body IS NULL FROM {table} t WHERE t.key = {key}) IS NOT FALSE \
+                 {OVERWRITE} WHERE r.body IS NULL RETURNING key, version, written_at"
+            ),
+        }
+    }
+
     /// One pass locks the rows in the order of `writes`, which all processes share, so batches cannot deadlock. The filter compares an expected
     /// version under the row's lock. It also spares most failing swaps a lock and a flush.
-    pub fn swap(&self, writes: &[Write]) -> String {
+    fn swap_batch(&self, writes: &[Write]) -> String {
         let table = &self.table;
         let keys = array(writes.iter().map(|write| Some(write.key)));
         let ids = array(writes.iter().map(|write| Some(&write.id)));
@@ -118,20 +153,16 @@ impl Statements {
              FROM unnest({keys}::text[], {ids}::text[], {versions}::bigint[], {bodies}::text[]) w(key, id, expect, body) \
              WHERE CASE WHEN w.expect IS NULL THEN (SELECT t.body IS NULL FROM {table} t WHERE t.key = w.key) IS NOT FALSE \
              ELSE (SELECT t.body IS NOT NULL{fits} FROM {table} t WHERE t.key = w.key AND t.version = w.expect FOR NO KEY UPDATE) END \
-             ON CONFLICT (key) DO UPDATE SET version = GREATEST(r.version + 1, excluded.version), written_at = excluded.written_at, \
-             body = excluded.body, deleted_at = excluded.deleted_at WHERE r.body IS NULL OR r.key = ANY({compared}::text[]) \
+             {OVERWRITE} WHERE r.body IS NULL OR r.key = ANY({compared}::text[]) \
              RETURNING key, version, written_at"
         );
         if writes.iter().map(|write| write.key.len() + ROW_BYTES).sum::<usize>() > ROWS_BYTES {
             swap = packed(&swap, &keys);
         }
-        self.durably(&format!(
-            "SET LOCAL lock_timeout = {}; {swap}",
-            self.row_wait.as_millis()
-        ))
+        swap
     }
 
-    /// For [`Self::swap`]: the new body, and the condition that a body which is spliced was not edited by hand.
+    /// For [`Self::swap_batch`]: the new body, and the condition that a body which is spliced was not edited by hand.
     fn splices(&self, writes: &[Write]) -> (String, String) {
         let pieces = || {
             writes
