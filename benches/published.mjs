@@ -26,10 +26,13 @@ export const ROUTE = [
     ...free("onredis", "Redis", "redis-semaphore", { headlines: [ "one" ] }),
     ...free("onredis", "Redis", "pipelined redis-semaphore", { headlines: [ "many" ] }).filter(({ metric }) => metric === "many"),
     ...free("monitored", "Redis, monitored", "redis-semaphore with metrics"),
-    ...free("onpg", "PostgreSQL, `token: false`", "pg_advisory_lock", { token: false }),
-    ...free("onpgtoken", "PostgreSQL", "pg_advisory_lock", { headlines: [ "one", "many" ] }),
+    ...free("ontable", "PostgreSQL table", "@verrou/core", { headlines: [ "one", "many" ] }),
+    ...free("ontable", "PostgreSQL table", "pg_advisory_lock", { headlines: [ "one", "many" ] }),
+    ...free("onpgtoken", "PostgreSQL advisory locks", "pg_advisory_lock", { headlines: [ "one", "many" ] }),
     ...busy("busyredis", "Redis", "redis-semaphore", { headlines: [ "wait" ] }),
-    ...busy("busypg", "PostgreSQL, `token: false`", "pg_advisory_lock", { token: false, headlines: [ "wait" ] })
+    ...busy("busytable", "PostgreSQL table", "@verrou/core"),
+    ...busy("busytable", "PostgreSQL table", "pg_advisory_lock", { headlines: [ "wait" ] }),
+    ...busy("busypg", "PostgreSQL advisory locks, `token: false`", "pg_advisory_lock", { token: false, headlines: [ "wait" ] })
 ]
 
 /** @type {Array<{ title: string, rows: Row[] }>} */
@@ -39,12 +42,10 @@ export const SECTIONS = [
         { id: "calls/route64", title: "Redis, 64 at once", peer: "pipelined redis-semaphore" },
         { id: "calls/monitored64", title: "Redis, 64 at once, monitored", peer: "pipelined redis-semaphore" },
         { id: "calls/transfer64", title: "Redis, two names, 64 at once", peer: "pipelined redlock 5" },
-        { id: "calls/transfer64", title: "Redis, two names, commands per call", peer: "pipelined redlock 5", metric: "commands" },
         { id: "network/redistransfer", title: "Redis 2 ms away, two names, one at a time", peer: "redlock 5" },
-        { id: "calls/pgroute", title: "PostgreSQL, one at a time", peer: "pg_advisory_lock" },
-        { id: "calls/pgroutenotoken", title: "PostgreSQL, one at a time, `token: false`", peer: "pg_advisory_lock", token: false },
-        { id: "calls/pgroute64", title: "PostgreSQL, 64 at once", peer: "pg_advisory_lock" },
-        { id: "records/tableroute", title: "PostgreSQL table 2 ms away, one at a time", peer: "@verrou/core" },
+        { id: "calls/pgroute", title: "PostgreSQL advisory locks, one at a time", peer: "pg_advisory_lock" },
+        { id: "calls/pgroutenotoken", title: "PostgreSQL advisory locks, one at a time, `token: false`", peer: "pg_advisory_lock", token: false },
+        { id: "calls/pgroute64", title: "PostgreSQL advisory locks, 64 at once", peer: "pg_advisory_lock" },
         { id: "names/spmroute", title: "`spm:`, repeated names", peer: "async-lock" },
         { id: "names/spmroutefresh", title: "`spm:`, new names", peer: "async-lock" }
     ] },
@@ -57,18 +58,14 @@ export const SECTIONS = [
     ] },
     { title: "A server on the same machine", rows: [
         { id: "calls/plain", title: "Redis, one call at a time", peer: "redis-semaphore" },
-        { id: "calls/plain64", title: "Redis, 64 at once", peer: "pipelined redis-semaphore" },
-        { id: "calls/tls64", title: "Redis with TLS, 64 at once", peer: "pipelined redis-semaphore" },
         { id: "calls/cluster", title: "Redis Cluster, one at a time", peer: "redis-semaphore" },
-        { id: "calls/pg", title: "PostgreSQL, one at a time, `async () => {}`", peer: "pg_advisory_lock", token: false },
-        { id: "calls/pgtoken", title: "PostgreSQL, one at a time, `(lock) => lock.token`", peer: "pg_advisory_lock" },
-        { id: "calls/pg64", title: "PostgreSQL, 64 at once, `async () => {}`", peer: "pg_advisory_lock", token: false }
+        { id: "calls/pg", title: "PostgreSQL advisory locks, one at a time, `async () => {}`", peer: "pg_advisory_lock", token: false },
     ] },
     { title: "A server 2 ms away", rows: [
         { id: "network/redisfree", title: "Redis, one call at a time", peer: "redis-semaphore" },
         { id: "network/redisbusy", title: "Redis, 20 callers on one name", peer: "redis-semaphore" },
         { id: "network/redispermits100", title: "Redis, 100 callers on 100 permits", peer: "redis-semaphore" },
-        { id: "network/pgsqlbusy", title: "PostgreSQL, 20 callers on one name, `async () => {}`", peer: "pg_advisory_lock", token: false },
+        { id: "network/pgsqlbusy", title: "PostgreSQL advisory locks, 20 callers on one name, `async () => {}`", peer: "pg_advisory_lock", token: false },
         { id: "records/tablefree", title: "PostgreSQL table, one at a time", peer: "@verrou/core" },
         { id: "records/mysqlfree", title: "MariaDB, one at a time", peer: "@verrou/core" }
     ] }
@@ -79,6 +76,16 @@ export const PANELS = [
     { id: "redis/handover", title: "Hand-over to a waiting process", hint: "median time on Redis; less is better" },
     { id: "redis/order", title: "Calls served in order of arrival", hint: "4 processes on one lock; more is fairer" }
 ].map((panel) => ({ ...panel, peers: [ "redis-semaphore", "redlock 5" ] }))
+
+/** The rows of `npm run bench -- standbys`, and the numbers of standbys in their columns. */
+export const STANDBYS = {
+    counts: [ 20, 200 ],
+    stores: {
+        redis: "Redis", table: "PostgreSQL table", pgsql: "PostgreSQL advisory locks", mysql: "MariaDB", consul: "Consul", etcd: "etcd",
+        kubernetes: "Kubernetes, with its etcd"
+    }
+}
+export const STANDBY_IDS = Object.keys(STANDBYS.stores).flatMap((store) => STANDBYS.counts.map((count) => `standbys/${store}${count}`))
 
 /** The labels of the peers that are shown, by the id of the scenario. */
 export const PUBLISHED = new Map([

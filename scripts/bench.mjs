@@ -1,6 +1,7 @@
 // Measures ipc-mutex beside its peers and the floor, the least that any library must spend. See docs/internals/benchmarks.md.
-//   npm run bench                       the rows of docs/performance.md; rewrites that page, its picture and the README's figures
-//   npm run bench -- route              only the route's rows; rewrites their tables
+//   npm run bench                       the rows of docs/performance.md but the standbys; rewrites that page, its picture and the README's figures
+//   npm run bench -- route              only the route's rows; rewrites their tables. --no-route: only the others
+//   npm run bench -- standbys           the published standbys; rewrites their table. With --all, also the unpublished ones
 //   npm run bench -- --against .        the same rows beside a copy of ipc-mutex; fails if one is too noisy to publish
 //   npm run bench -- redis handover     only that group, and of it only that scenario; several of each may be named. --all: every group
 //   npm run bench -- --against ../old   beside another clone, which has been built: is a change faster or slower?
@@ -13,7 +14,7 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { basename, join, resolve } from "node:path"
 import { parseArgs } from "node:util"
 import { root } from "./cargo.mjs"
-import { NOISE, PUBLISHED } from "../benches/published.mjs"
+import { NOISE, PUBLISHED, STANDBY_IDS } from "../benches/published.mjs"
 import { compare } from "../benches/harness/compare.mjs"
 import { machine } from "../benches/harness/machine.mjs"
 import { writePages } from "../benches/harness/pages.mjs"
@@ -31,12 +32,14 @@ const flag = { type: "boolean" }
 const { values: options, positionals } = parseArgs({
     allowPositionals: true,
     options: {
-        "all": flag, "quick": flag, "no-docs": flag, "profile": flag, "peers": flag,
+        "all": flag, "quick": flag, "no-docs": flag, "no-route": flag, "profile": flag, "peers": flag,
         "rounds": { type: "string" }, "against": { type: "string" }, "from": { type: "string", multiple: true }
     }
 })
 const { quick, profile } = options
-const budget = { quick, profile, rounds: Number(options.rounds ?? (quick ? 2 : 9)), milliseconds: quick ? 400 : 1000 }
+const isStandbyTable = positionals.join() === "standbys" && !options.all
+const defaultRounds = quick ? 2 : 9
+const budget = { quick, profile, rounds: isStandbyTable ? 1 : Number(options.rounds ?? defaultRounds), milliseconds: quick ? 400 : 1000 }
 const clone = options.against === undefined ? undefined : resolve(options.against)
 const isPublished = positionals.every((name) => name === "route") && !options.all
 const hasPeers = clone === undefined || options.peers
@@ -68,7 +71,13 @@ async function chosenGroups () {
     const known = groups.flatMap(({ scenarios }) => scenarios.map(({ name }) => name)), unknown = wanted.find((name) => !known.includes(name))
     if (unknown !== undefined)
         throw new Error(`no group or scenario is called ${unknown}; choose from ${(named.length > 0 ? known : GROUPS).join(", ")}`)
-    const isChosen = ({ id, name }) => isPublished ? PUBLISHED.has(id) : wanted.length === 0 || wanted.includes(name)
+    const isChosen = ({ id, name }) => {
+        if (options["no-route"] && id.startsWith("route/"))
+            return false
+        if (isStandbyTable)
+            return STANDBY_IDS.includes(id)
+        return isPublished ? PUBLISHED.has(id) : wanted.length === 0 || wanted.includes(name)
+    }
     return groups.map((group) => ({
         ...group,
         scenarios: group.scenarios.map((scenario) => ({ ...scenario, id: `${group.name}/${scenario.name}` })).filter(isChosen)
@@ -110,7 +119,7 @@ mkdirSync(folder, { recursive: true })
 const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"))
 const run = { version, machine: machine(), ...budget, scenarios: [] }
 console.log(run.machine)
-const groups = await chosenGroups(), writesPages = isPublished && hasPeers && !quick && !profile && !options["no-docs"]
+const groups = await chosenGroups(), writesPages = (isPublished || isStandbyTable) && hasPeers && !quick && !profile && !options["no-docs"]
 if (writesPages && positionals.length === 0 && !hasFsExt())
     throw new Error("the pages need fs-ext; install a C++ compiler, or pass --no-docs")
 for (const group of groups)

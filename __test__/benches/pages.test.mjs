@@ -6,7 +6,7 @@ import { join } from "node:path"
 import { test } from "node:test"
 import { compare, noiseOf } from "../../benches/harness/compare.mjs"
 import { verdict, writePages } from "../../benches/harness/pages.mjs"
-import { PUBLISHED } from "../../benches/published.mjs"
+import { PUBLISHED, STANDBY_IDS } from "../../benches/published.mjs"
 
 const PAGES = [ "README.md", "docs/performance.md", "docs/hand-over.svg" ]
 const ROUNDS = { twin: [ 11, 33 ], floor: [ 100, 200 ] }
@@ -60,11 +60,11 @@ test("a run writes the tables, the headline and the picture, and leaves the othe
     const [ readme, performance, picture ] = read()
     assert.match(performance, /\| Redis, one call at a time, with a token \| redis-semaphore, no token \| 20\/s \| 80\/s \| 0\.25 \| 0\.20–0\.27 \|\n/)
     assert.match(performance, /`async \(\) => \{\}` \| pg_advisory_lock \| 20\/s /)
-    assert.match(performance, /`\(lock\) => lock\.token`, with a token \| pg_advisory_lock, no token \| 20\/s /)
-    assert.match(performance, /commands per call, .* \| 20 \| 80 \| 4\.0 /)
     assert.match(readme, /\| Redis, 32 clients, with a token \| 20\/s \| 150\/s \| 4\.0× slower \| pipelined redis-semaphore \|\n/)
     assert.match(readme, /\| Redis, contended, p99 of the wait, with a token \| 20 ns \|.* \| 4\.0× faster \| redis-semaphore \|\n/)
     assert.doesNotMatch(readme, /\| Redis, 64/)
+    assert.match(readme, /\| PostgreSQL table, 1 client.* @verrou\/core \|[^]*\| PostgreSQL table, 1 client.* pg_advisory_lock \|/)
+    assert.doesNotMatch(performance, /^\| PostgreSQL(?! table| advisory locks)/m)
     assert.match(readme, /!\[.*0\.00002 ms for ipc-mutex, 0\.00008 ms for redis-semaphore.*80 % for redlock 5.*\]\(docs\/hand-over\.svg\)/)
     const widths = [ ...picture.matchAll(/<rect x=.* width="(\d+)"/g) ].map(([ , width ]) => Number(width))
     assert.deepEqual(widths.map((width) => width / widths[0]), [ 1, 4, 4, 1, 4, 4 ])
@@ -88,6 +88,19 @@ test("a run of the route leaves the other figures, and each part names its own r
         writePages(root, ...runs)
         assert.deepEqual(read(), expected)
     }
+})
+
+test("a run of the standbys writes their table with its version, and nothing else", async (t) => {
+    const { root, read } = copyOfPages(t), { group } = await import("../../benches/groups/standbys.mjs")
+    const others = () => read().map((text) => text.replace(/-- standbys -->[^]*?end of figures/, "")), before = others()
+    const standbys = STANDBY_IDS.map((id) => {
+        const count = Number(/\d+$/.exec(id)), { metrics } = group.scenarios.find(({ name }) => id === `standbys/${name}`)
+        const values = { share: [ count / 10 ], connections: [ count * 2 ] }
+        return { id, metrics, results: [ { role: "floor", values: { share: [ 0.2 ] } }, { role: "ours", values } ] }
+    })
+    writePages(root, { ...run, scenarios: standbys })
+    assert.match(read()[1], /Version 9\.0\.0, measured by `npm run bench -- standbys[^]*\| etcd \| 0\.2 \| 2\.0 \| 20 \| 40 \| 400 \|/)
+    assert.deepEqual(others(), before)
 })
 
 test("no page changes if a peer was not measured, or if a page has no place for the figures", (t) => {

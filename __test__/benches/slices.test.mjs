@@ -90,3 +90,11 @@ test("a hold is out of order if it overtakes a call that is older by more than t
     assert.deepEqual(order(holds, 45, 5), { count: 5, inOrder: 75, gap: 2 })
     assert.throws(() => order([ hold(0, 10), hold(0, 17) ], 45, 5), /NOT EXCLUSIVE/)
 })
+
+test("a shared contender is measured once, and each scenario of the batch gets its values", async (t) => {
+    const own = withoutLock(t), shared = { ...own, isShared: true }
+    const load = { slices: 1, start: async (_, __, target) => ({ slice () {}, values: () => target }) }
+    const batch = [ 1, 2 ].map((value) => ({ load, contenders: [ shared, own ], metrics: [ { key: "value" } ], reach: () => ({ value }) }))
+    const results = await measure(batch, {}, { rounds: 1 })
+    assert.deepEqual(results.map((each) => each.flatMap(({ values }) => values.value)), [ [ 1, 1 ], [ 1, 2 ] ])
+})

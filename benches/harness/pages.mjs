@@ -1,12 +1,13 @@
 // Writes the figures of a run into docs/performance.md and its picture. The README repeats a few.
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { PANELS, ROUTE, SECTIONS } from "../published.mjs"
+import { PANELS, ROUTE, SECTIONS, STANDBYS } from "../published.mjs"
 import { compare, display, displayRatio, noiseOf } from "./compare.mjs"
 import { description, picture } from "./picture.mjs"
 
 const BEGIN = "<!-- figures: written by npm run bench -->", END = "<!-- end of figures -->"
 const BEGIN_ROUTE = "<!-- figures: written by npm run bench -- route -->"
+const BEGIN_STANDBYS = "<!-- figures: written by npm run bench -- standbys -->"
 const PICTURE = "hand-over.svg"
 const HEAD = [ "case", "compared with", "ipc-mutex", "peer", "ratio", "range" ]
 
@@ -82,7 +83,7 @@ function origin (scenarios, command) {
 }
 
 function routeFigures (scenarios) {
-    const [ roundTrip ] = figuresOf(scenarios, "route/onpg", [], { key: "roundTrip" })
+    const [ roundTrip ] = figuresOf(scenarios, "route/onpgtoken", [], { key: "roundTrip" })
     const distance = `A round trip from the route to its database took ${(roundTrip.value / 1e6).toFixed(1)} ms.`
     return {
         marker: BEGIN_ROUTE,
@@ -103,10 +104,22 @@ function otherFigures (scenarios) {
     }
 }
 
+function standbyFigures (scenarios) {
+    const { stores, counts } = STANDBYS
+    const rows = Object.entries(stores).map(([ store, title ]) => {
+        const figures = (key) => counts.map((count) => compare(...measured(scenarios, `standbys/${store}${count}`, key)))
+        const shares = [ figures("share")[0].floor, ...figures("share").map(({ ours }) => ours) ]
+        return [ title, ...shares.map(({ value }) => value.toFixed(value < 10 ? 1 : 0)), ...figures("connections").map(({ ours }) => ours.value) ]
+    })
+    const columns = [ "CPU, no client", ...[ "CPU", "connections" ].flatMap((metric) => counts.map((count) => `${metric}, ${count} standbys`)) ]
+    const lines = [ [ "store", ...columns ], [ "---", ...columns.map(() => "--:") ], ...rows ]
+    return { marker: BEGIN_STANDBYS, page: [ origin(scenarios, "npm run bench -- standbys"), lines.map(line).join("\n") ] }
+}
+
 /** The text of `file`, with the paragraphs `part[key]` of each part between its markers. */
 function withFigures (file, parts, key) {
     let text = readFileSync(file, "utf8")
-    for (const { marker, [key]: paragraphs } of parts) {
+    for (const { marker, [key]: paragraphs } of parts.filter((part) => key in part)) {
         const begin = text.indexOf(marker), end = text.indexOf(END, begin)
         if (begin < 0 || end < 0)
             throw new Error(`${file} needs the lines ${marker} and ${END}`)
@@ -116,15 +129,15 @@ function withFigures (file, parts, key) {
 }
 
 /**
- * Rewrites the route's figures, the other figures, or both, depending on what was measured. After an error, no file has changed.
+ * Rewrites the figures of the route, of the standbys and of the other rows, depending on what was measured. After an error, no file has changed.
  * @param {string} root the folder of the repository
  * @param {...{ version: string, machine: string, rounds: number, scenarios: object[] }} runs as saved in benches/results/.
  *     The last run that has a scenario counts
  */
 export function writePages (root, ...runs) {
     const scenarios = [ ...new Map(runs.flatMap((run) => run.scenarios.map((scenario) => [ scenario.id, { ...scenario, run } ]))).values() ]
-    const route = scenarios.filter(({ id }) => id.startsWith("route/")), others = scenarios.filter((scenario) => !route.includes(scenario))
-    const parts = [ route.length > 0 && routeFigures(route), others.length > 0 && otherFigures(others) ].filter(Boolean)
+    const writerOf = ({ id }) => ({ route: routeFigures, standbys: standbyFigures })[id.split("/")[0]] ?? otherFigures
+    const parts = [ ...new Set(scenarios.map(writerOf)) ].map((writer) => writer(scenarios.filter((scenario) => writerOf(scenario) === writer)))
     const page = join(root, "docs/performance.md"), readme = join(root, "README.md")
     const files = [
         [ page, withFigures(page, parts, "page") ],

@@ -38,16 +38,19 @@ async function startService (agents, { label, excludes = true }, target) {
     const sockets = Array.from({ length: CLIENTS }, (_, at) => connectTo(ports[at % ports.length]))
     let sent = 0
 
-    /** Each client sends one request after the other, by default for the next record. */
+    /** Each client sends one request after the other, by default for the next record. `loaded` covers the time until the first client stops. */
     async function sendWhile (clients, goesOn, path = () => `/add/${sent % RECORDS}`) {
         const begun = now(), before = sent
+        let answered = 0, loaded
         await Promise.all(sockets.slice(0, clients).map(async (socket) => {
             do {
                 sent++
                 await post(socket, path())
+                answered++
             } while (goesOn(now() - begun, sent - before))
+            loaded ??= { count: answered, nanoseconds: now() - begun }
         }))
-        return { count: sent - before, nanoseconds: now() - begun }
+        return { count: answered, nanoseconds: now() - begun, loaded }
     }
 
     /** Fails if an update was lost. */
@@ -114,9 +117,16 @@ export const busyRecords = ({ processes, clients, records }) => ({
     async start (agents, contender, target) {
         const { send, warmUp, connections, finish } = await startService(agents, contender, target)
         const path = () => `/rewrite/${Math.floor(Math.random() * records)}`
-        const { slice, take } = rateByRound(() => send(clients, 400, path))
+        let latest
+        // While the last requests of a slice end, a peer that polls is mostly asleep. That time must not lower its rate.
+        const { slice, take } = rateByRound(() => latest.loaded)
         return {
-            slice, finish,
+            finish,
+            async slice () {
+                latest = await send(clients, 400, path)
+                await slice()
+                return latest.count
+            },
             warmUp: () => warmUp(clients, path),
             async values () {
                 const wait = percentile(await fromAll(agents, "takeWaits"), 0.99)

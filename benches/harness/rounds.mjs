@@ -10,6 +10,7 @@ import { takeTurns } from "./slices.mjs"
  * @property {string} file of benches/contenders/
  * @property {string} name what the file exports
  * @property {boolean} [excludes] false: it is no lock
+ * @property {boolean} [isShared] for `load`: it is measured once for all scenarios of a batch, with the load and target of the first
  *
  * @typedef {{ key: string, title: string, unit: string, better: "lower" | "higher" }} Metric
  *
@@ -59,13 +60,18 @@ export async function measure (batch, given, budget) {
 }
 
 async function slicedRounds (batch, given, budget, count) {
-    const entries = [], opened = []
+    const entries = [], positions = [], opened = []
     try {
         for (const { load, contenders, reach } of batch) {
             const target = reach === undefined ? given : await reach(given, opened)
-            entries.push(...contenders.map((contender) => ({ load, contender, target })))
+            for (const contender of contenders) {
+                if (!contender.isShared || !entries.some((entry) => entry.contender === contender))
+                    entries.push({ load, contender, target })
+                positions.push(entries.findLastIndex((entry) => entry.contender === contender))
+            }
         }
-        return await takeTurns(entries, budget, count)
+        const rounds = await takeTurns(entries, budget, count)
+        return rounds.map((values) => positions.map((at) => values[at]))
     }
     finally {
         await Promise.all(opened.map((part) => part.close()))
