@@ -1,6 +1,6 @@
 // Runs the tests. `npm test` and `npm run test:extended` together are everything that must hold before a change is let in.
 //   node scripts/test.mjs                       npm test: the main tests of each feature
-//   node scripts/test.mjs --extended            every other step and test file
+//   node scripts/test.mjs --extended            every other step and test
 //   node scripts/test.mjs --only <text>         the steps whose name contains the text; if none does, the node:test
 //                                               files whose path contains it. Looks in both runs. May be repeated.
 //                                               Before test files, it builds the addon if a source is newer.
@@ -21,7 +21,7 @@ import { parseArgs } from "node:util"
 import { spawn } from "node:child_process"
 import { describe, provide, requiresAll, wantedSoftware, whyLeftOut } from "../__test__/support/install.mjs"
 import { dropsPackets, serversOf } from "../__test__/support/needs.mjs"
-import { EXTENDED_SERVERS, isQuick, isStandard } from "../__test__/support/selection.mjs"
+import { EXTENDED_SERVERS, isQuick, isSplit, isStandard } from "../__test__/support/selection.mjs"
 import { whyNot } from "../__test__/support/systems.mjs"
 import { cargoEnvironment, root } from "./cargo.mjs"
 import { runFiles } from "./run-files.mjs"
@@ -115,7 +115,13 @@ function isInThisRun (path) {
         return dropsPackets(path)
     if (thisRun === "quick")
         return isQuick(path) && whyNot(path, { withoutServers: true }) === undefined
-    return isStandard(path) === (thisRun === "standard")
+    return isSplit(path) || isStandard(path) === (thisRun === "standard")
+}
+
+/** A file that `--only` chooses runs whole. */
+function environmentOf (path) {
+    const part = { standard: "short", extended: "rest" }[thisRun]
+    return { IPC_MUTEX_TEST_PART: isSplit(path) && !options.only ? part : undefined }
 }
 
 /** `--only` and `--list` cover every step and file, unless an option names a run. */
@@ -167,7 +173,7 @@ function filesBelow (folder, ending) {
 
 /** The folders with the longest files first: what runs at the end, with no other file left to run beside it, should be short. */
 function testFiles () {
-    const folders = [ "servers", "etcd", "torture", "consul", "pgsql", "jobs", "conformance", "leaders", "examples", "" ]
+    const folders = [ "servers", "etcd", "torture", "consul", "pgsql", "jobs", "conformance", "mongodb", "table", "frameworks", "leaders", "examples", "" ]
     const rank = (path) => folders.findIndex((folder) => path.startsWith(`__test__/${folder}`))
     return filesBelow("__test__", ".test.mjs").sort((a, b) => rank(a) - rank(b))
 }
@@ -288,7 +294,7 @@ async function main () {
                 continue
             console.log(`\n=== ${name} ===`)
             const begun = Date.now()
-            const counts = await (files ? runFiles(files().filter((path) => admit(path))) : runStep())
+            const counts = await (files ? runFiles(files().filter((path) => admit(path)), environmentOf) : runStep())
             rows.push({ name, ...counts, ms: Date.now() - begun })
         }
     }

@@ -32,15 +32,24 @@ async function contender (t, world, options, inside) {
     })
 }
 
-export function contention (world) {
+function workload (world) {
     const rounds = world.model === "rpm" ? scaled(20, 60) : scaled(200, 400)
     const run = (t, options, url = world.url(freshId()), inside = () => {}) => Promise.all([ 0, 1, 2 ].map((number) =>
         contender(t, world, { main, url, owner: `p${number}`, rounds, objects: 3, ...options }, inside)))
+    return { rounds, run }
+}
+
+export function exclusion (world) {
+    const { rounds, run } = workload(world)
 
     test("exclusive holds of several threads or processes never overlap", async (t) => {
         const seen = check(await run(t, {}), { order: "none", tokens: true })
         assert.equal(seen.grants, 9 * rounds)
     })
+}
+
+export function contention (world) {
+    const { rounds, run } = workload(world)
 
     test("shared and exclusive holds never overlap, and shared ones do", async (t) => {
         const url = world.url(freshId())

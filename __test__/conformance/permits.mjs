@@ -24,8 +24,7 @@ async function user (t, world, options) {
 
 const weights = (infos) => infos.map(({ weight }) => weight)
 
-/** @param {import("./world.mjs").World} world */
-export function permits (world) {
+function factories (world) {
     const manager = (t, params, options) => managerOf(t, world, options, params)
 
     /** One semaphore through several managers. Different parameters give each its own connections and local queue, so that the server decides. */
@@ -33,6 +32,13 @@ export function permits (world) {
         const name = freshId()
         return limits.map((permits, at) => manager(t, { connect_timeout: PATIENT.connect_timeout + at }).semaphore(name, { permits }))
     }
+
+    return { manager, clients }
+}
+
+/** @param {import("./world.mjs").World} world */
+export function permits (world) {
+    const { manager, clients } = factories(world)
 
     if (world.semaphores === false) {
         test("a request for permits is refused with the reason", async (t) => {
@@ -148,8 +154,13 @@ export function permits (world) {
         assert.deepEqual([ hold.signal.reason.code, (await pending).code ], [ "ERR_CLOSED", "ERR_CLOSED" ])
         await other.semaphore(name, { permits: 1 }).lock()
     })
+}
 
-    if (world.isolated)
+/** @param {import("./world.mjs").World} world */
+export function permitsUnderStress (world) {
+    const { manager, clients } = factories(world)
+
+    if (world.isolated || world.semaphores === false)
         return
 
     if (world.model === "rpm")

@@ -15,8 +15,8 @@ import { listeners } from "./listeners.mjs"
 import { deadlocks } from "./deadlocks.mjs"
 import { loss } from "./loss.mjs"
 import { lifecycle } from "./lifecycle.mjs"
-import { contention } from "./contention.mjs"
-import { permits } from "./permits.mjs"
+import { contention, exclusion } from "./contention.mjs"
+import { permits, permitsUnderStress } from "./permits.mjs"
 import { prefix } from "./prefix.mjs"
 import { extend } from "./extend.mjs"
 import { looking } from "./looking.mjs"
@@ -24,10 +24,18 @@ import { maxHold } from "./max-hold.mjs"
 import { patience } from "./world.mjs"
 
 const SUBJECTS = {
-    contract, early, handles, cancel, signals, closing, shared, tokens, query, events, loss, lifecycle, contention, permits, prefix, maxHold, extend, looking
+    contract, early, handles, cancel, signals, closing, shared, tokens, query, events, loss, lifecycle,
+    exclusion, contention, permits, permitsUnderStress, prefix, maxHold, extend, looking
 }
 /** No server can change these. */
 const REFERENCE_SUBJECTS = { listeners, deadlocks }
+const SHORT_PART = [ "tokens", "loss", "exclusion", "permits" ]
+
+/** The runner sets the variable to "short" or "rest" for a file that its two runs share. */
+function isSelected (subject) {
+    const part = process.env.IPC_MUTEX_TEST_PART
+    return !part || SHORT_PART.includes(subject) === (part === "short")
+}
 
 /**
  * Declares the tests of every subject for one model.
@@ -37,7 +45,7 @@ export function conformance (world) {
     const clean = () => world.clean?.(patience())
     // A model without a server has a fast path of its own, which a listener must turn off.
     const subjects = { ...SUBJECTS, ...world.model !== "rpm" && { listeners }, ...world.isReference && REFERENCE_SUBJECTS }
-    for (const [ subject, declare ] of Object.entries(subjects))
+    for (const [ subject, declare ] of Object.entries(subjects).filter(([ name ]) => isSelected(name)))
         // Inside describe(), Deno never runs what t.after() is given.
         if (runtime === "deno") {
             declare(world)

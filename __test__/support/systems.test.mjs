@@ -11,7 +11,7 @@ import { runFiles } from "../../scripts/run-files.mjs"
 import count from "../../scripts/test-counter.mjs"
 import { ensureServers } from "./install.mjs"
 import { serversOf } from "./needs.mjs"
-import { isStandard } from "./selection.mjs"
+import { isSplit, isStandard } from "./selection.mjs"
 import { RESTRICTED, onUnix, whyNot } from "./systems.mjs"
 
 const ADDON = join(root, binaryName(platforms.platformId()))
@@ -23,9 +23,9 @@ test("Linux leaves nothing out, and each restriction applies to something", () =
     assert.deepEqual(RESTRICTED.filter(([ pattern ]) => !names.some((name) => pattern.test(name))), [])
 })
 
-test("the extended run has exactly the files that npm test does not run", () => {
+test("the extended run has exactly the files that npm test does not run whole", () => {
     const files = (...args) => runner("--list", ...args).stdout.split("\n").filter((name) => name.startsWith("__test__/"))
-    assert.deepEqual(files("--extended"), files().filter((path) => !isStandard(path)))
+    assert.deepEqual(files("--extended"), files().filter((path) => !isStandard(path) || isSplit(path)))
     assert.deepEqual(files().filter((path) => isStandard(path) && /mysql|kubernetes/.test(path)), [])
 })
 
