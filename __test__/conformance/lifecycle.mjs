@@ -1,9 +1,9 @@
 // When a mutex keeps the process alive, and what a process leaves behind.
 import { test } from "node:test"
 import assert from "node:assert/strict"
-import { fewest } from "../servers/fewest.mjs"
 import { startChild, waitFor } from "../support/children.mjs"
 import { now } from "../support/runtime.mjs"
+import { retryAfterStall } from "../support/stalls.mjs"
 import { ended, freshId, main, opened, waiting } from "./world.mjs"
 
 /** A program that opens two mutexes; it says when it begins to end. */
@@ -27,6 +27,7 @@ function endOf ({ stdout }) {
 }
 
 const PATIENT = { timeout: 60_000 }
+const LEFT_TO_LEASE = "the process left its lock to the lease"
 
 export function lifecycle (world) {
     const started = (t, source) => startChild(t, program(source), [ main, world.url(freshId()) ])
@@ -91,7 +92,7 @@ export function lifecycle (world) {
                 const url = world.url(freshId())
                 const mutex = await opened(t, url)
                 // A process that stands still during its end leaves the lock to its lease. Such a round is repeated.
-                const left = await fewest(1, async () => {
+                await retryAfterStall(t, async () => {
                     const child = await startChild(t, program(`
                         await mutex.acquire()
                         process.send("held")
@@ -108,15 +109,14 @@ export function lifecycle (world) {
                     await child.send("go")
                     await child.exit(PATIENT)
                     // less than the rest of any lease
-                    const count = await waitFor(() => at, { timeout: 14_000 }).then(() => 0, () => 1)
+                    const isFreed = await waitFor(() => at, { timeout: 14_000 }).then(() => true, () => false)
                     await granted
                     const [ , last ] = child.stdout.split(" ")
                     assert.ok(at > BigInt(last), `another had the lock ${Number(BigInt(last) - at) / 1e6} ms before the last listener of "exit" returned`)
                     endOf(child)
                     await mutex.release()
-                    return count
-                })
-                assert.equal(left, 0, "each process left its lock to the lease")
+                    assert.ok(isFreed, LEFT_TO_LEASE)
+                }, { explains: ({ message }) => message === LEFT_TO_LEASE })
             })
     }
 }

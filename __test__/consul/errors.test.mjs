@@ -27,10 +27,10 @@ async function fails (url, code, port, secrets = []) {
     await assertSooner(20_000, async () => {
         const start = performance.now()
         error = await mutex.open().then(() => assert.fail("no error"), (reason) => reason)
+        assert.equal(error.code, code, inspect(error))
         return performance.now() - start
     })
     const shown = `${inspect(error, { depth: 9 })} ${error.stack} ${JSON.stringify(error)} ${inspect(mutex)}`
-    assert.equal(error.code, code, shown)
     assert.match(error.message, new RegExp(`127\\.0\\.0\\.1:${port}`))
     for (const secret of secrets)
         assert.ok(!shown.includes(secret), shown)

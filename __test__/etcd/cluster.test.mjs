@@ -8,8 +8,9 @@ import { History, check } from "../support/history.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { etcd, noLeftovers } from "../support/servers.mjs"
+import { retryAfterStall } from "../support/stalls.mjs"
 import { waitFor } from "../support/waiting.mjs"
-import { assertSooner, fewest } from "../servers/fewest.mjs"
+import { assertSooner } from "../servers/fewest.mjs"
 
 watchLeaks()
 
@@ -17,16 +18,15 @@ testNetwork(etcd, { ttl: 8 })
 
 test("connections that all go silent at once cost no hold, if new ones work: the next renewal has one", async (t) => {
     const server = await etcd(t)
-    const lost = await fewest(1, async () => {
+    await retryAfterStall(t, async (stretch) => {
         const proxy = await startProxy(server, t)
-        const far = await opened(t, server.url("foo", { ttl: 2 }, proxy.port))
+        const far = await opened(t, server.url(`foo-${proxy.port}`, { ttl: 2 * stretch }, proxy.port))
         const lock = await far.lock()
         await waitFor(() => proxy.connections() === 2 || lock.signal.aborted, { what: "the connection for renewals" })
         proxy.forget()
-        await sleep(2200)
-        return Number(lock.signal.aborted)
-    })
-    assert.equal(lost, 0)
+        await sleep(2200 * stretch)
+        lock.signal.throwIfAborted()
+    }, { passes: 2 })
 })
 
 // The limit is below the time that the pings of HTTP/2 need.

@@ -23,10 +23,10 @@ async function fails (url, code, port, secrets = []) {
         // Where rights are missing, close() tries to clear away until its time is over.
         const duration = performance.now() - start
         await mutex.close().catch(() => {})
+        assert.equal(error.code, code, inspect(error))
         return duration
     })
     const shown = `${inspect(error, { depth: 9 })} ${error.stack} ${JSON.stringify(error)} ${error.cause?.message ?? error.cause}`
-    assert.equal(error.code, code, shown)
     assert.match(error.message, new RegExp(`127\\.0\\.0\\.1:${port}`))
     for (const secret of secrets)
         assert.ok(!shown.includes(secret), shown)

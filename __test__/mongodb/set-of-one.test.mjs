@@ -81,5 +81,6 @@ test("a crontab line with the application's readPreference is silent", async (t)
 
 test("a lock that is taken after the database was dropped lasts", (t) => {
     const heartbeat = async () => (await admin.documents({ space: "beat" }))[0]?.version
-    return checkHoldAfterReset((parameters) => manager(t, server, parameters), heartbeat, () => clock().then(() => admin.command({ dropDatabase: 1 })), 6)
+    return checkHoldAfterReset(t, (parameters) => manager(t, server, parameters), heartbeat,
+        () => clock().then(() => admin.command({ dropDatabase: 1 })), 6)
 })

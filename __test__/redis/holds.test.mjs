@@ -3,12 +3,13 @@ import assert from "node:assert/strict"
 import { test } from "node:test"
 import { setTimeout as sleep } from "node:timers/promises"
 import { LockManager } from "../../index.mjs"
-import { assertSooner, fewest } from "../servers/fewest.mjs"
+import { assertSooner } from "../servers/fewest.mjs"
 import { testHolds, testRestart } from "../servers/holds.mjs"
 import { contender, ended, freed, holder, opened, pending } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { noLeftovers, redis } from "../support/servers.mjs"
+import { retryAfterStall } from "../support/stalls.mjs"
 import { waitFor } from "../support/waiting.mjs"
 
 watchLeaks()
@@ -173,18 +174,21 @@ test("many who begin at once on a new server do not each send it the script", as
 test("a server that is too busy to renew all holds at once keeps them", async (t) => {
     const server = await redis(t)
     const proxy = await startProxy(server, t)
-    const locks = new LockManager(server.url("", { ttl: 2 }, proxy.port))
-    const lost = await fewest(1, async () => {
-        // A lease that ends before its grant arrives counts as a lost hold of this round.
-        const grants = Array.from({ length: 1000 }, (_, at) => locks.lock(`${at}`))
-        await Promise.allSettled(grants)
-        proxy.trickle(2500) // a renewal of all takes longer than the time to the next one
-        await sleep(2200)
-        await proxy.pass()
-        return (await Promise.allSettled(grants.map(async (grant) => (await grant).release()))).filter(({ reason }) => reason !== undefined).length
-    })
-    assert.equal(lost, 0)
-    await locks.close()
+    await retryAfterStall(t, async (stretch) => {
+        const locks = new LockManager(server.url("", { ttl: 2 * stretch }, proxy.port))
+        try {
+            const grants = Array.from({ length: 1000 }, (_, at) => locks.lock(`${at}`))
+            await Promise.allSettled(grants)
+            proxy.trickle(2500 / stretch) // a renewal of all takes longer than the time to the next one
+            await sleep(2200 * stretch)
+            await proxy.pass()
+            for (const { reason } of await Promise.allSettled(grants.map(async (grant) => (await grant).release())))
+                assert.ifError(reason)
+        }
+        finally {
+            await locks.close()
+        }
+    }, { passes: 2 })
 })
 
 test("to renew an exclusive hold costs the server two commands, however many there are", async (t) => {

@@ -10,8 +10,8 @@ import { opened, pending } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { redis } from "../support/servers.mjs"
+import { retryAfterStall } from "../support/stalls.mjs"
 import { waitFor } from "../support/waiting.mjs"
-import { fewest } from "../servers/fewest.mjs"
 
 watchLeaks()
 
@@ -46,17 +46,18 @@ test("a waiter behind a dead network goes on waiting when it is back", async (t)
 })
 
 test("connections that all go silent at once cost no hold, if new ones work: the next renewal has one", async (t) => {
-    const age = await fewest(2000, async () => {
+    await retryAfterStall(t, async () => {
         const server = await redis(t)
         const proxy = await startProxy(server, t)
         const far = await opened(t, server.url("foo", { ttl: 3, connect_timeout: 1 }, proxy.port))
-        await far.lock({ shared: true })
-        await waitFor(() => proxy.connections() === 2, { what: "the connection for renewals" })
+        const lock = await far.lock({ shared: true })
+        await waitFor(() => proxy.connections() === 2 || lock.signal.aborted, { what: "the connection for renewals" })
         proxy.forget()
         await setTimeout(2500)
-        return 3000 - await server.admin.command("PTTL", "foo/lock.IPC-Mutex-rpm")
+        const age = 3000 - await server.admin.command("PTTL", "foo/lock.IPC-Mutex-rpm")
+        assert.ok(age < 2000, `the last renewal was ${age} ms ago`)
+        lock.signal.throwIfAborted()
     })
-    assert.ok(age < 2000, `the last renewal was ${age} ms ago`)
 })
 
 test("a connection that was given up is ended at the server, so that nothing on it arrives late", async (t) => {

@@ -3,10 +3,10 @@ import assert from "node:assert/strict"
 
 /**
  * The lowest count of up to five rounds; the first below `limit` is the last. A pause of the machine raises the count of some rounds,
- * a fault raises that of all.
+ * a fault raises that of all. Use it for durations and traffic only: a lost lock, an error or a wrong result needs `retryAfterStall()`.
  *
  * @param {number} limit
- * @param {() => Promise<number>} round resolves with its count, such as round trips or lost holds
+ * @param {() => Promise<number>} round resolves with its count, such as round trips
  */
 export async function fewest (limit, round) {
     let best = Infinity

@@ -4,8 +4,9 @@ import assert from "node:assert/strict"
 import { test } from "node:test"
 import { contender, ended, freed, holder, opened, pending } from "../support/contenders.mjs"
 import { noLeftovers } from "../support/servers.mjs"
+import { retryAfterStall } from "../support/stalls.mjs"
 import { waitFor } from "../support/waiting.mjs"
-import { assertSooner, fewest } from "./fewest.mjs"
+import { assertSooner } from "./fewest.mjs"
 
 /**
  * What happens to holds under leases of `ttl` seconds: bodies of tests by their names, each for the URL of a lock of its
@@ -79,7 +80,7 @@ export function holds (ttl) {
         async "process.exit() while holding frees the lock before the process is gone" (t, url) {
             const mutex = await opened(t, url)
             const holdsOf = async (child) => (await mutex.query()).held.filter(({ pid }) => pid === child.pid).length
-            const left = await fewest(1, async () => {
+            await retryAfterStall(t, async () => {
                 const child = await holder(t, url)
                 const waiting = mutex.lock()
                 await pending(mutex, 1)
@@ -88,9 +89,8 @@ export function holds (ttl) {
                 await child.success()
                 const count = await holdsOf(child)
                 await (await waiting).release()
-                return count
+                assert.equal(count, 0)
             })
-            assert.equal(left, 0)
             await mutex.close()
         }
     }

@@ -10,5 +10,5 @@ const server = await postgresTable(after), { admin } = server
 
 test("a lock that is taken after the table was truncated lasts", (t) => {
     const heartbeat = async () => (await admin.query("SELECT version FROM ipc_mutex.records WHERE key LIKE 'beat/%' AND body IS NOT NULL"))[0]?.[0]
-    return checkHoldAfterReset((parameters) => manager(t, server, parameters), heartbeat, () => admin.query("TRUNCATE ipc_mutex.records"))
+    return checkHoldAfterReset(t, (parameters) => manager(t, server, parameters), heartbeat, () => admin.query("TRUNCATE ipc_mutex.records"))
 })
