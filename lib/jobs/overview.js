@@ -83,7 +83,17 @@ const afterSecondRead = (first, second, mark) =>
  * @returns {Promise<JobRun | null>}
  */
 async function lastRun (store, id, read) {
-    const first = (await readRecords(store, id)).get(id)
+    return await describeRun(store, id, (await readRecords(store, id)).get(id), read)
+}
+
+/**
+ * @param {Store} store
+ * @param {string} id
+ * @param {RunRecord | undefined} first the job's record, as it has just been read
+ * @param {Parameters<typeof lastRun>[2]} read
+ * @returns {Promise<JobRun | null>}
+ */
+async function describeRun (store, id, first, read) {
     if (first === undefined)
         return null
     const [ mark, { held } ] = await Promise.all([ read.mark().catch(withoutTable(0)), first.outcome === undefined ? read.lock() : { held: [] } ])
@@ -173,4 +183,4 @@ async function listJobs (store, { wanted = () => true, holders = true, planOf, o
     return jobs.filter(({ period, run, plan }) => period !== 0 || run !== undefined || plan !== undefined)
 }
 
-module.exports = { lastRun, listJobs }
+module.exports = { describeRun, lastRun, listJobs }

@@ -1,0 +1,23 @@
+// @ts-check
+"use strict"
+
+/* When a sleeping schedule reads the store. All instances read at the full hour, so that a database can sleep in between. */
+
+const HOUR = 3_600_000
+/** Each further thousand schedules of a manager adds an hour between two reads. */
+const SCHEDULES_PER_HOUR = 1000
+
+/**
+ * @param {number} now
+ * @param {number} sleep how many milliseconds the schedule has nothing to run
+ * @param {number} [scheduleCount] of its manager
+ * @returns {number} Infinity if the sleep is too short to need a read
+ */
+function nextHourlyRead (now, sleep, scheduleCount = 1) {
+    if (sleep <= HOUR)
+        return Infinity
+    const interval = HOUR * Math.max(1, Math.ceil(scheduleCount / SCHEDULES_PER_HOUR))
+    return (Math.floor(now / interval) + 1) * interval
+}
+
+module.exports = { nextHourlyRead }

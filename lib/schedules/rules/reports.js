@@ -1,0 +1,95 @@
+// @ts-check
+"use strict"
+
+/* What must be reported, because no instance will run it. */
+
+const { hasEnded, isHandedOver } = require("../../jobs/run-record.js")
+const { markedTime } = require("./done.js")
+const { isScheduledTime, trustedRun } = require("./state.js")
+
+/** @typedef {import("./state.js").Pattern} Pattern */
+/** @typedef {import("./state.js").JobState} JobState */
+
+/**
+ * What an instance knows beside the job's state.
+ * @typedef {object} Knowledge
+ * @property {number} remembered up to when the instance has seen the job done
+ * @property {boolean} wasOwnPlan whether the stored plan had the instance's cron expression
+ */
+
+/**
+ * The scheduled times that this instance still expects, but that the store has moved past without a report.
+ *
+ * Suppose that an hourly job last ran at 01:00, and this instance then loses its connection. The store loses its data, and a new instance
+ * stores a plan at 03:30. No instance will run 02:00 and 03:00, and only this one knows of them. The result is from 02:00 to just after 03:30.
+ * @param {Pattern} pattern
+ * @param {JobState} state
+ * @param {Knowledge} known
+ * @param {number} now
+ * @returns {[ from: number, before: number ]} the range is empty unless `from` is less than `before`
+ */
+function passedOver (pattern, state, known, now) {
+    let first = pattern.next(known.remembered), last = Math.min(passedSilentlyUntil(pattern, state, known, now), now)
+    while (first <= last && hasRun(pattern, state, first, now))
+        first = pattern.next(first)
+    while (first <= last && hasRun(pattern, state, pattern.latest(last), now))
+        last = pattern.latest(last) - 1
+    return [ first, last + 1 ]
+}
+
+/**
+ * Up to when a newer plan, a run of another cron expression, or a call of `once()` has closed the earlier times.
+ * @param {Pattern} pattern
+ * @param {JobState} state
+ * @param {Knowledge} known
+ * @param {number} now
+ */
+function passedSilentlyUntil (pattern, state, { remembered, wasOwnPlan }, now) {
+    let until = state.plan.since
+    for (const period of [ markedTime(pattern, state, now), trustedRun(state, now)?.period ?? 0 ]) {
+        // A run of this cron expression reports the times that it skips.
+        const isNew = period > remembered, hasReported = wasOwnPlan && isScheduledTime(pattern, period)
+        if (isNew && !hasReported)
+            until = Math.max(until, period - 1)
+    }
+    return until
+}
+
+/**
+ * Whether the store shows that a scheduled time has run, or is running.
+ * @param {Pattern} pattern
+ * @param {JobState} state
+ * @param {number} time
+ * @param {number} now
+ */
+function hasRun (pattern, state, time, now) {
+    const { plan } = state, run = trustedRun(state, now)
+    const isMarked = time === markedTime(pattern, state, now) || time === plan.mark
+    const isRestoredFromMemory = time === plan.since
+    const isRecorded = time === run?.period && run.outcome !== "failed"
+    return isMarked || isRestoredFromMemory || isRecorded
+}
+
+/**
+ * Whether the instances that follow `plan` would run `time`.
+ * @param {Pattern} pattern
+ * @param {import("../plan.js").Plan} plan
+ * @param {number} time
+ */
+const isInPlan = (pattern, plan, time) => time > plan.since && isScheduledTime(pattern, time)
+
+/**
+ * Whether the last run was handed over, but no instance will continue it. Such a run has caused no error, and shows no failure.
+ * @param {Pattern} pattern
+ * @param {JobState} state
+ */
+const isOrphan = (pattern, { plan, mark, run }) => run !== undefined && isHandedOver(run) && run.period > mark && !isInPlan(pattern, plan, run.period)
+
+/**
+ * Whether the start of `time` ends the retries of a killed run. Ask under the job's lock, because only that tells a killed run from a running one.
+ * @param {JobState} state
+ * @param {number} time
+ */
+const abandonsKilledRun = ({ mark, run }, time) => run !== undefined && !hasEnded(run) && mark < run.period && run.period < time
+
+module.exports = { abandonsKilledRun, isOrphan, passedOver }
