@@ -78,7 +78,7 @@ const newPlan = (pattern, state, now) => ({ ...state.plan, mark: onceMark.markOf
 function amendedPlan (pattern, state, remembered, now) {
     const { plan, mark, run } = state
     const lacksRun = remembered > doneUntil(pattern, state, now) && isScheduledTime(pattern, remembered)
-    const isReset = mark === 0 && run?.outcome !== undefined && run.period >= remembered
+    const isReset = mark === 0 && run !== undefined && run.period >= remembered
     return lacksRun && !isReset ? { ...plan, since: remembered } : onceMark.datedPlan(pattern, state, now)
 }
 
