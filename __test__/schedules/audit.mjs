@@ -28,7 +28,7 @@ export class Audit {
     }
 
     hear (message) {
-        const [ , first, last = first ] = /has left out (\S+Z)(?: to (\S+Z))?/.exec(message) ?? []
+        const [ , first, last = first ] = /has (?:skipped|left) (\S+Z)(?: to (\S+Z))?/.exec(message) ?? []
         if (first !== undefined)
             this.reported.push([ Date.parse(first), Date.parse(last) ])
     }

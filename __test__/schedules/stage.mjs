@@ -2,6 +2,7 @@
 import { test } from "node:test"
 import { setImmediate as turn } from "node:timers/promises"
 import { LockManager } from "../../index.mjs"
+import { TestModel } from "../../lib/models/testing/model.js"
 import { createServer } from "../../lib/testing/index.mjs"
 
 // In another zone, a schedule without `timeZone` warns.
@@ -44,6 +45,16 @@ function stage (t) {
             }
         }
     }
+}
+
+/** The store behind the latest request of a manager. */
+export function storeOf (t) {
+    const { mock } = t.mock.method(TestModel.prototype, "raiseMark"), model = () => mock.calls.at(-1).this
+    const change = async (id, edit) => {
+        const [ record ] = (await model().runs({ id })).records
+        await model().runs({ id, expect: record?.version, body: edit && JSON.stringify(edit(JSON.parse(record.body))) })
+    }
+    return { change, lose: (...ids) => Promise.all([ model().clearMark("job"), ...ids.map((id) => change(id)) ]) }
 }
 
 export const staged = (title, body) => test(title, (t) => body(stage(t), t))

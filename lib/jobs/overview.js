@@ -22,9 +22,9 @@ const { decode, describe, holdsLock, isOutdated } = require("./run-record.js")
 
 /**
  * A job with a mark, a run or a plan. `period` is 0 without a mark. `digest` is what the mark is stored under, if only a record has told the `id`.
- * Only a job without a `run` has a `holder`.
+ * Only a job without a `run` has a `holder`. The `plan` of a removed schedule is null.
  * @template [Plan=unknown]
- * @typedef {import("../models/model.js").ListedMark & { digest?: string, run?: JobRun, holder?: LockInfo, plan?: Plan }} ListedJob
+ * @typedef {import("../models/model.js").ListedMark & { digest?: string, run?: JobRun, holder?: LockInfo, plan?: Plan | null }} ListedJob
  */
 
 /** Beyond so many records, a listing replaces the single reads. */
@@ -150,14 +150,14 @@ async function addStates (store, jobs, records, digestOf) {
  * @param {object} options
  * @param {(id: string) => boolean} [options.wanted] does not see digests
  * @param {boolean} [options.holders] if false, only a record can cause a listing of locks
- * @param {(stored: StoredRecord) => [ job: string, plan: Plan ] | undefined} [options.planOf] recognizes a plan among the records
+ * @param {(stored: StoredRecord) => [ job: string, plan: Plan | null ] | undefined} [options.planOf] recognizes a plan among the records
  * @param {(error: any) => void} options.onError hears why runs or holders are missing
  * @returns {Promise<ListedJob<Plan>[]>}
  */
 async function listJobs (store, { wanted = () => true, holders = true, planOf, onError }) {
     // The marks come first: the records may need another connection, and must not take the server's last one.
     const marks = await listMarks(store.model).catch(withoutTable([]))
-    /** @type {Map<string, Plan>} */
+    /** @type {Map<string, Plan | null>} */
     const plans = new Map()
     const records = await readRecords(store, undefined, (stored) => {
         const entry = planOf?.(stored)
@@ -169,9 +169,9 @@ async function listJobs (store, { wanted = () => true, holders = true, planOf, o
         plans.clear()
         return new Map()
     })
-    const digestOf = digestLike(marks.find(({ isDigest }) => isDigest)?.id)
+    const digestOf = digestLike(marks.find(({ isDigest }) => isDigest)?.id), scheduled = [ ...plans.keys() ].filter((id) => plans.get(id))
     /** @type {ListedJob<Plan>[]} */
-    const jobs = joinMarks(marks, new Set([ ...records.keys(), ...plans.keys() ]), digestOf).filter(({ id, isDigest }) => isDigest || wanted(id))
+    const jobs = joinMarks(marks, new Set([ ...records.keys(), ...scheduled ]), digestOf).filter(({ id, isDigest }) => isDigest || wanted(id))
     for (const job of jobs) {
         const record = records.get(job.id)
         job.run = record && afterFirstRead(store, record, job.period ?? 0, [])
@@ -180,7 +180,7 @@ async function listJobs (store, { wanted = () => true, holders = true, planOf, o
     const open = jobs.filter(({ id, run }) => run === undefined && (holders || records.has(id)))
     if (open.length > 0)
         await addStates(store, open, records, digestOf).catch(onError)
-    return jobs.filter(({ period, run, plan }) => period !== 0 || run !== undefined || plan !== undefined)
+    return jobs.filter(({ period, run, plan }) => period !== 0 || run !== undefined || plan)
 }
 
 module.exports = { describeRun, lastRun, listJobs }

@@ -4,7 +4,7 @@
 /* What runs next, and when. */
 
 const onceMark = require("./once-mark.js")
-const { failuresAfter } = require("../../jobs/run-record.js")
+const { failuresAfter, hasSucceeded } = require("../../jobs/run-record.js")
 const { doneUntil, firstPending } = require("./done.js")
 const { isAhead, isScheduledTime, trustedMark, trustedRun } = require("./state.js")
 
@@ -38,6 +38,13 @@ function oldestRunnable ({ pattern, maxDelay }, state, now) {
 }
 
 /**
+ * From when a scheduled time is skipped.
+ * @param {Policy} policy
+ * @param {number} time
+ */
+const expiryOf = ({ pattern, catchUp, maxDelay }, time) => Math.min(time + maxDelay + 1, catchUp === "each" ? Infinity : pattern.next(time))
+
+/**
  * When an attempt at `time` may start. The backoff follows the failures in a row: 1, 1, 2, 4 seconds and so on.
  * It is never longer than the last attempt was late. So each scheduled time begins with short pauses, and a record without a count has a backoff too.
  * @param {Policy} policy
@@ -50,7 +57,7 @@ function earliestStart ({ retry }, state, time, now) {
     const needsBackoff = retry && run?.period === time && run.outcome !== "succeeded" && run.stoppedAt === undefined
     if (!needsBackoff)
         return time
-    const doubled = run.failures === undefined ? Infinity : MIN_BACKOFF * 2 ** (failuresAfter(run) - 2), lateness = run.startedAt - time
+    const doubled = run.failures === undefined ? Infinity : MIN_BACKOFF * 2 ** (failuresAfter(run, state.mark) - 2), lateness = run.startedAt - time
     return (run.endedAt ?? run.startedAt) + Math.max(MIN_BACKOFF, Math.min(doubled, lateness, MAX_BACKOFF))
 }
 
@@ -93,7 +100,7 @@ function manualTime ({ pattern, catchUp }, state, now) {
     const isScheduledRun = run !== undefined && (run.offset !== undefined || isScheduledTime(pattern, run.period))
     if (!isScheduledRun || run.period < trustedMark(state, now))
         return latest
-    return run.outcome === "succeeded" ? Math.max(run.period, latest) : run.period
+    return hasSucceeded(run, state.mark) ? Math.max(run.period, latest) : run.period
 }
 
-module.exports = { decide, manualTime, mayStart, nextTime }
+module.exports = { decide, expiryOf, manualTime, mayStart, nextTime }

@@ -5,10 +5,12 @@
 
 const { hasEnded, isHandedOver } = require("../../jobs/run-record.js")
 const { markedTime } = require("./done.js")
+const { expiryOf } = require("./next.js")
 const { isScheduledTime, trustedRun } = require("./state.js")
 
 /** @typedef {import("./state.js").Pattern} Pattern */
 /** @typedef {import("./state.js").JobState} JobState */
+/** @typedef {"failed" | "not continued" | "slow" | "late"} Cause the first two concern only the first skipped time */
 
 /**
  * What an instance knows beside the job's state.
@@ -92,4 +94,28 @@ const isOrphan = (pattern, { plan, mark, run }) => run !== undefined && isHanded
  */
 const abandonsKilledRun = ({ mark, run }, time) => run !== undefined && !hasEnded(run) && mark < run.period && run.period < time
 
-module.exports = { abandonsKilledRun, isOrphan, passedOver }
+/**
+ * Why the scheduled times from `first` to `last` are skipped, as far as the last run and the options tell. Downtime leaves no trace, so it has no cause here.
+ * @param {import("./state.js").Policy} policy
+ * @param {JobState} state
+ * @param {{ first: number, last: number }} skipped
+ * @param {number} now
+ * @returns {Cause[]}
+ */
+function causesOfSkip (policy, state, { first, last }, now) {
+    const run = trustedRun(state, now), causes = /** @type {Cause[]} */ ([])
+    if (run?.period === first && run.outcome === "failed")
+        causes.push("failed")
+    if (run?.period === first && isHandedOver(run))
+        causes.push("not continued")
+    if (run !== undefined && run.period < last) {
+        const wasRunningThroughout = run.startedAt < expiryOf(policy, first) && (run.endedAt ?? run.stoppedAt ?? 0) >= expiryOf(policy, last)
+        if (wasRunningThroughout)
+            causes.push("slow")
+    }
+    if (now > last + policy.maxDelay)
+        causes.push("late")
+    return causes
+}
+
+module.exports = { abandonsKilledRun, causesOfSkip, isInPlan, isOrphan, passedOver }
