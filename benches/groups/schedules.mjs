@@ -1,17 +1,21 @@
 // Three processes with many jobs at one tick: how long until the last job has run, and how much memory a process adds.
+// The scenarios "locks…" time a free lock beside the bursts of one process. Compare them with another version by --against.
 import { randomUUID } from "node:crypto"
 import { startChild, waitFor } from "../../__test__/support/children.mjs"
-import { startPostgres, startRedis } from "../../__test__/support/servers.mjs"
+import { startProxy } from "../../__test__/support/proxy.mjs"
+import { startMongodb, startPostgres, startRedis } from "../../__test__/support/servers.mjs"
+import { root } from "../../scripts/cargo.mjs"
 import { onDemandOf } from "../harness/servers.mjs"
 
-const COPY = new URL("../workloads/tick.mjs", import.meta.url)
+const COPY = new URL("../workloads/tick.mjs", import.meta.url), BURST = new URL("../workloads/burst.mjs", import.meta.url)
 
 const STORES = {
-    redis: { title: "Redis", start: startRedis, urlOf: (server) => server.url("") },
+    redis: { title: "Redis", start: startRedis, urlOf: (server, { port } = server) => server.url("", {}, port) },
+    mongodb: { title: "MongoDB", start: startMongodb, urlOf: (server, { port } = server) => server.uri({ directConnection: true }, port) },
     table: {
         title: "PostgreSQL table",
         start: () => startPostgres({ database: "postgres", mayCreate: true }),
-        urlOf: ({ user, host, port, database }) => `postgres+table://${user}@${host}:${port}/${database}`
+        urlOf: (server, { port } = server) => `postgres+table://${server.user}@${server.host}:${port}/${server.database}`
     }
 }
 
@@ -46,9 +50,35 @@ const scenario = (store, count) => ({
     run: async ({ call }, serverOf) => tickOf(call, STORES[store].urlOf(await serverOf(store)), count)
 })
 
+const besideLocks = (store, count, isFar) => ({
+    name: `locks${store}${count}${isFar ? "far" : ""}`,
+    title: `${STORES[store].title}${isFar ? " 20 ms away" : ""}, a free lock beside ${count.toLocaleString("en")} schedules`,
+    rounds: 3,
+    contenders: [ { role: "ours", label: "ipc-mutex", file: "ours" } ],
+    metrics: [ "start", "due", "scrape" ].flatMap((phase) => [
+        { key: `${phase}Lock`, title: `${phase}: slowest lock`, unit: "ms", better: "lower" },
+        { key: `${phase}Time`, title: `${phase}: whole burst`, unit: "ms", better: "lower" }
+    ]),
+    async run ({ clone = root }, serverOf) {
+        const server = await serverOf(store), relay = isFar ? await startProxy(server) : undefined
+        relay?.delay(10)
+        const instance = await startChild(undefined, BURST, [ clone, STORES[store].urlOf(server, relay), randomUUID(), `${count}` ])
+        try {
+            return (await instance.message("figures", { timeout: 600_000 })).figures
+        }
+        finally {
+            await instance.end()
+            await relay?.close()
+        }
+    }
+})
+
 export const group = {
     name: "schedules",
     title: "Many schedules at one tick",
     start: () => onDemandOf((store) => STORES[store].start()),
-    scenarios: Object.keys(STORES).flatMap((store) => [ scenario(store, 1000), scenario(store, 10_000) ])
+    scenarios: [
+        ...[ "redis", "table" ].flatMap((store) => [ scenario(store, 1000), scenario(store, 10_000) ]),
+        ...Object.keys(STORES).flatMap((store) => [ besideLocks(store, 1000), besideLocks(store, 10_000), besideLocks(store, 1000, true) ])
+    ]
 }

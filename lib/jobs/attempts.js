@@ -156,8 +156,8 @@ class Attempts {
     }
 
     /** After an outage, waits until the calls of other processes have repeated their steps too. Not counted against the timeout. */
-    async yieldAfterOutage () {
-        if (this.#lastFailure === undefined)
+    async yieldAfterOutage (isKnownFromOthers = false) {
+        if (this.#lastFailure === undefined && !isKnownFromOthers)
             return
         await aborts.sleep(2 * LONGEST_PAUSE, this.#limits.signal, this.#contact.clock)
         this.checkSignal()

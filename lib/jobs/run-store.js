@@ -4,6 +4,8 @@
 const { runsSetup, tableConnection } = require("../connection/table.js")
 const { performOnRuns } = require("../models/runs.js")
 const { Backlog } = require("./backlog.js")
+const { Pacer } = require("./pacer.js")
+const { timeOfDayAt } = require("./period.js")
 
 /** A manager's way to the records of runs: its own connection, or for advisory locks one to the table. */
 class RunStore {
@@ -19,6 +21,7 @@ class RunStore {
         this.setup       = this.hashesNames ? runsSetup(setup) : setup
         this.#connection = this.hashesNames ? tableConnection(runsSetup(setup)) : connection
         this.backlog     = new Backlog()
+        this.pacer       = new Pacer(setup.place.clock, () => timeOfDayAt(setup.place.target))
         setup.shutdown.lastWrites = () => this.backlog.write()
         connection.beforeClose(async () => this.backlog.close())
         if (this.hashesNames)
@@ -40,7 +43,10 @@ class RunStore {
     async perform (operation) {
         await this.records()
         // The manager may have been closed meanwhile.
-        return await this.#connection.withModel((model) => performOnRuns(model, operation))
+        return await this.#connection.withModel((model) => {
+            const answer = performOnRuns(model, operation)
+            return "body" in operation ? answer : this.pacer.timed(answer)
+        })
     }
 
     /** A table that is slow to open does not hold up the manager's end. */

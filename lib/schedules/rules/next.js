@@ -14,6 +14,8 @@ const { isAhead, isScheduledTime, trustedMark, trustedRun } = require("./state.j
 
 /** In milliseconds. */
 const MIN_BACKOFF = 1000, MAX_BACKOFF = 300_000
+/** A run that can expire within so many milliseconds does not wait for the pacer. */
+const UNPACED = 2000
 
 /**
  * The first scheduled time that is not done, for `nextRun()`. It may be in the past, and failed attempts do not move it.
@@ -43,6 +45,16 @@ function oldestRunnable ({ pattern, maxDelay }, state, now) {
  * @param {number} time
  */
 const expiryOf = ({ pattern, catchUp, maxDelay }, time) => Math.min(time + maxDelay + 1, catchUp === "each" ? Infinity : pattern.next(time))
+
+/**
+ * Until when a schedule may wait for the pacer, whatever the store has: a quarter of the time until a run can expire.
+ * @param {Policy} policy
+ * @param {number} now
+ */
+function pacingDeadline ({ pattern, maxDelay }, now) {
+    const oldest = maxDelay < now ? Math.min(pattern.next(now - maxDelay - 1), now) : now
+    return now + (Math.min(pattern.next(now), oldest + maxDelay) - now - UNPACED) / 4
+}
 
 /**
  * When an attempt at `time` may start. The backoff follows the failures in a row: 1, 1, 2, 4 seconds and so on.
@@ -103,4 +115,4 @@ function manualTime ({ pattern, catchUp }, state, now) {
     return hasSucceeded(run, state.mark) ? Math.max(run.period, latest) : run.period
 }
 
-module.exports = { decide, expiryOf, manualTime, mayStart, nextTime }
+module.exports = { decide, expiryOf, manualTime, mayStart, nextTime, pacingDeadline }
