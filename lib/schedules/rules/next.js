@@ -5,6 +5,7 @@
 
 const onceMark = require("./once-mark.js")
 const { failuresAfter, hasSucceeded } = require("../../jobs/run-record.js")
+const { dueFrom } = require("../plan.js")
 const { doneUntil, firstPending } = require("./done.js")
 const { isAhead, isScheduledTime, trustedMark, trustedRun } = require("./state.js")
 
@@ -29,22 +30,32 @@ function nextTime (pattern, state, now) {
 }
 
 /**
+ * The last instant at which `maxDelay` lets a scheduled time start.
+ * @param {Policy} policy
+ * @param {JobState["plan"]} plan
+ * @param {number} time
+ */
+const latestStart = ({ maxDelay }, plan, time) => dueFrom(plan, time) + maxDelay
+
+/**
  * The oldest scheduled time that may still run: not done, not before the last run, and within `maxDelay`.
  * @param {Policy} policy
  * @param {JobState} state
  * @param {number} now
  */
-function oldestRunnable ({ pattern, maxDelay }, state, now) {
-    const lastPeriod = trustedRun(state, now)?.period ?? 0
-    return pattern.next(Math.max(doneUntil(pattern, state, now), lastPeriod - 1, now - maxDelay - 1))
+function oldestRunnable (policy, state, now) {
+    const { pattern, maxDelay } = policy, lastPeriod = trustedRun(state, now)?.period ?? 0
+    const oldest = pattern.next(Math.max(doneUntil(pattern, state, now), lastPeriod - 1))
+    return now <= latestStart(policy, state.plan, oldest) ? oldest : pattern.next(now - maxDelay - 1)
 }
 
 /**
  * From when a scheduled time is skipped.
  * @param {Policy} policy
+ * @param {JobState["plan"]} plan
  * @param {number} time
  */
-const expiryOf = ({ pattern, catchUp, maxDelay }, time) => Math.min(time + maxDelay + 1, catchUp === "each" ? Infinity : pattern.next(time))
+const expiryOf = (policy, plan, time) => Math.min(latestStart(policy, plan, time) + 1, policy.catchUp === "each" ? Infinity : policy.pattern.next(time))
 
 /**
  * Until when a schedule may wait for the pacer, whatever the store has: a quarter of the time until a run can expire.
@@ -81,12 +92,12 @@ function earliestStart ({ retry }, state, time, now) {
  * @returns {{ time: number, start: number, until: number }} the scheduled time that runs next, when it may start, and when to decide again at the latest
  */
 function decide (policy, state, now) {
-    const { pattern, catchUp, maxDelay } = policy, oldest = oldestRunnable(policy, state, now), coming = pattern.next(now)
+    const { pattern, catchUp } = policy, oldest = oldestRunnable(policy, state, now), coming = pattern.next(now)
     const isDue = oldest <= now && !isAhead(state.mark, now)
     if (!isDue)
         return { time: coming, start: coming, until: coming }
     const time = catchUp === "each" ? oldest : pattern.latest(now)
-    return { time, start: earliestStart(policy, state, time, now), until: Math.min(coming, time + maxDelay + 1) }
+    return { time, start: earliestStart(policy, state, time, now), until: Math.min(coming, expiryOf(policy, state.plan, time)) }
 }
 
 /**
@@ -115,4 +126,4 @@ function manualTime ({ pattern, catchUp }, state, now) {
     return hasSucceeded(run, state.mark) ? Math.max(run.period, latest) : run.period
 }
 
-module.exports = { decide, expiryOf, manualTime, mayStart, nextTime, pacingDeadline }
+module.exports = { decide, expiryOf, latestStart, manualTime, mayStart, nextTime, pacingDeadline }

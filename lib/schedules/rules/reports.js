@@ -5,7 +5,7 @@
 
 const { hasEnded, isHandedOver } = require("../../jobs/run-record.js")
 const { markedTime } = require("./done.js")
-const { expiryOf } = require("./next.js")
+const { expiryOf, latestStart } = require("./next.js")
 const { isScheduledTime, trustedRun } = require("./state.js")
 
 /** @typedef {import("./state.js").Pattern} Pattern */
@@ -103,17 +103,17 @@ const abandonsKilledRun = ({ mark, run }, time) => run !== undefined && !hasEnde
  * @returns {Cause[]}
  */
 function causesOfSkip (policy, state, { first, last }, now) {
-    const run = trustedRun(state, now), causes = /** @type {Cause[]} */ ([])
+    const { plan } = state, run = trustedRun(state, now), causes = /** @type {Cause[]} */ ([])
     if (run?.period === first && run.outcome === "failed")
         causes.push("failed")
     if (run?.period === first && isHandedOver(run))
         causes.push("not continued")
     if (run !== undefined && run.period < last) {
-        const wasRunningThroughout = run.startedAt < expiryOf(policy, first) && (run.endedAt ?? run.stoppedAt ?? 0) >= expiryOf(policy, last)
+        const wasRunningThroughout = run.startedAt < expiryOf(policy, plan, first) && (run.endedAt ?? run.stoppedAt ?? 0) >= expiryOf(policy, plan, last)
         if (wasRunningThroughout)
             causes.push("slow")
     }
-    if (now > last + policy.maxDelay)
+    if (now > latestStart(policy, plan, last))
         causes.push("late")
     return causes
 }
