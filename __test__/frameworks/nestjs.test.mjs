@@ -424,6 +424,18 @@ describe("ipc-mutex/nestjs", { skip }, async () => {
         assert.ok(runs[0][0].period < runs[1][0].period)
     })
 
+    it("@Scheduled takes an interval, and runs a new job at once", async (t) => {
+        const periods = [], Jobs = decorate(class Jobs {
+            async index ({ period }) {
+                periods.push(period)
+            }
+        }, { index: [ Scheduled("index", { cron: "@every 366d", immediately: true }) ] })
+        const { close } = await start(t, [ Jobs ])
+        await waitFor(() => periods.length > 0, { timeout: 120_000 })
+        await close()
+        assert.equal(periods[0] % (366 * DAY), 0)
+    })
+
     for (const way of [ "@Scheduled", "schedule()" ])
         it(`a shutdown ends ${way}, and awaits its run before the database closes`, async (t) => {
             const begun = deferred(), destroying = deferred(), events = []

@@ -1,6 +1,6 @@
 // time limit: 900 s
 import { describe } from "node:test"
-import { schedules } from "../schedules/suite.mjs"
+import { firstRuns, schedules } from "../schedules/suite.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { lockFolder } from "../support/lock-folder.mjs"
 import { runRules, runStates, runs } from "./runs.mjs"
@@ -12,4 +12,4 @@ const folder = lockFolder(), machine = { url: (id) => `lpm:${id}?dir=${encodeURI
 for (const model of [ "spm", "mpm" ])
     describe(model, () => [ runStates, runRules, schedules, sizes ].forEach((declare) => declare({ url: (id) => `${model}:${id}` })))
 describe("mpm by messages", () => runStates({ url: () => "mpm:" }, { IPC_MUTEX_SHARED_TABLE: "off" }))
-describe("lpm", () => [ runs, schedules, service, sizes ].forEach((declare) => declare(machine)))
+describe("lpm", () => [ runs, schedules, firstRuns, service, sizes ].forEach((declare) => declare(machine)))

@@ -1,6 +1,6 @@
 // time limit: 900 s
 import { after } from "node:test"
-import { schedules } from "../schedules/suite.mjs"
+import { firstRuns, schedules } from "../schedules/suite.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { mysql } from "../support/servers.mjs"
 import { outages } from "./outages.mjs"
@@ -14,6 +14,7 @@ const world = worldOf(await mysql(after))
 outages(world)
 runs(world)
 schedules(world)
+firstRuns(world)
 service(world)
 // More than a manager claims at a time.
 sizes(world, 1500)

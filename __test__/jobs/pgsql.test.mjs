@@ -2,7 +2,7 @@
 import { after, describe, test } from "node:test"
 import assert from "node:assert/strict"
 import { manager } from "../manager/world.mjs"
-import { schedules } from "../schedules/suite.mjs"
+import { firstRuns, schedules } from "../schedules/suite.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { pgbouncer, postgres } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
@@ -38,6 +38,7 @@ test("lastRun() creates no table", async (t) => {
 outages(world)
 runs(world)
 schedules(world)
+firstRuns(world)
 service(world)
 sizes(world)
 describe("runs behind a transaction pooler", () => runRules(worldOf(pooler, { lock_key: 64, max_connections: 4 })))

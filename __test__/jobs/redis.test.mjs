@@ -1,6 +1,6 @@
 // time limit: 900 s
 import { after } from "node:test"
-import { scheduledFleet, schedules } from "../schedules/suite.mjs"
+import { firstRuns, scheduledFleet, schedules } from "../schedules/suite.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { redis } from "../support/servers.mjs"
 import { outages } from "./outages.mjs"
@@ -14,6 +14,7 @@ const world = worldOf(await redis(after))
 outages(world)
 runs(world)
 schedules(world)
+firstRuns(world)
 scheduledFleet(world)
 service(world)
 sizes(world)

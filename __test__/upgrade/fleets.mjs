@@ -16,7 +16,7 @@ import { RELEASES, mutexes as fleet } from "./releases.mjs"
 import { startStore } from "./recordings/stores.mjs"
 import { leavesReservations, sweepsBesideReservations } from "./reservations.mjs"
 import { besidePlan, besideRun, leavesPlans, leavesRuns, skipsPlans, skipsRuns } from "./runs.mjs"
-import { sharesSchedule } from "./schedules.mjs"
+import { sharesInterval, sharesSchedule } from "./schedules.mjs"
 import { SEMAPHORES, contendForPermits } from "./semaphores.mjs"
 
 const only = process.argv.slice(3)
@@ -129,8 +129,10 @@ for (const name of only.length > 0 ? only : STORES)
         await t.test("reservations: the earlier release's locks, jobs and queries leave them alone", { skip }, (t) => leavesReservations(t, store, PATIENT))
         await t.test("runs: the earlier release neither lists nor sweeps them", { skip: skipsRuns }, (t) => leavesRuns(t, place()))
         await t.test("plans: the earlier release neither lists nor sweeps them", { skip: skipsPlans }, (t) => leavesPlans(t, place()))
-        if (earlierManager?.nextRun)
+        if (earlierManager?.nextRun) {
             await t.test("both releases share a schedule through an upgrade and a rollback", (t) => sharesSchedule(t, place()))
+            await t.test("both releases share a first run and an interval", (t) => sharesInterval(t, place()))
+        }
         if (earlierManager?.lastRun && [ "redis", "pgsql+table" ].includes(name))
             await t.test("NestJS moves from @Cron with @Once to @Scheduled, and each night runs once", (t) =>
                 movesToScheduled(t, place(), RELEASES.earlier, name === "redis" ? {} : { retry: true, record: true }))

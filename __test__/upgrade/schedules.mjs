@@ -52,3 +52,32 @@ export async function sharesSchedule (t, url) {
     await stopOldest()
     assert.deepEqual(months.sort(), [ 2, 3, 4, 5, 6, 7, 9 ])
 }
+
+/** The current release has an interval and a first run, and the earlier one the equal cron expression. */
+export async function sharesInterval (t, url) {
+    const name = freshId(), fleet = [], log = [], daily = { cron: "0 0 * * *", timeZone: "UTC" }, interval = { ...daily, cron: "@every 1d", immediately: true }
+    let now = Date.UTC(2020, 0, 1, 1)
+    const start = async (release, options) =>
+        fleet.push(...await startFleet(t, "schedule-copy.mjs", CALLS, url, [ release ], name, String(now), JSON.stringify(options)))
+    const stopOldest = async () => log.push(...await fleet.shift().stop())
+    function until (day, state = "succeeded") {
+        now = Math.max(now, Date.UTC(2020, 0, day))
+        const hasState = () => fleet[0].lastRun().then((run) => run?.state === state && run.period.getUTCDate() === day)
+        return waitFor(() => (now += 5000) && Promise.all(fleet.map((copy) => copy.setClock(now))).then(hasState), { timeout: 120_000 })
+    }
+
+    await start("current", { ...daily, immediately: true, firstBehaviour: "hand over" })
+    await until(1, "running")
+    await start("earlier", daily)
+    await stopOldest()
+    await until(1)
+    for (const [ day, release, options ] of [ [ 2, "current", interval ], [ 4, "earlier", daily ] ]) {
+        await start(release, options)
+        await until(day)
+        await stopOldest()
+        await until(day + 1)
+    }
+    await stopOldest()
+    // The other entries are warnings of the two cron expressions.
+    assert.deepEqual(log.filter(Number.isInteger).sort(), [ 1, 2, 3, 4, 5 ])
+}
