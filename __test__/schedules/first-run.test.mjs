@@ -36,7 +36,7 @@ for (const [ minutes, expected ] of [ [ 1, [] ], [ 11, [ "00:10" ] ] ])
         assert.deepEqual([ ran, warnings ], [ expected, [] ])
     })
 
-staged("a first run is overdue a minute after the call, and a later start still runs it despite maxDelay", async ({ locks, copy, job, ran, pass, warnings }) => {
+staged("a first run is overdue a minute after the call, and a later start runs it despite maxDelay", async ({ locks, copy, job, ran, pass, warnings }) => {
     const options = { ...FIRST, maxDelay: 5 * MINUTE }, status = () => locks.jobStatus("job").then(({ health, dueAt }) => [ health, Number(dueAt) ])
     await locks.lock("job")
     locks.schedule("job", options, job)

@@ -8,6 +8,9 @@
 
 const { Pattern } = require("../cron/pattern.js")
 
+/** @typedef {import("./schedule.js").Host} Host */
+/** @typedef {import("./options.js").ScheduleOptions} ScheduleOptions */
+
 const EPOCH = 1
 
 class PatternFromEpoch extends Pattern {
@@ -23,9 +26,9 @@ class PatternFromEpoch extends Pattern {
 }
 
 /**
- * @param {import("./schedule.js").Host} host
- * @param {import("./options.js").ScheduleOptions} options
- * @returns {[ typeof host, typeof options ]} the same objects, unless the first run would have a time up to 0
+ * @param {Host} host
+ * @param {ScheduleOptions} options
+ * @returns {[ Host, ScheduleOptions ]} the same objects, unless the first run would have a time up to 0
  */
 function fromEpoch (host, options) {
     const { immediately, pattern } = options
