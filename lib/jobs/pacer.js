@@ -13,6 +13,7 @@ const timing = require("../host/timing.js")
 const { REAL_TIME } = require("../host/clock.js")
 const { Member, Members } = require("../host/members.js")
 const { isOutage } = require("./attempts.js")
+const { StaggeredClock } = require("./staggered-clock.js")
 const { Turns } = require("./turns.js")
 
 /** @typedef {"run" | "start" | "query" | "idle"} Kind a due run, a schedule's first read, a call such as `jobStatus()`, or a read with nothing due */
@@ -38,6 +39,7 @@ class Pacer {
     /** A schedule reads the store in one of these turns. */
     reads = new Turns(MAX_READS)
     #clock
+    #staggered = new StaggeredClock()
     #timeOfDay
     #limit = MIN_SLOTS
     /** The time of a read without a queue, in milliseconds. */
@@ -63,6 +65,11 @@ class Pacer {
     constructor (clock, timeOfDay) {
         this.#clock     = clock
         this.#timeOfDay = timeOfDay
+    }
+
+    /** @returns {import("../host/clock.js").Clock} for the sleeps of schedules */
+    get clock () {
+        return this.#isOff ? this.#clock : this.#staggered
     }
 
     /** Whether a read has met an outage within the last second. A task that waited for its slot has not seen that itself. */
