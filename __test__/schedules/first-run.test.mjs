@@ -114,3 +114,13 @@ staged("with scheduleConcurrency: 0, no first run is done or stored", async ({ l
     await pass(MINUTE)
     assert.deepEqual([ ran, await locks.jobStatus("job") ], [ [], null ])
 })
+
+staged("a restart does not renew maxDelay for a first run that has failed", async ({ locks, copy, job, ran, pass }) => {
+    const options = { ...FIRST, retry: true, maxDelay: MINUTE, onError }
+    locks.schedule("job", options, () => Promise.reject(new Error("broken")))
+    await pass(2 * MINUTE)
+    await locks.shutdown()
+    copy().schedule("job", options, job)
+    await pass(HOUR)
+    assert.deepEqual(ran, [])
+})

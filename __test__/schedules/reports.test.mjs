@@ -76,6 +76,16 @@ for (const [ kind, fn, expected ] of [
         assert.deepEqual(short(warnings), [ expected ])
     })
 
+for (const [ kind, fn ] of [ [ "a failure without retry", fail ], [ "a run that outlasted only the first skipped time", (work) => work(130 * MINUTE) ] ])
+    staged(`downtime is not blamed on ${kind}`, async ({ locks, copy, job, pass, work, warnings }) => {
+        locks.schedule("job", { cron, onError () {} }, () => fn(work))
+        await pass(1.5 * HOUR)
+        await Promise.all([ locks.shutdown(), pass(4 * HOUR) ])
+        copy().schedule("job", { cron }, job)
+        await pass(0)
+        assert.deepEqual(short(warnings), [ "skipped 02:00 to 04:00" ])
+    })
+
 test("the table shows removed jobs last, and tells a finished run from a handover", () => {
     const jobOf = (name, fields, { mark = 0, isRemoved = false }) => {
         const job = { name, mark, run: describe({ period: HOUR, startedAt: HOUR, host: "a", pid: 1, ...fields }, false) }
