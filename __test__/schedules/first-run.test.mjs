@@ -124,3 +124,12 @@ staged("a restart does not renew maxDelay for a first run that has failed", asyn
     await pass(HOUR)
     assert.deepEqual(ran, [])
 })
+
+for (const options of [ {}, { catchUp: "each", maxDelay: DAY } ])
+    staged(`with ${JSON.stringify(options)}, a time that comes before the first read is the first run`, async ({ locks, job, ran, pass, step, warnings }) => {
+        step(10 * MINUTE - 50)
+        locks.schedule("job", { cron: "@every 10m", immediately: true, ...options }, job)
+        step(100)
+        await pass(MINUTE)
+        assert.deepEqual([ ran, warnings ], [ [ "00:10" ], [] ])
+    })

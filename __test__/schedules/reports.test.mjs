@@ -16,6 +16,7 @@ const ofAxios = Object.assign(new Error("canceled"), { name: "CanceledError", co
 cycle.cause = cycle
 for (const [ kind, error, expected ] of [
     [ "the error of axios", ofAxios, "ok" ], [ "a wrapped cancellation", new Error("a", { cause: new Error("b", { cause: ofAxios }) }), "ok" ],
+    [ "its own timeout", new Error("no checkpoint", { cause: AbortSignal.abort().reason }), "failing" ],
     [ "a cycle of causes", cycle, "failing" ], [ "null", null, "failing" ]
 ])
     staged(`a job that throws ${kind} at run.stopping is ${expected}`, async ({ locks, copy, pass }) => {

@@ -17,8 +17,12 @@ const { isScheduledTime } = require("./state.js")
  * @param {import("./state.js").Policy} policy
  * @param {import("../ledger.js").Reading} reading
  * @param {Plan | undefined} own the stored plan, if it has this cron expression
+ * @param {number} calledAt
  */
-function needsFirstRun (policy, { found, mark, run, now }, own) {
+function needsFirstRun (policy, { found, mark, run, now }, own, calledAt) {
+    const hasFallenDueSinceCall = policy.pattern.next(calledAt) <= now
+    if (hasFallenDueSinceCall)
+        return false
     // A mark of `once()` may still cover the first run.
     const hasNeverHadPlan = found.plan === undefined && !found.isRemoved
     if (hasNeverHadPlan)

@@ -63,6 +63,7 @@ const expiryOf = (policy, plan, time) => Math.min(latestStart(policy, plan, time
  * @param {number} now
  */
 function pacingDeadline ({ pattern, maxDelay }, now) {
+    // With a longer `maxDelay`, such as the default, no time since 1970 has expired.
     const oldest = maxDelay < now ? Math.min(pattern.next(now - maxDelay - 1), now) : now
     return now + (Math.min(pattern.next(now), oldest + maxDelay) - now - UNPACED) / 4
 }

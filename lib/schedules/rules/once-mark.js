@@ -60,6 +60,7 @@ function datedPlan (pattern, state, now) {
 
 /**
  * The `mark` of a new plan. It dates the job's mark, unless `once()` may just have run a scheduled time of that plan.
+ * If `schedule()` is called at 02:59 and first reads at 03:01, the mark 00:00 stays undated.
  * @param {JobState} state
  * @param {number} marked the time that the mark counts for
  * @param {number} now
@@ -71,6 +72,7 @@ function markOfNewPlan ({ plan, mark }, marked, now) {
 
 /**
  * When the meaning of the mark becomes final: now, or for an undated mark at the schedule's next read.
+ * At 01:30, that is the hourly read at 02:00, so 03:00 will run. At 02:30, it is 03:00, so the mark will count for 03:00.
  * @param {Pattern} pattern
  * @param {JobState} state
  * @param {number} time the next scheduled time that is not done now
