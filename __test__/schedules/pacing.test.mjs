@@ -13,7 +13,7 @@ import { redis } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { steerClock } from "./clock.mjs"
 
-const HOUR = 3_600_000, LONG = { timeout: 180_000 }, SLOTS = 16
+const HOUR = 3_600_000, LONG = { timeout: 180_000 }, SLOTS = 64
 
 function steerPacer (t) {
     const time = { now: 0, check: undefined }, { now, setTimeout } = timing
@@ -43,7 +43,7 @@ function scene (t) {
 
 test("a distant server gets more tasks, a slow one fewer, and one that refuses the least", async (t) => {
     const { enter, round, pacer } = scene(t)
-    enter(5000, "run")
+    enter(50_000, "run")
     await round(20)
     const prompt = await round(20), slow = await round(100)
     assert.ok(prompt > 10 * SLOTS && slow < prompt && !pacer.hasJustFailed, `${prompt}, then ${slow}`)
@@ -52,7 +52,7 @@ test("a distant server gets more tasks, a slow one fewer, and one that refuses t
 
 test("a delay that the tasks do not cause stops limiting them", async (t) => {
     const { enter, round } = scene(t)
-    enter(5000, "run")
+    enter(50_000, "run")
     await round(0.1)
     for (let count = 0; count < 6; count++)
         await round(30)
@@ -62,15 +62,15 @@ test("a delay that the tasks do not cause stops limiting them", async (t) => {
 test("due runs go before hourly reads, and a query does not wait for their burst", async (t) => {
     const { enter, round, started } = scene(t)
     enter(10, "idle")
-    enter(50, "run")
+    enter(200, "run")
     enter(1, "query")
     while (await round(0) > 0);
-    assert.deepEqual([ started.indexOf("query"), started.indexOf("idle", 2), started.length ], [ 3, 53, 61 ])
+    assert.deepEqual([ started.indexOf("query"), started.indexOf("idle", 2), started.length ], [ 3, 203, 211 ])
 })
 
 test("a wait ends at its deadline or its signal, and stalled tasks give way", async (t) => {
     const { enter, time, started } = scene(t), stop = new AbortController(), news = () => turn().then(() => started.splice(0).length)
-    enter(100, "run")
+    enter(200, "run")
     enter(30, "run", 500)
     enter(3, "start", Infinity, stop.signal)
     enter(40, "query")

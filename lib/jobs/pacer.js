@@ -20,7 +20,8 @@ const { Turns } = require("./turns.js")
 /** @typedef {() => void} Slot call it to free the slot. A further call does nothing */
 /** @typedef {Member & { deadline: number, start: (slot: Slot) => void, unlisten?: () => void }} Waiter */
 
-const MIN_SLOTS = 16, MAX_SLOTS = 2000
+/** With fewer slots, a database spends most of a burst on the commits of small batches. */
+const MIN_SLOTS = 64, MAX_SLOTS = 2000
 /** An idle read starts only while fewer tasks are under way. */
 const IDLE_SLOTS = 2
 /** Enough to fill the stores' batches. This also bounds the schedules that have reached their deadline. */
