@@ -5,8 +5,8 @@ import { setImmediate as turn } from "node:timers/promises"
 import { Pattern } from "../../lib/cron/pattern.js"
 import { REAL_TIME } from "../../lib/host/clock.js"
 import timing from "../../lib/host/timing.js"
-import { Pacer } from "../../lib/jobs/pacer.js"
-import { pacingDeadline } from "../../lib/schedules/rules/next.js"
+import { Pacer, deadlineOf } from "../../lib/jobs/pacer.js"
+import { slackOf } from "../../lib/schedules/rules/next.js"
 import { relayed, worldOf } from "../jobs/world.mjs"
 import { manager } from "../manager/world.mjs"
 import { redis } from "../support/servers.mjs"
@@ -86,7 +86,7 @@ test("a wait ends at its deadline or its signal, and stalled tasks give way", as
 })
 
 test("the deadline leaves a run most of its period and its maxDelay", () => {
-    const wait = (cron, maxDelay, late = 0) => pacingDeadline({ pattern: Pattern.of(cron, "UTC"), maxDelay }, 100 * HOUR + late) - 100 * HOUR - late
+    const wait = (cron, maxDelay, late = 0) => deadlineOf(0, slackOf({ pattern: Pattern.of(cron, "UTC"), maxDelay }, 100 * HOUR + late))
     assert.deepEqual([ wait("* * * * *", Infinity), wait("0 * * * *", 10_000), wait("0 * * * *", 10_000, 8000) ], [ 14_500, 2000, 0 ])
     assert.ok(wait("* * * * * *", Infinity) < 0)
 })

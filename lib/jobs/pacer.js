@@ -36,6 +36,13 @@ const CHECK_INTERVAL = 100, STALL = 1000
 /** @type {Slot} */
 const NO_SLOT = () => {}
 
+/**
+ * Until when a run may wait for a slot. It keeps two seconds and three quarters of the rest, to get through an unpaced burst.
+ * @param {number} now
+ * @param {number} slack in how many milliseconds the run can expire
+ */
+const deadlineOf = (now, slack) => now + (slack - 2000) / 4
+
 class Pacer {
     /** A schedule reads the store in one of these turns. */
     reads = new Turns(MAX_READS)
@@ -208,4 +215,4 @@ class Pacer {
     }
 }
 
-module.exports = { NO_SLOT, Pacer }
+module.exports = { NO_SLOT, Pacer, deadlineOf }

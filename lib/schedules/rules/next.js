@@ -15,8 +15,6 @@ const { isAhead, isScheduledTime, trustedMark, trustedRun } = require("./state.j
 
 /** In milliseconds. */
 const MIN_BACKOFF = 1000, MAX_BACKOFF = 300_000
-/** A run that can expire within so many milliseconds does not wait for the pacer. */
-const UNPACED = 2000
 
 /**
  * The first scheduled time that is not done, for `nextRun()`. It may be in the past, and failed attempts do not move it.
@@ -58,14 +56,14 @@ function oldestRunnable (policy, state, now) {
 const expiryOf = (policy, plan, time) => Math.min(latestStart(policy, plan, time) + 1, policy.catchUp === "each" ? Infinity : policy.pattern.next(time))
 
 /**
- * Until when a schedule may wait for the pacer, whatever the store has: a quarter of the time until a run can expire.
+ * In how many milliseconds a due run can expire at the earliest, whatever the store has. This bounds a wait for the pacer or for a full server.
  * @param {Policy} policy
  * @param {number} now
  */
-function pacingDeadline ({ pattern, maxDelay }, now) {
+function slackOf ({ pattern, maxDelay }, now) {
     // With a longer `maxDelay`, such as the default, no time since 1970 has expired.
     const oldest = maxDelay < now ? Math.min(pattern.next(now - maxDelay - 1), now) : now
-    return now + (Math.min(pattern.next(now), oldest + maxDelay) - now - UNPACED) / 4
+    return Math.min(pattern.next(now), oldest + maxDelay) - now
 }
 
 /**
@@ -127,4 +125,4 @@ function manualTime ({ pattern, catchUp }, state, now) {
     return hasSucceeded(run, state.mark) ? Math.max(run.period, latest) : run.period
 }
 
-module.exports = { decide, expiryOf, latestStart, manualTime, mayStart, nextTime, pacingDeadline }
+module.exports = { decide, expiryOf, latestStart, manualTime, mayStart, nextTime, slackOf }
