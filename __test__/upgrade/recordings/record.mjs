@@ -18,6 +18,7 @@ const [ , , release, ...only ] = process.argv
 const Mutex = require(RELEASES.earlier), { version, bin } = require(join(release, "package.json"))
 const [ hasReservations, hasRuns, hasPlans, hasStatus ] = [ "tryReserve", "lastRun", "nextRun", "jobStatus" ]
     .map((method) => method in Mutex.LockManager.prototype)
+const hasFirstRuns = version.localeCompare("2.7", "en", { numeric: true }) > 0
 
 async function untilAwaited (url, name) {
     const observer = new Mutex(url, { name })
@@ -26,7 +27,7 @@ async function untilAwaited (url, name) {
 }
 
 async function populate (t, url) {
-    const calls = [ "ask", "granted", "lock", "release", "once", "reserve", "run", "plan", "steer" ]
+    const calls = [ "ask", "granted", "lock", "release", "once", "reserve", "run", "plan", "steer", "failFirstRun" ]
     const user = async (label) => (await startFleet(t, "recordings/user.mjs", calls, url, [ "earlier" ], label))[0]
     const [ first, second, victim ] = await Promise.all([ "café #1", "nightly job", "victim" ].map(user))
     for (const name of [ "job/é", `job ${LONG}`, "reset" ])
@@ -44,6 +45,8 @@ async function populate (t, url) {
     }
     for (const [ name, steps ] of hasStatus ? Object.entries(STEERED) : [])
         await first.steer({ name, steps })
+    if (hasFirstRuns)
+        await first.failFirstRun({ name: "first-run" })
 
     await victim.lock([ { name: "stolen" } ])
     await victim.kill()
@@ -73,7 +76,7 @@ for (const name of only.length > 0 ? only : Object.keys(STORES))
         await populate(t, url)
         if (heartbeats)
             await waitFor(async () => heartbeats(await dump(server)).length >= 2, { timeout: 300_000, every: 500, what: "the heartbeats of both users" })
-        const recording = { stored: await dump(server), seen: await survey(Mutex, url, { hasReservations, hasRuns, hasPlans, hasStatus }) }
+        const recording = { stored: await dump(server), seen: await survey(Mutex, url, { hasReservations, hasRuns, hasPlans, hasStatus, hasFirstRuns }) }
         mkdirSync(new URL(version, import.meta.url), { recursive: true })
         writeFileSync(new URL(`${version}/${name}.json`, import.meta.url), `${JSON.stringify(recording, null, 2)}\n`, { flag: "wx" })
     })

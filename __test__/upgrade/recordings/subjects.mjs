@@ -40,10 +40,10 @@ async function surveyReservation (locks, { name, owner }) {
 
 /**
  * Queries, tries and runs each name with the package `Mutex`. Resolves to the results, as JSON has them.
- * @param {{ hasReservations: boolean, hasRuns: boolean, hasPlans: boolean, hasStatus: boolean }} features of the recorded release
+ * @param {{ hasReservations: boolean, hasRuns: boolean, hasPlans: boolean, hasStatus: boolean, hasFirstRuns: boolean }} features of the recorded release
  * @param {string[]} [refused] the locks and jobs to leave out, because the server refuses their names
  */
-export async function survey (Mutex, url, { hasReservations, hasRuns, hasPlans, hasStatus }, refused = []) {
+export async function survey (Mutex, url, { hasReservations, hasRuns, hasPlans, hasStatus, hasFirstRuns }, refused = []) {
     const isAccepted = (name) => !refused.includes(name)
     const locks = new Mutex.LockManager(url), seen = { locks: {}, semaphores: {}, jobs: {} }
     try {
@@ -74,6 +74,8 @@ export async function survey (Mutex, url, { hasReservations, hasRuns, hasPlans, 
             (seen.plans ??= {})[name] = await locks.nextRun(name)
         for (const name of hasStatus ? Object.keys(STEERED) : [])
             (seen.statuses ??= {})[name] = await locks.jobStatus(name)
+        if (hasFirstRuns)
+            seen.firstRun = await locks.jobStatus("first-run")
         return plain(seen)
     }
     finally {

@@ -46,6 +46,11 @@ const calls = {
             await (step === "unschedule" ? locks.unschedule(name) : locks.runNow(name).catch(() => {}))
         await ended
     },
+    /** Schedules an interval until its first run has failed. */
+    failFirstRun ({ name }) {
+        const stop = new AbortController(), options = { cron: "@every 365d", immediately: true, retry: true, signal: stop.signal, onError: () => stop.abort() }
+        return locks.schedule(name, options, () => Promise.reject(new Error("failed")))
+    },
     once: ({ name, ...options }) => locks.once(name, options, () => {})
 }
 process.on("message", async ({ name, options }) => process.send({ name, result: await calls[name](options) }))
