@@ -1,12 +1,15 @@
 // The pacer of a manager's jobs. The tests set its clock and fire its timer, so the speed of the machine does not matter.
 import assert from "node:assert/strict"
+import { once } from "node:events"
 import { test } from "node:test"
 import { setImmediate as turn } from "node:timers/promises"
+import { LockManager } from "../../index.mjs"
 import { Pattern } from "../../lib/cron/pattern.js"
 import { REAL_TIME } from "../../lib/host/clock.js"
 import timing from "../../lib/host/timing.js"
 import { Pacer, deadlineOf } from "../../lib/jobs/pacer.js"
 import { slackOf } from "../../lib/schedules/rules/next.js"
+import { createServer } from "../../lib/testing/index.mjs"
 import { relayed, worldOf } from "../jobs/world.mjs"
 import { manager } from "../manager/world.mjs"
 import { redis } from "../support/servers.mjs"
@@ -89,6 +92,21 @@ test("the deadline leaves a run most of its period and its maxDelay", () => {
     const wait = (cron, maxDelay, late = 0) => deadlineOf(0, slackOf({ pattern: Pattern.of(cron, "UTC"), maxDelay }, 100 * HOUR + late))
     assert.deepEqual([ wait("* * * * *", Infinity), wait("0 * * * *", 10_000), wait("0 * * * *", 10_000, 8000) ], [ 14_500, 2000, 0 ])
     assert.ok(wait("* * * * * *", Infinity) < 0)
+})
+
+test("runs that wait for scheduleConcurrency leave their slots to queries", async (t) => {
+    const locks = new LockManager(createServer().url, { scheduleConcurrency: 1 })
+    const options = { cron: "@yearly", timeZone: "UTC", immediately: true, retry: true }
+    t.after(() => locks.shutdown())
+    steerPacer(t)
+    for (let number = 0; number <= 2 * SLOTS; number++)
+        locks.schedule(`job${number}`, options, (run) => once(run.stopping, "abort"))
+    let status
+    locks.jobStatus(`job${2 * SLOTS}`).then((answer) => { status = answer })
+    // The test server needs no timer, so a few turns are enough on any machine.
+    for (let count = 0; count < 1000; count++)
+        await turn()
+    assert.equal(status?.cron, options.cron)
 })
 
 /** A manager with 200 nightly schedules. A job is in flight from when the relay sees the read of its plan, until it is in `ended`. */

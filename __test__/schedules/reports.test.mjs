@@ -107,3 +107,12 @@ test("a listing survives any stored plan, but hides no bug", (t) => {
     t.mock.method(Pattern, "of", () => null.of)
     assert.throws(() => describeSchedule(plan, { mark: 0 }, HOUR), TypeError)
 })
+
+staged("a run that is handed over after later times have expired is their cause", async ({ locks, copy, job, pass, warnings }) => {
+    locks.schedule("job", RETRY, untilStopping)
+    await pass(3.5 * HOUR)
+    await locks.shutdown()
+    copy().schedule("job", RETRY, job)
+    await pass(MINUTE)
+    assert.match(short(warnings).join(), /^skipped 01:00 to 02:00;.* the previous run took too long$/)
+})
