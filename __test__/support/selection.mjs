@@ -13,6 +13,7 @@ const STANDARD_FILES = [
     /^__test__\/(testing|url)\//,
     /^__test__\/adapters\/(advisory-lock-v2|proper-lockfile)\./,
     /^__test__\/schedules\/(calls|first-run|gaps|intervals|reports|steering)\./,
+    /^__test__\/clients\/(postgres|redis)\./,
     /^__test__\/frameworks\/(nestjs|node-cron)\./,
     /^__test__\/conformance\/(spm|redis)\./,
     SPLIT_FILES,
