@@ -90,7 +90,7 @@ export function holds (ttl) {
                 const count = await holdsOf(child)
                 await (await waiting).release()
                 assert.equal(count, 0)
-            })
+            }, { explains: ({ actual, expected }) => actual === 1 && expected === 0 })
             await mutex.close()
         }
     }
