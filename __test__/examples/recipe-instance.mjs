@@ -6,7 +6,7 @@ import "./long-timeouts.mjs"
 import { timeOut } from "./token-timers.mjs"
 
 const manager = new LockManager(process.argv[2], { maxPending: 5 }), pending = new Map()
-let lastId = 0, lastSignal, getToken
+let lastId = 0, lastSignal
 
 const step = (step) => (...args) => new Promise((resolve, reject) => {
     pending.set(++lastId, { resolve, reject })
@@ -23,9 +23,10 @@ const locks = {
     }
 }
 
+const getToken = tokenGetter(locks, "token", { read: step("read"), write: step("write") }, step("refresh"))
+
 const commands = {
     timeOut,
-    newGetter: () => { getToken = tokenGetter(locks, "token", { read: step("read"), write: step("write") }, step("refresh")) },
     setTime: (now) => { Date.now = () => now },
     hasLostLock: () => lastSignal.aborted,
     token: async (refused) => (await getToken(refused)).accessToken,

@@ -11,8 +11,8 @@ test("the token recipe", async (t) => {
     const everywhere = async (...args) => [ ...new Set((await Promise.all(fleet.map((instance) => instance.call(...args)))).flat()) ]
 
     /** At time 0, the token "t0" has `left` ms to live. The provider accepts each refresh token once. */
-    async function newAccount ({ left = 0, lifetime = HOUR, fields, checkWrite } = {}) {
-        const account = { saved: { accessToken: "t0", refreshToken: 0, expiresAt: left, ...fields }, refreshes: 0 }
+    async function newAccount ({ left = 0, lifetime = HOUR, checkWrite } = {}) {
+        const account = { saved: { accessToken: "t0", refreshToken: 0, expiresAt: left }, refreshes: 0 }
         let now
         account.setTime = (time) => everywhere("setTime", now = time)
         for (const instance of fleet)
@@ -28,7 +28,6 @@ test("the token recipe", async (t) => {
                     return { accessToken: `t${account.refreshes}`, refreshToken: account.refreshes, expiresAt: now + lifetime }
                 }
             })
-        await everywhere("newGetter")
         await account.setTime(0)
         return account
     }
@@ -112,7 +111,7 @@ test("the token recipe", async (t) => {
 
     for (const [ lifetime, due ] of [ [ 10_000, 5000 ], [ 60_000, 30_000 ], [ HOUR, HOUR - 30_000 ] ])
         await t.test(`refreshes a token that lives ${lifetime} ms after ${due} ms`, async () => {
-            const account = await newAccount({ lifetime, fields: { refreshAt: null } })
+            const account = await newAccount({ lifetime })
             await assertRefreshedOnce(account)
             await account.setTime(due - 1)
             await assertRefreshedOnce(account)
@@ -120,28 +119,15 @@ test("the token recipe", async (t) => {
             assert.deepEqual(await everywhere("burst"), [ "t2" ])
         })
 
-    await t.test("writes only the fields of refresh() if the saved token has no refreshAt", async () => {
-        const written = []
-        await assertRefreshedOnce(await newAccount({ checkWrite: (token) => written.push(Object.keys(token)) }))
-        assert.deepEqual(written, [ [ "accessToken", "refreshToken", "expiresAt" ] ])
-    })
-
     for (const needsField of [ false, true ])
-        await t.test(`saves the token after a failed write if the table ${needsField ? "requires" : "lacks"} refreshAt`, async () => {
-            const account = await newAccount({ checkWrite: (token) => assert.equal("refreshAt" in token, needsField) })
-            one.fail("write 1")
-            assert.equal(await one.call("token"), "t1")
-            await assertRefreshedOnce(account)
-        })
-
-    await t.test("without refreshAt, each instance refreshes a short-lived token early at most once", async () => {
-        const account = await newAccount({ lifetime: 10_000 })
-        assert.deepEqual([ await one.call("token"), await other.call("token") ], [ "t1", "t2" ])
-        await account.setTime(4999)
-        assert.deepEqual(await everywhere("burst"), [ "t2" ])
-        await account.setTime(5000)
-        assert.deepEqual(await everywhere("burst"), [ "t3" ])
-    })
+        for (const failure of [ undefined, "write 1", "write 2" ].slice(0, needsField ? 2 : 3))
+            await t.test(`saves the token if the table ${needsField ? "requires" : "lacks"} refreshAt, and ${failure ?? "nothing"} fails`, async () => {
+                const account = await newAccount({ checkWrite: (token) => assert.equal("refreshAt" in token, needsField) })
+                if (failure !== undefined)
+                    one.fail(failure)
+                assert.equal(await one.call("token"), "t1")
+                await assertRefreshedOnce(account)
+            })
 
     for (const [ call, result ] of [ [ "read 2", "ERR_LOCK_LOST" ], [ "refresh 1", "t1" ] ])
         await t.test(`gives ${result} if the lock is lost during ${call}`, async () => {

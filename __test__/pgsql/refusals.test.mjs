@@ -26,9 +26,10 @@ const PATIENT = "connect_timeout=30"
 /** The error of `open()`, checked for what is true of all of them. */
 async function refusal (url, { port, secrets = [], within = 20_000 } = {}) {
     const mutex = new Mutex(url)
-    let refused
-    await assertSooner(within, () => took(refused = rejection(mutex.open())))
-    const error = await refused
+    const rounds = []
+    await assertSooner(within, () => took(rounds[rounds.length] = rejection(mutex.open())))
+    const errors = await Promise.all(rounds), error = errors.at(-1)
+    assert.deepEqual(errors.map(({ code }) => code), errors.map(() => error.code))
     assert.ok(error instanceof MutexError, inspect(error))
     if (port)
         assert.match(error.message, new RegExp(`127\\.0\\.0\\.1:${port}`))

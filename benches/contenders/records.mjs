@@ -31,9 +31,9 @@ export const onRedis = ({ redisUrl }) => semaphore({ url: redisUrl })
 export const unlocked = () => ({ under: (_, fn) => fn() })
 
 /** The database store with its defaults: it tries again every 250 ms. */
-export async function verrou ({ dialect, connection }) {
+export async function verrou ({ dialect, connection, pool }) {
     const [ { LockFactory }, { knexStore } ] = await Promise.all([ import("@verrou/core"), import("@verrou/core/drivers/knex") ])
-    const knex = require("knex")({ client: dialect, connection })
+    const knex = require("knex")({ client: dialect, connection, ...pool && { pool } })
     const locks = new LockFactory(knexStore({ connection: knex }).factory())
     return { under: (name, fn) => locks.createLock(name).run(fn), close: () => knex.destroy() }
 }

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises"
 const MARGIN = 30_000, MAX_WAIT = 20_000
 
 /**
- * @template {{ accessToken?: string, expiresAt: number, refreshAt?: number }} T with times in milliseconds
+ * @template {{ accessToken: string, expiresAt: number, refreshAt?: number }} T with times in milliseconds
  * @param {import("ipc-mutex").LockManager} locks
  * @param {string} name
  * @param {{ read (): Promise<T>, write (token: T, old: T): Promise<unknown> }} saved
@@ -11,12 +11,10 @@ const MARGIN = 30_000, MAX_WAIT = 20_000
  */
 export function tokenGetter (locks, name, saved, refresh) {
     const log = (/** @type {unknown} */ error) => console.error(`${name}: ${error}`)
-    const save = async (/** @type {T} */ token, /** @type {T} */ old) => saved.write(token, old)
-    let margin = MARGIN
 
     async function load (/** @type {string | null} */ refused) {
         const isValid = (/** @type {T} */ token) => token.accessToken !== refused && Date.now() < token.expiresAt
-        const isFresh = (/** @type {T} */ token) => isValid(token) && Date.now() < (token.refreshAt ?? token.expiresAt - margin)
+        const isFresh = (/** @type {T} */ token) => isValid(token) && Date.now() < (token.refreshAt ?? token.expiresAt - MARGIN)
         const token = await saved.read()
         if (isFresh(token))
             return token
@@ -25,13 +23,12 @@ export function tokenGetter (locks, name, saved, refresh) {
             if (isFresh(old))
                 return old
             lock.signal.throwIfAborted()
-            const next = await refresh(old)
-            margin = Math.min(MARGIN, Math.round((next.expiresAt - Date.now()) / 2))
-            const refreshAt = next.expiresAt - margin
-            if ("refreshAt" in old)
-                next.refreshAt = refreshAt
-            const withField = { ...next, refreshAt } // for every other attempt: write() may need the field although read() omits it
-            for (let attempt = 0; !await save(attempt % 2 ? withField : next, old).then(() => true, log); attempt++)
+            const next = await refresh(old), asReturned = { ...next }
+            next.refreshAt = next.expiresAt - Math.min(MARGIN, Math.round((next.expiresAt - Date.now()) / 2))
+            const write = async (/** @type {T} */ token) => saved.write(token, old)
+            // A table without the column refreshAt may refuse that field.
+            const save = () => "refreshAt" in old ? write(next) : write(next).catch(() => write(asReturned))
+            while (!await save().then(() => true, log))
                 await sleep(1000) // retry even if the lock is lost: the old refresh token no longer works
             return next
         })
@@ -45,7 +42,7 @@ export function tokenGetter (locks, name, saved, refresh) {
 
     /** @type {Map<string | null, Promise<T>>} */
     const loading = new Map()
-    /** @param {T & { accessToken: string }} [refused] */
+    /** @param {T} [refused] */
     return (refused) => {
         const key = refused?.accessToken ?? null, result = loading.get(key) ?? load(key).finally(() => loading.delete(key))
         loading.set(key, result)

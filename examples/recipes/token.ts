@@ -7,16 +7,12 @@ const MARGIN = 30_000, MAX_WAIT = 20_000
 export interface Token { accessToken: string, expiresAt: number, refreshAt?: number }
 export interface SavedToken<T> { read (): Promise<T>, write (token: T, old: T): Promise<unknown> }
 
-export function tokenGetter<T extends Partial<Token> & Pick<Token, "expiresAt">> (
-    locks: LockManager, name: string, saved: SavedToken<T>, refresh: (old: T) => Promise<T>
-) {
+export function tokenGetter<T extends Token> (locks: LockManager, name: string, saved: SavedToken<T>, refresh: (old: T) => Promise<T>) {
     const log = (error: unknown) => console.error(`${name}: ${error}`)
-    const save = async (token: T, old: T) => saved.write(token, old)
-    let margin = MARGIN
 
     async function load (refused: string | null) {
         const isValid = (token: T) => token.accessToken !== refused && Date.now() < token.expiresAt
-        const isFresh = (token: T) => isValid(token) && Date.now() < (token.refreshAt ?? token.expiresAt - margin)
+        const isFresh = (token: T) => isValid(token) && Date.now() < (token.refreshAt ?? token.expiresAt - MARGIN)
         const token = await saved.read()
         if (isFresh(token))
             return token
@@ -25,13 +21,12 @@ export function tokenGetter<T extends Partial<Token> & Pick<Token, "expiresAt">>
             if (isFresh(old))
                 return old
             lock.signal.throwIfAborted()
-            const next = await refresh(old)
-            margin = Math.min(MARGIN, Math.round((next.expiresAt - Date.now()) / 2))
-            const refreshAt = next.expiresAt - margin
-            if ("refreshAt" in old)
-                next.refreshAt = refreshAt
-            const withField = { ...next, refreshAt } // for every other attempt: write() may need the field although read() omits it
-            for (let attempt = 0; !await save(attempt % 2 ? withField : next, old).then(() => true, log); attempt++)
+            const next = await refresh(old), asReturned = { ...next }
+            next.refreshAt = next.expiresAt - Math.min(MARGIN, Math.round((next.expiresAt - Date.now()) / 2))
+            const write = async (token: T) => saved.write(token, old)
+            // A table without the column refreshAt may refuse that field.
+            const save = () => "refreshAt" in old ? write(next) : write(next).catch(() => write(asReturned))
+            while (!await save().then(() => true, log))
                 await sleep(1000) // retry even if the lock is lost: the old refresh token no longer works
             return next
         })
@@ -44,7 +39,7 @@ export function tokenGetter<T extends Partial<Token> & Pick<Token, "expiresAt">>
     }
 
     const loading = new Map<string | null, Promise<T>>()
-    return (refused?: T & Token) => {
+    return (refused?: T) => {
         const key = refused?.accessToken ?? null, result = loading.get(key) ?? load(key).finally(() => loading.delete(key))
         loading.set(key, result)
         return result
