@@ -27,7 +27,7 @@ const refusals = () => readFileSync(join(server.folder, "log"), "utf8").split("t
 async function limitedTo (t, limit) {
     await waitFor(async () => await sessionCount() === 0, { timeout: 60_000 })
     await setLimit(limit)
-    return manager(t, server, { max_connections: limit, idle_timeout: 0 })
+    return manager(t, server, { max_connections: limit, idle_timeout: 3600 })
 }
 
 const connectRecords = (locks) => locks.nextRun("unknown")

@@ -8,11 +8,12 @@ import { Pattern } from "../../lib/cron/pattern.js"
 import { REAL_TIME } from "../../lib/host/clock.js"
 import timing from "../../lib/host/timing.js"
 import { Pacer, deadlineOf } from "../../lib/jobs/pacer.js"
+import { StaggeredClock } from "../../lib/jobs/staggered-clock.js"
 import { slackOf } from "../../lib/schedules/rules/next.js"
 import { createServer } from "../../lib/testing/index.mjs"
 import { relayed, worldOf } from "../jobs/world.mjs"
 import { manager } from "../manager/world.mjs"
-import { redis } from "../support/servers.mjs"
+import { postgres, redis } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { steerClock } from "./clock.mjs"
 
@@ -90,7 +91,7 @@ test("a wait ends at its deadline or its signal, and stalled tasks give way", as
 
 test("the deadline leaves a run most of its period and its maxDelay", () => {
     const wait = (cron, maxDelay, late = 0) => deadlineOf(0, slackOf({ pattern: Pattern.of(cron, "UTC"), maxDelay }, 100 * HOUR + late))
-    assert.deepEqual([ wait("* * * * *", Infinity), wait("0 * * * *", 10_000), wait("0 * * * *", 10_000, 8000) ], [ 14_500, 2000, 0 ])
+    assert.deepEqual([ wait("* * * * *", Infinity), wait("0 * * * *", 10_000), wait("0 * * * *", 10_000, 5000) ], [ 13_750, 1250, 0 ])
     assert.ok(wait("* * * * * *", Infinity) < 0)
 })
 
@@ -168,5 +169,33 @@ test("runs that could expire do not wait for others", async (t) => {
     clock.now += 15_000
     time.check()
     await waitFor(() => ended.size === names.length, LONG)
+    await locks.shutdown()
+})
+
+test("after a long turn of the event loop, all expired timers are called", async () => {
+    const clock = new StaggeredClock(), block = (length) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, length)
+    let calls = 0
+    await new Promise((resolve) => {
+        for (let count = 0; count < 1000; count++)
+            clock.setTimeout(() => resolve(calls++), 1)
+        block(10)
+    })
+    block(200)
+    await turn()
+    assert.equal(calls, 1000)
+})
+
+test("claims that wait for a pooled connection leave their slots to the queries of running jobs", async (t) => {
+    const server = await postgres(t, { database: "postgres", marks: true, mayCreate: true }), ran = []
+    const locks = manager(t, worldOf(server, { pooler: "transaction", max_connections: 4 }))
+    steerClock(t, "2030-03-01T01:30Z")
+    steerPacer(t)
+    for (let number = 0; number < 2 * SLOTS; number++)
+        locks.schedule(`job${number}`, { cron: "@every 1d", immediately: true }, async ({ name }) => {
+            for (const other of [ "a", "b", "c" ])
+                await locks.jobStatus(other)
+            ran.push(name)
+        })
+    await waitFor(() => ran.length === 2 * SLOTS, LONG)
     await locks.shutdown()
 })

@@ -29,8 +29,8 @@ const timed = (work) => async () => {
 
 await Promise.all(Array.from({ length: 50 }, () => locks.withLock(`order:${orders++}`, () => {})))
 await locks.jobStatus("none")
-// The plans must be stored by then.
-const tick = new Date(1000 * Math.ceil((Date.now() + 8000 + 2 * count) / 1000))
+// The plans must be stored well before then, because schedules that are about to fall due are not paced.
+const tick = new Date(1000 * Math.ceil((Date.now() + 9000 + 2 * count) / 1000))
 const options = { cron: `${tick.getUTCSeconds()} ${tick.getUTCMinutes()} ${tick.getUTCHours()} * * *`, timeZone: "UTC", retry: true }
 await beside("start", timed(() => {
     for (const name of names)

@@ -37,11 +37,11 @@ const CHECK_INTERVAL = 100, STALL = 1000
 const NO_SLOT = () => {}
 
 /**
- * Until when a run may wait for a slot. It keeps two seconds and three quarters of the rest, to get through an unpaced burst.
+ * Until when a run may wait for a slot. It keeps five seconds and three quarters of the rest, to get through an unpaced burst.
  * @param {number} now
  * @param {number} slack in how many milliseconds the run can expire
  */
-const deadlineOf = (now, slack) => now + (slack - 2000) / 4
+const deadlineOf = (now, slack) => now + (slack - 5000) / 4
 
 class Pacer {
     /** A schedule reads the store in one of these turns. */

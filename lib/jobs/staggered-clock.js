@@ -4,7 +4,8 @@
 const { Line } = require("../host/line.js")
 const { clearTimeout, now, setImmediate, setTimeout } = require("../host/timing.js")
 
-const CALLS_PER_TURN = 250
+/** A turn makes more calls after a long turn, or a busy application would delay the last ones by seconds. */
+const CALLS_PER_TURN = 250, CALLS_PER_MILLISECOND = 10
 
 /**
  * Real time, but timers that expire together are spread over several turns of the event loop. Node.js would run them all before any I/O.
@@ -26,15 +27,21 @@ class StaggeredClock {
     /** @param {() => void} call */
     #onExpiry = (call) => {
         if (this.#expired.length === 0)
-            setImmediate(this.#callSome)
+            this.#planTurn()
         this.#expired.push(call)
     }
 
-    #callSome = () => {
-        for (let count = Math.min(CALLS_PER_TURN, this.#expired.length); count > 0; count--)
+    #planTurn () {
+        const begun = now()
+        setImmediate(() => this.#callSome(Math.max(CALLS_PER_TURN, CALLS_PER_MILLISECOND * (now() - begun))))
+    }
+
+    /** @param {number} most */
+    #callSome (most) {
+        for (let count = Math.min(most, this.#expired.length); count > 0; count--)
             /** @type {() => void} */ (this.#expired.shift())()
         if (this.#expired.length > 0)
-            setImmediate(this.#callSome)
+            this.#planTurn()
     }
 }
 

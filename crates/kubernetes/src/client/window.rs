@@ -62,6 +62,10 @@ impl Window {
         self.last_answer.get().unwrap_or(start).saturating_duration_since(start)
     }
 
+    fn has_waiters(&self) -> bool {
+        self.queue.try_lock().is_err()
+    }
+
     fn limit(&self) -> Option<Limit> {
         self.limit.get().filter(|limit| Instant::now() < limit.ends_at)
     }
@@ -85,8 +89,8 @@ impl Slot<'_> {
     pub fn refused(self, paused_until: Instant) {
         let (window, in_flight) = (self.0, self.0.in_flight.get());
         let (growth, delay) = match window.limit().map(|limit| limit.growth) {
-            // The refusal of a lone request says nothing about the added slots.
-            Some(Growth::Fast) if in_flight == 1 => (Growth::Pending, Duration::ZERO),
+            // A refusal in light traffic says nothing about the added slots.
+            Some(Growth::Fast) if in_flight == 1 || !window.has_waiters() => (Growth::Pending, Duration::ZERO),
             Some(Growth::Fast | Growth::Slow) => (Growth::Slow, SLOW_STEP),
             Some(Growth::Pending) | None => (Growth::Pending, Duration::ZERO),
         };
@@ -103,5 +107,29 @@ impl Drop for Slot<'_> {
     fn drop(&mut self) {
         self.0.in_flight.update(|count| count - 1);
         self.0.freed.notify_one();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::FutureExt;
+    use std::iter::from_fn;
+
+    fn free_slots(window: &Window) -> Vec<Slot<'_>> {
+        from_fn(|| window.slot().now_or_never()).take(4).collect()
+    }
+
+    #[test]
+    fn growth_slows_only_after_a_refusal_while_requests_wait() {
+        for has_waiter in [false, true] {
+            let window = Window::default();
+            free_slots(&window).remove(0).refused(Instant::now());
+            free_slots(&window).remove(0).answered();
+            let (mut slots, mut waiter) = (free_slots(&window), Box::pin(window.slot()));
+            assert!(!has_waiter || waiter.as_mut().now_or_never().is_none());
+            slots.remove(0).refused(Instant::now());
+            assert_eq!(matches!(window.limit().unwrap().growth, Growth::Slow), has_waiter);
+        }
     }
 }

@@ -58,7 +58,7 @@ impl Usage {
     }
 
     fn needs_sessions(&self, locks: &Locks) -> bool {
-        let is_recent = |work: Instant| locks.idle_timeout().is_none_or(|longest| work.elapsed() < longest);
-        self.last_work.get().is_some_and(is_recent) || Rc::strong_count(&locks.queries) > 1
+        let has_worked_within = |longest| self.last_work.get().is_some_and(|work| work.elapsed() < longest);
+        locks.idle_timeout().is_none_or(has_worked_within) || Rc::strong_count(&locks.queries) > 1
     }
 }
