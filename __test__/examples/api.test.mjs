@@ -126,8 +126,8 @@ test("real objects have the members of the page, and no other methods", async (t
 })
 
 test("the page has the error codes of the typings and the code", () => {
-    // The package only receives these, from Node.js.
-    const foreign = [ "ERR_ACCESS_DENIED", "ERR_DLOPEN_DISABLED", "ERR_PARSE_ARGS" ]
+    // The package only receives these, from Node.js and axios.
+    const foreign = [ "ERR_ACCESS_DENIED", "ERR_CANCELED", "ERR_DLOPEN_DISABLED", "ERR_PARSE_ARGS" ]
     const codes = captures(read("index.d.ts") + source("lib") + source("src") + source("crates"), /"(ERR_\w+)"/g)
     assert.deepEqual(listed("Errors"), sorted(codes).filter((code) => !foreign.includes(code)))
 })
