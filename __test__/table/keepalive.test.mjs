@@ -40,7 +40,7 @@ test("only a direct connection gets settings that outlast a transaction", async 
         proxy.screen((bytes) => { sent += bytes.toString("latin1") })
         await locks.withLock("any", tokenOf)
         await locks.close()
-        assert.equal(/keepalive|(?<!UPDATE )SET (?!LOCAL|TRANSACTION)/.test(sent), isDirect)
+        assert.equal(/keepalive|(?<!UPDATE |UPDATE \S+ )SET (?!LOCAL|TRANSACTION)/.test(sent), isDirect)
     }
 })
 
