@@ -81,7 +81,7 @@ test("a file needs the servers that it imports, also through other modules", () 
     assert.equal(of("conformance/kubernetes"), "etcd kubernetes")
     assert.equal(of("conformance/mongodb"), "mongodb")
     assert.deepEqual([ "torture/mongodb", "torture/short" ].map((file) => of(file).includes("mongodb")), [ true, false ])
-    assert.equal(of("examples/readme"), "consul etcd pgbouncer postgres redis")
+    assert.match(of("examples/readme"), /^consul etcd (mariadb|mysql) pgbouncer postgres redis$/)
     assert.match(of("cli/operators"), /consul etcd (mariadb|mysql) pgbouncer postgres redis/)
 })
 

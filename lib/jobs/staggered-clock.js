@@ -1,8 +1,9 @@
 // @ts-check
 "use strict"
 
+const { REAL_TIME } = require("../host/clock.js")
 const { Line } = require("../host/line.js")
-const { clearTimeout, now, setImmediate, setTimeout } = require("../host/timing.js")
+const { clearTimeout, now, setImmediate } = require("../host/timing.js")
 
 /** A turn makes more calls after a long turn, or a busy application would delay the last ones by seconds. */
 const CALLS_PER_TURN = 250, CALLS_PER_MILLISECOND = 10
@@ -21,7 +22,7 @@ class StaggeredClock {
      * @param {number} delay in milliseconds
      */
     setTimeout (call, delay) {
-        return setTimeout(this.#onExpiry, delay, call)
+        return REAL_TIME.setTimeout(this.#onExpiry, delay, call)
     }
 
     /** @param {() => void} call */
