@@ -6,8 +6,6 @@ import { setImmediate as turn } from "node:timers/promises"
 import { LockManager } from "../../index.mjs"
 import { Pattern } from "../../lib/cron/pattern.js"
 import { REAL_TIME } from "../../lib/host/clock.js"
-import timing from "../../lib/host/timing.js"
-import { Pacer, deadlineOf } from "../../lib/jobs/pacer.js"
 import { StaggeredClock } from "../../lib/jobs/staggered-clock.js"
 import { slackOf } from "../../lib/schedules/rules/next.js"
 import { createServer } from "../../lib/testing/index.mjs"
@@ -16,15 +14,9 @@ import { manager } from "../manager/world.mjs"
 import { postgres, redis } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { steerClock } from "./clock.mjs"
+import { Pacer, deadlineOf, steerPacer } from "./pacer.mjs"
 
 const HOUR = 3_600_000, LONG = { timeout: 180_000 }, SLOTS = 64
-
-function steerPacer (t) {
-    const time = { now: 0, check: undefined }, { now, setTimeout } = timing
-    Object.assign(timing, { now: () => time.now, setTimeout: (call) => { time.check = call } })
-    t.after(() => Object.assign(timing, { now, setTimeout }))
-    return time
-}
 
 function scene (t) {
     const time = steerPacer(t), pacer = new Pacer(REAL_TIME, () => time.now), started = [], slots = []
