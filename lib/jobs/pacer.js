@@ -85,6 +85,11 @@ class Pacer {
         return !this.#isOff && timing.now() - this.#failedAt < STALL
     }
 
+    /** Whether the store has answered any read. */
+    get hasReachedStore () {
+        return this.#roundTrip < Infinity
+    }
+
     /** A test's fake clock would run on while a task waits for a turn of the event loop. */
     get #isOff () {
         return this.#clock !== REAL_TIME || timing.hasFakeTimers()

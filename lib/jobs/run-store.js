@@ -2,13 +2,20 @@
 "use strict"
 
 const { runsSetup, tableConnection } = require("../connection/table.js")
+const { Work } = require("../connection/work.js")
+const { within } = require("../core/drain.js")
 const { performOnRuns } = require("../models/runs.js")
 const { Backlog } = require("./backlog.js")
 const { Pacer } = require("./pacer.js")
 const { timeOfDayAt } = require("./period.js")
 
+/** How many milliseconds the manager's end waits for `delayedStarts`. */
+const LAST_STARTS = 2000
+
 /** A manager's way to the records of runs: its own connection, or for advisory locks one to the table. */
 class RunStore {
+    /** The first reads of schedules that the pacer has delayed. They store the plans, without which no instance catches up on a new job. */
+    delayedStarts = new Work()
     #connection
 
     /**
@@ -23,9 +30,7 @@ class RunStore {
         this.backlog     = new Backlog()
         this.pacer       = new Pacer(setup.place.clock, () => timeOfDayAt(setup.place.target))
         setup.shutdown.lastWrites = () => this.backlog.write()
-        connection.beforeClose(async () => this.backlog.close())
-        if (this.hashesNames)
-            connection.beforeClose(() => this.#closeTable())
+        connection.beforeClose(() => this.#close())
     }
 
     get isOpen () {
@@ -47,6 +52,14 @@ class RunStore {
             const answer = performOnRuns(model, operation)
             return "body" in operation ? answer : this.pacer.timed(answer)
         })
+    }
+
+    async #close () {
+        this.backlog.close()
+        if (!this.delayedStarts.isIdle && this.pacer.hasReachedStore)
+            await within(this.delayedStarts.finish(), LAST_STARTS)
+        if (this.hashesNames)
+            await this.#closeTable()
     }
 
     /** A table that is slow to open does not hold up the manager's end. */

@@ -1,0 +1,57 @@
+// Schedules that are stopped while their first reads wait for the pacer.
+import assert from "node:assert/strict"
+import { test } from "node:test"
+import { createServer } from "../../lib/testing/index.mjs"
+import { holdWaits } from "../jobs/patience.mjs"
+import { worldOf } from "../jobs/world.mjs"
+import { manager } from "../manager/world.mjs"
+import { postgres, redis } from "../support/servers.mjs"
+import { waitFor } from "../support/waiting.mjs"
+import { steerPacer } from "./pacer.mjs"
+
+const LAST_STARTS = 2000
+
+function start (t, world, prefix) {
+    const locks = manager(t, world), stop = new AbortController(), names = Array.from({ length: 300 }, (_, number) => `${prefix}${number}`)
+    steerPacer(t)
+    for (const name of names)
+        locks.schedule(name, { cron: "@yearly", timeZone: "UTC", signal: stop.signal }, () => {})
+    const countPlans = async (reader) => (await Promise.all(names.map((name) => reader.nextRun(name)))).filter(Boolean).length
+    return { locks, stop, names, countPlans }
+}
+
+const STORES = { "Redis": redis, "advisory locks": (t) => postgres(t, { database: "postgres", marks: true, mayCreate: true }) }
+
+for (const [ store, startServer ] of Object.entries(STORES))
+    test(`${store}: shutdown() and close() store the plans that the pacer has delayed`, async (t) => {
+        const world = worldOf(await startServer(t))
+        holdWaits(t, LAST_STARTS)
+        for (const end of [ "shutdown", "close" ]) {
+            const { locks, names, countPlans } = start(t, world, end)
+            await locks.nextRun(names[0])
+            await locks[end]()
+            assert.equal(await countPlans(manager(t, world)), names.length, end)
+        }
+    })
+
+test("a signal leaves the plans stored, and unschedule() before or after it removes them", async (t) => {
+    const { locks, stop, names, countPlans } = start(t, worldOf(await redis(t)), "job")
+    const before = locks.unschedule(names.at(-1))
+    stop.abort()
+    await Promise.all([ before, locks.unschedule(names.at(-2)) ])
+    assert.equal(await countPlans(locks), names.length - 2)
+})
+
+test("the manager's end waits for the plans only after the store's first answer, and not for ever", async (t) => {
+    const world = { url: () => createServer().url }, waits = holdWaits(t, LAST_STARTS)
+    const { Schedule } = await import("../../lib/schedules/schedule.js")
+    t.mock.method(Schedule.prototype, "storePlan", () => new Promise(() => {}))
+    await start(t, world, "job").locks.close()
+    const { locks, names } = start(t, world, "job")
+    await locks.nextRun(names[0])
+    const closed = locks.close()
+    await waitFor(() => waits.length > 0)
+    assert.equal(waits.length, 1)
+    waits[0]()
+    await closed
+})
