@@ -42,11 +42,16 @@ test("a signal leaves the plans stored, and unschedule() before or after it remo
     assert.equal(await countPlans(locks), names.length - 2)
 })
 
-test("the manager's end waits for the plans only after the store's first answer, and not for ever", async (t) => {
+test("the manager's end waits for the plans only after the store's first answer, and within its limits", async (t) => {
     const world = { url: () => createServer().url }, waits = holdWaits(t, LAST_STARTS)
     const { Schedule } = await import("../../lib/schedules/schedule.js")
     t.mock.method(Schedule.prototype, "storePlan", () => new Promise(() => {}))
     await start(t, world, "job").locks.close()
+    for (const timeout of [ 0, 100 ]) {
+        const hurried = start(t, world, "job")
+        await hurried.locks.nextRun("job0")
+        await hurried.locks.shutdown({ timeout })
+    }
     const { locks, names } = start(t, world, "job")
     await locks.nextRun(names[0])
     const closed = locks.close()

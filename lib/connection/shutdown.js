@@ -29,6 +29,7 @@ class Shutdown {
     /** @type {State} */
     #state = "serving"
     #isRequested = false
+    #deadline = Infinity
     /** @type {Promise<void> | undefined} */
     #end
     /** @type {AbortController | undefined} */
@@ -58,6 +59,11 @@ class Shutdown {
     /** Whether `shutdown()` has been called: `once()` and `lead()` then resolve, where after `close()` they reject. */
     get isRequested () {
         return this.#isRequested
+    }
+
+    /** Of the timeout of `shutdown()`, in milliseconds. Negative once it is over. */
+    get timeLeft () {
+        return this.#deadline - this.#clock.now()
     }
 
     /** Aborts when the leaders and the schedules must stop. */
@@ -133,13 +139,14 @@ class Shutdown {
             work.during(() => earlyCallsGone)
         for (const session of sessions.all())
             work.addSession(session)
-        const deadline = clock.now() + limit, finished = work.finish(), stopWarning = warnIfSlow(() => sessions.all())
+        this.#deadline = clock.now() + limit
+        const finished = work.finish(), stopWarning = warnIfSlow(() => sessions.all())
         if (!work.isIdle)
             await within(finished, limit, clock)
-        const written = this.lastWrites?.(), left = deadline - clock.now()
+        const written = this.lastWrites?.(), left = this.timeLeft
         if (written !== undefined && left > 0)
             await within(written, Math.min(LAST_WRITES, left))
-        await this.#close(connection, deadline - clock.now(), () => {
+        await this.#close(connection, this.timeLeft, () => {
             stopWarning()
             warnOfTaken(sessions.all())
         })

@@ -30,7 +30,7 @@ class RunStore {
         this.backlog     = new Backlog()
         this.pacer       = new Pacer(setup.place.clock, () => timeOfDayAt(setup.place.target))
         setup.shutdown.lastWrites = () => this.backlog.write()
-        connection.beforeClose(() => this.#close())
+        connection.beforeClose(() => this.#close(setup.shutdown.timeLeft))
     }
 
     get isOpen () {
@@ -54,10 +54,11 @@ class RunStore {
         })
     }
 
-    async #close () {
+    /** @param {number} timeLeft in milliseconds */
+    async #close (timeLeft) {
         this.backlog.close()
-        if (!this.delayedStarts.isIdle && this.pacer.hasReachedStore)
-            await within(this.delayedStarts.finish(), LAST_STARTS)
+        if (!this.delayedStarts.isIdle && this.pacer.hasReachedStore && timeLeft > 0)
+            await within(this.delayedStarts.finish(), Math.min(LAST_STARTS, timeLeft))
         if (this.hashesNames)
             await this.#closeTable()
     }
