@@ -1,5 +1,6 @@
 // Schedules that are stopped while their first reads wait for the pacer.
 import assert from "node:assert/strict"
+import { createRequire } from "node:module"
 import { test } from "node:test"
 import { createServer } from "../../lib/testing/index.mjs"
 import { holdWaits } from "../jobs/patience.mjs"
@@ -9,7 +10,7 @@ import { postgres, redis } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { steerPacer } from "./pacer.mjs"
 
-const LAST_STARTS = 2000
+const LONGEST_WAIT = 2000
 
 function start (t, world, prefix) {
     const locks = manager(t, world), stop = new AbortController(), names = Array.from({ length: 300 }, (_, number) => `${prefix}${number}`)
@@ -20,19 +21,34 @@ function start (t, world, prefix) {
     return { locks, stop, names, countPlans }
 }
 
+/** The reads that begin at a stop never end. */
+function blockLastReads (t) {
+    const { Schedule } = createRequire(import.meta.url)("../../lib/schedules/schedule.js")
+    t.mock.method(Schedule.prototype, "storePlan", () => new Promise(() => {}))
+}
+
 const STORES = { "Redis": redis, "advisory locks": (t) => postgres(t, { database: "postgres", marks: true, mayCreate: true }) }
 
 for (const [ store, startServer ] of Object.entries(STORES))
     test(`${store}: shutdown() and close() store the plans that the pacer has delayed`, async (t) => {
         const world = worldOf(await startServer(t))
-        holdWaits(t, LAST_STARTS)
+        holdWaits(t, LONGEST_WAIT)
         for (const end of [ "shutdown", "close" ]) {
             const { locks, names, countPlans } = start(t, world, end)
-            await locks.nextRun(names[0])
+            await locks.runNow(names[0])
             await locks[end]()
             assert.equal(await countPlans(manager(t, world)), names.length, end)
         }
     })
+
+test("when nextRun() of the first schedule resolves, all plans are stored", async (t) => {
+    const { url } = createServer(), world = { url: () => url }, { locks, names, countPlans } = start(t, world, "job")
+    holdWaits(t, LONGEST_WAIT)
+    await locks.nextRun(names[0])
+    blockLastReads(t)
+    await locks.shutdown({ timeout: 0 })
+    assert.equal(await countPlans(manager(t, world)), names.length)
+})
 
 test("a signal leaves the plans stored, and unschedule() before or after it removes them", async (t) => {
     const { locks, stop, names, countPlans } = start(t, worldOf(await redis(t)), "job")
@@ -43,17 +59,16 @@ test("a signal leaves the plans stored, and unschedule() before or after it remo
 })
 
 test("the manager's end waits for the plans only after the store's first answer, and within its limits", async (t) => {
-    const world = { url: () => createServer().url }, waits = holdWaits(t, LAST_STARTS)
-    const { Schedule } = await import("../../lib/schedules/schedule.js")
-    t.mock.method(Schedule.prototype, "storePlan", () => new Promise(() => {}))
+    const world = { url: () => createServer().url }, waits = holdWaits(t, LONGEST_WAIT)
+    blockLastReads(t)
     await start(t, world, "job").locks.close()
     for (const timeout of [ 0, 100 ]) {
         const hurried = start(t, world, "job")
-        await hurried.locks.nextRun("job0")
+        await hurried.locks.runNow("job0")
         await hurried.locks.shutdown({ timeout })
     }
     const { locks, names } = start(t, world, "job")
-    await locks.nextRun(names[0])
+    await locks.runNow(names[0])
     const closed = locks.close()
     await waitFor(() => waits.length > 0)
     assert.equal(waits.length, 1)

@@ -2,20 +2,15 @@
 "use strict"
 
 const { runsSetup, tableConnection } = require("../connection/table.js")
-const { Work } = require("../connection/work.js")
-const { within } = require("../core/drain.js")
 const { performOnRuns } = require("../models/runs.js")
 const { Backlog } = require("./backlog.js")
+const { DelayedStarts } = require("./delayed-starts.js")
 const { Pacer } = require("./pacer.js")
 const { timeOfDayAt } = require("./period.js")
 
-/** How many milliseconds the manager's end waits for `delayedStarts`. */
-const LAST_STARTS = 2000
-
 /** A manager's way to the records of runs: its own connection, or for advisory locks one to the table. */
 class RunStore {
-    /** The first reads of schedules that the pacer has delayed. They store the plans, without which no instance catches up on a new job. */
-    delayedStarts = new Work()
+    delayedStarts = new DelayedStarts()
     #connection
 
     /**
@@ -57,8 +52,8 @@ class RunStore {
     /** @param {number} timeLeft in milliseconds */
     async #close (timeLeft) {
         this.backlog.close()
-        if (!this.delayedStarts.isIdle && this.pacer.hasReachedStore && timeLeft > 0)
-            await within(this.delayedStarts.finish(), Math.min(LAST_STARTS, timeLeft))
+        if (this.pacer.hasReachedStore)
+            await this.delayedStarts.wait(timeLeft)
         if (this.hashesNames)
             await this.#closeTable()
     }
