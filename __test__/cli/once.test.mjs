@@ -11,7 +11,7 @@ import { manager } from "../manager/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { postgres, redis } from "../support/servers.mjs"
 import { opened, place, shell } from "./machine.mjs"
-import { PATIENT, run, start } from "./programs.mjs"
+import { PATIENT, READ_MARK_FIRST, run, start } from "./programs.mjs"
 
 watchLeaks()
 /** A period that does not end during the test. */
@@ -125,12 +125,11 @@ describe("--once-every", () => {
 
     test("a command that cannot start leaves the mark as it was", async (t) => {
         const { url, folder } = place(t), before = "2001-02-03T00:00:00.000Z"
-        const env = { NODE_OPTIONS: `--require ${JSON.stringify(fileURLToPath(new URL("read-mark-first.cjs", import.meta.url)))}` }
         await mark(t, url, before)
         writeFileSync(join(folder, "plain"), "#!/bin/sh\n", { mode: 0o644 })
         writeFileSync(join(folder, "orphan"), "#!/no/such/interpreter\n", { mode: 0o755 })
         for (const [ file, code ] of [ [ "absent", 127 ], [ "plain", 126 ], [ "orphan", 126 ] ])
-            assert.equal((await run(t, "ipc-mutex", [ ...ONCE, url, "--", join(folder, file) ], { env })).code, code)
+            assert.equal((await run(t, "ipc-mutex", [ ...ONCE, url, "--", join(folder, file) ], READ_MARK_FIRST)).code, code)
         assert.equal(await lastPeriod(t, url), before)
         // A command that has started uses up the period, whatever its exit code.
         assert.equal((await run(t, "ipc-mutex", [ ...ONCE, url, ...shell("exit 127") ])).code, 127)

@@ -4,7 +4,7 @@ import { LockManager } from "ipc-mutex"
 import { aborted } from "../manager/world.mjs"
 import { atEnd } from "../support/ending.mjs"
 import { waitFor } from "../support/waiting.mjs"
-import { PREFIX_HINT, RESET_ADVICE, run } from "./programs.mjs"
+import { PREFIX_HINT, READ_MARK_FIRST, RESET_ADVICE, run } from "./programs.mjs"
 
 export const NAME = "reports/nightly", ID = "reports%2Fnightly", PERIOD = "2001-02-03T00:00:00.000Z"
 
@@ -49,7 +49,7 @@ export async function testOperators (t, url) {
 
     await t.test("a command that cannot start keeps the mark, and reset clears it", async () => {
         await runs()
-        const { code, stderr } = await call("exec", "--once-every", "60", "--", "no-such-command")
+        const { code, stderr } = await run(t, "ipc-mutex", [ "exec", url, "--name", NAME, "--once-every", "60", "--", "no-such-command" ], READ_MARK_FIRST)
         assert.deepEqual([ code, stderr ], [ 127, "ipc-mutex: no-such-command: command not found\n" ])
         assert.equal((await output("reset")).replace(/\d+ d.* ago/, "long ago"),
             `cleared the mark of job "${NAME}", which was ${PERIOD}; that period began long ago\n`)

@@ -14,6 +14,9 @@ export const PREFIX_HINT = "ipc-mutex: if your program has a prefix, begin the n
 /** What `reset` writes there after it has cleared a mark. */
 export const RESET_ADVICE = "ipc-mutex: a run now counts for the present period: if the cleared one is over, the present period's own run is then skipped\n"
 
+/** Options of `start()`, for a test that expects `exec` to restore the earlier mark. */
+export const READ_MARK_FIRST = { env: { NODE_OPTIONS: `--require ${JSON.stringify(fileURLToPath(new URL("read-mark-first.cjs", import.meta.url)))}` } }
+
 const bin = (name) => fileURLToPath(new URL(`../../bin/${name}.js`, import.meta.url))
 
 /** What of this process's environment must not decide about a test. */
