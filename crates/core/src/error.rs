@@ -57,7 +57,7 @@ impl Kind {
     }
 }
 
-/// A case within a [`Kind`] that the package's own JavaScript acts upon.
+/// A case within a [`Kind`] that the package's own code acts upon.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Condition {
     /// Every connection that may hold a lock behind a transaction pooler is in use.
@@ -72,6 +72,8 @@ pub enum Condition {
     NameRefused,
     /// PostgreSQL or its pooler has no connection to spare for a login.
     ServerFull,
+    /// The server has too many requests, and has not acted on this one. It may be repeated after the pause.
+    Throttled { pause_ms: u16 },
 }
 
 impl Condition {
@@ -84,6 +86,7 @@ impl Condition {
             Condition::ShowsId => "shows-id",
             Condition::NameRefused => "name-refused",
             Condition::ServerFull => "server-full",
+            Condition::Throttled { .. } => "throttled",
         }
     }
 }
