@@ -1,4 +1,4 @@
-// What docs/performance.md shows, and so what `npm run bench` measures without arguments.
+// What docs/performance.md and docs/internals/benchmarks.md show, and so what `npm run bench` measures without arguments.
 // A scenario belongs in `SECTIONS` only if `npm run bench -- --against .` gives its first metric a ratio within `NOISE` of 1.
 
 export const NOISE = 0.05
@@ -11,7 +11,7 @@ export const NOISE = 0.05
  * @property {string} [metric] its key; by default the first
  * @property {boolean} [token] false: the calls of ipc-mutex fetch no fencing token. No peer has one
  * @property {string} [floor] the id of the scenario that has the floor, if that is another
- * @property {boolean} [headline] the README has the row too
+ * @property {boolean} [headline] the README has the row too. It must have the best and the worst row of the PostgreSQL table
  */
 
 /** One row for each of `metrics`, which has their titles by key. `headlines` has the keys for the README. */
@@ -22,17 +22,17 @@ const busy = rowsOf({ perSecond: "contended", wait: "contended, p99 of the wait"
 
 /** @type {Row[]} each shows its own noise */
 export const ROUTE = [
-    ...free("onspm", "In one process", "async-lock", { headlines: [ "many" ] }),
-    ...free("onredis", "Redis", "redis-semaphore", { headlines: [ "one" ] }),
+    ...free("onspm", "In one process", "async-lock"),
+    ...free("onredis", "Redis", "redis-semaphore"),
     ...free("onredis", "Redis", "pipelined redis-semaphore", { headlines: [ "many" ] }).filter(({ metric }) => metric === "many"),
     ...free("monitored", "Redis, monitored", "redis-semaphore with metrics"),
-    ...free("ontable", "PostgreSQL table", "@verrou/core", { headlines: [ "one", "many" ] }),
-    ...free("ontable", "PostgreSQL table", "pg_advisory_lock", { headlines: [ "one", "many" ] }),
-    ...free("onpgtoken", "PostgreSQL advisory locks", "pg_advisory_lock", { headlines: [ "one", "many" ] }),
+    ...free("ontable", "PostgreSQL table", "@verrou/core", { headlines: [ "many" ] }),
+    ...free("ontable", "PostgreSQL table", "pg_advisory_lock", { headlines: [ "one" ] }),
+    ...free("onpgtoken", "PostgreSQL advisory locks", "pg_advisory_lock"),
     ...busy("busyredis", "Redis", "redis-semaphore", { headlines: [ "wait" ] }),
-    ...busy("busytable", "PostgreSQL table", "@verrou/core"),
+    ...busy("busytable", "PostgreSQL table", "@verrou/core", { headlines: [ "wait" ] }),
     ...busy("busytable", "PostgreSQL table", "pg_advisory_lock", { headlines: [ "wait" ] }),
-    ...busy("busypg", "PostgreSQL advisory locks, `token: false`", "pg_advisory_lock", { token: false, headlines: [ "wait" ] })
+    ...busy("busypg", "PostgreSQL advisory locks, `token: false`", "pg_advisory_lock", { token: false })
 ]
 
 /** @type {Array<{ title: string, rows: Row[] }>} */
@@ -54,7 +54,7 @@ export const SECTIONS = [
         { id: "calls/hundred", title: "`spm:`, 100 callers on one `Mutex`", peer: "async-mutex" },
         { id: "permits/full", title: "`spm:`, 100 callers on 5 permits", peer: "p-limit" },
         { id: "lpm/free", title: "`lpm:`, one call at a time", peer: "proper-lockfile" },
-        { id: "lpm/handover", title: "`lpm:`, time of a [hand-over](#waiting)", peer: "fs-ext", token: false }
+        { id: "lpm/handover", title: "`lpm:`, time of a [hand-over](../performance.md#waiting)", peer: "fs-ext", token: false }
     ] },
     { title: "A server on the same machine", rows: [
         { id: "calls/plain", title: "Redis, one call at a time", peer: "redis-semaphore" },

@@ -1,12 +1,12 @@
 // Measures ipc-mutex beside its peers and the floor, the least that any library must spend. See docs/internals/benchmarks.md.
-//   npm run bench                       the rows of docs/performance.md but the standbys; rewrites that page, its picture and the README's figures
+//   npm run bench                       the published rows but the standbys; rewrites their tables and the picture
 //   npm run bench -- route              only the route's rows; rewrites their tables. --no-route: only the others
 //   npm run bench -- standbys           the published standbys; rewrites their table. With --all, also the unpublished ones
 //   npm run bench -- --against .        the same rows beside a copy of ipc-mutex; fails if one is too noisy to publish
 //   npm run bench -- redis handover     only that group, and of it only that scenario; several of each may be named. --all: every group
 //   npm run bench -- --against ../old   beside another clone, which has been built: is a change faster or slower?
 //       with --peers, the peers take part too, and the pages are rewritten
-//   npm run bench -- --from run.json    measures nothing; rewrites the pages from a saved run. Of several, the last that has a row counts
+//   npm run bench -- --from run.json    measures nothing; rewrites the rows that a saved run has. Of several, the last that has a row counts
 //   npm run bench -- --profile etcd     also where the processor time goes. Linux only
 //   --quick: fewer and shorter rounds; --rounds 15: more; --no-docs: the pages stay as they are
 // Prints a table and writes benches/results/<time>.json. Fails if a lock let two in at once.
@@ -104,7 +104,7 @@ async function runGroup ({ title: heading, start, scenarios }, save) {
 
 function publish (...runs) {
     writePages(root, ...runs)
-    console.log("wrote the figures of docs/performance.md and README.md")
+    console.log("wrote the figures of README.md, docs/performance.md and docs/internals/benchmarks.md")
 }
 
 if (options.from !== undefined) {

@@ -22,7 +22,10 @@ function filesIn (folder) {
 }
 
 /** The repository's own pages. */
-export const sources = [ "README.md", ...filesIn("docs").filter(isPage), "examples/README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md" ]
+export const sources = [
+    "README.md", ...filesIn("docs").filter(isPage), "examples/README.md", "examples/recipes/README.md", "examples/switch/README.md",
+    "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"
+]
 
 /** The path of a file's page on the site. A source file's path has no dot, because a host would serve it as that kind of file. */
 export const route = (path) => isPage(path) ? `/${path.replace(/(^|\/)README\.md$/, "$1").replace(/\.md$/, "")}` : `/${path.replaceAll(".", "-")}`
@@ -36,7 +39,7 @@ function listing (path) {
 /** The page of a source file. An example with a folder of its own also shows the other files of that folder. */
 function sourcePage (path) {
     const folder = posix.dirname(path)
-    const others = isExample(path) && folder !== "examples" ? filesIn(folder).filter((file) => file !== path) : []
+    const others = isExample(path) && folder !== "examples" ? filesIn(folder).filter((file) => file !== path && !isPage(file)) : []
     const sections = others.flatMap((file) => [ `## ${posix.relative(folder, file)}`, listing(file) ])
     return `${[ `# ${path}`, listing(path), ...sections ].join("\n\n")}\n`
 }

@@ -7,7 +7,6 @@ export const sidebar = [
         page("Start", "/"),
         page("Guide", "/docs/guide"),
         page("Web servers", "/docs/web-servers"),
-        page("Jobs and leaders", "/docs/jobs"),
         page("Schedules", "/docs/schedules"),
         page("Cron expressions", "/docs/cron-expressions"),
         page("Once per period", "/docs/once"),
@@ -45,6 +44,8 @@ export const sidebar = [
     { text: "Switch", items: [
         page("Migration", "/docs/migration"),
         page("Adapters", "/docs/adapters"),
+        page("From advisory locks to a table", "/examples/switch/"),
+        page("From Redis to Redis", "/examples/recipes/"),
         page("Changelog", "/CHANGELOG")
     ] },
     { text: "Internals", collapsed: true, items: [

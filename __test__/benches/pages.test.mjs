@@ -8,7 +8,7 @@ import { compare, noiseOf } from "../../benches/harness/compare.mjs"
 import { verdict, writePages } from "../../benches/harness/pages.mjs"
 import { PUBLISHED, STANDBY_IDS } from "../../benches/published.mjs"
 
-const PAGES = [ "README.md", "docs/performance.md", "docs/hand-over.svg" ]
+const PAGES = [ "README.md", "docs/performance.md", "docs/internals/benchmarks.md", "docs/hand-over.svg" ]
 const ROUNDS = { twin: [ 11, 33 ], floor: [ 100, 200 ] }
 
 const scenarios = await Promise.all([ ...PUBLISHED ].map(async ([ id, peers ]) => {
@@ -46,7 +46,7 @@ test("a ratio is the quotient of the two figures, lies in its range, and is abov
     assert.deepEqual([ ours.value, clone.ratio, peers.map(({ label, ratio }) => [ label, ratio ]) ], [ 4, 1, [ [ "small", 0.5 ], [ "large", 4 ] ] ])
 })
 
-test("the README says in words who is faster, unless the difference is noise", () => {
+test("the route's table says in words who is faster, unless the difference is noise", () => {
     assert.deepEqual([ 0.43, 0.94, 0.96, 1.04, 1.06, 6.2 ].map((ratio) => verdict(ratio, 0.04)),
         [ "2.3× slower", "1.06× slower", "the same", "the same", "1.06× faster", "6.2× faster" ])
     assert.deepEqual([ 0.75, 1 / 0.75 ].map((ratio) => verdict(ratio, 0.3)), [ "1.3× slower", "1.3× faster" ])
@@ -54,23 +54,23 @@ test("the README says in words who is faster, unless the difference is noise", (
 
 test("a run writes the tables, the headline and the picture, and leaves the other text", (t) => {
     const { root, read } = copyOfPages(t)
-    const prose = () => read().slice(0, 2).map((text) => text.replace(/<!-- figures[^]*?end of figures -->/g, ""))
+    const prose = () => read().slice(0, 3).map((text) => text.replace(/<!-- figures[^]*?end of figures -->/g, ""))
     const before = prose()
     writePages(root, run)
-    const [ readme, performance, picture ] = read()
-    assert.match(performance, /\| Redis, one call at a time, with a token \| redis-semaphore, no token \| 20\/s \| 80\/s \| 0\.25 \| 0\.20–0\.27 \|\n/)
-    assert.match(performance, /`async \(\) => \{\}` \| pg_advisory_lock \| 20\/s /)
-    assert.match(readme, /\| Redis, 32 clients, with a token \| 20\/s \| 150\/s \| 4\.0× slower \| pipelined redis-semaphore \|\n/)
-    assert.match(readme, /\| Redis, contended, p99 of the wait, with a token \| 20 ns \|.* \| 4\.0× faster \| redis-semaphore \|\n/)
+    const [ readme, performance, benchmarks, picture ] = read()
+    assert.match(benchmarks, /\| Redis, one call at a time, with a token \| redis-semaphore, no token \| 20\/s \| 80\/s \| 0\.25 \| 0\.20–0\.27 \|\n/)
+    assert.match(benchmarks, /`async \(\) => \{\}` \| pg_advisory_lock \| 20\/s /)
+    assert.match(readme, /\| Redis, 32 clients \| 20\/s \| pipelined redis-semaphore \| 80\/s \|\n/)
+    assert.match(readme, /\| Redis, contended, p99 of the wait \| 20 ns \| redis-semaphore \| 80 ns \|\n/)
     assert.doesNotMatch(readme, /\| Redis, 64/)
-    assert.match(readme, /\| PostgreSQL table, 1 client.* @verrou\/core \|[^]*\| PostgreSQL table, 1 client.* pg_advisory_lock \|/)
-    assert.doesNotMatch(performance, /^\| PostgreSQL(?! table| advisory locks)/m)
+    assert.match(readme, /\| PostgreSQL table, contended.* @verrou\/core \|[^]*\| PostgreSQL table, contended.* pg_advisory_lock \|/)
+    assert.doesNotMatch(performance + benchmarks.split("## Method")[0], /^\| PostgreSQL(?! table| advisory locks)/m)
     assert.match(readme, /!\[.*0\.00002 ms for ipc-mutex, 0\.00008 ms for redis-semaphore.*80 % for redlock 5.*\]\(docs\/hand-over\.svg\)/)
     const widths = [ ...picture.matchAll(/<rect x=.* width="(\d+)"/g) ].map(([ , width ]) => Number(width))
     assert.deepEqual(widths.map((width) => width / widths[0]), [ 1, 4, 4, 1, 4, 4 ])
     assert.deepEqual(prose(), before)
     writePages(root, run)
-    assert.deepEqual(read(), [ readme, performance, picture ])
+    assert.deepEqual(read(), [ readme, performance, benchmarks, picture ])
 })
 
 test("the noise grows with the distance from the twin, and with the scatter of the rounds", () => {
@@ -82,7 +82,7 @@ test("a run of the route leaves the other figures, and each part names its own r
     const { root, read } = copyOfPages(t)
     const later = { ...run, version: "9.1.0", scenarios: scenarios.filter(({ id }) => id.startsWith("route/")) }
     writePages(root, run)
-    const expected = read().map((text) => text.replace("Version 9.0.0", "Version 9.1.0"))
+    const expected = read().map((text) => text.replace(/9\.0\.0(?=.* -- route)/, "9.1.0"))
     assert.match(expected[1], /Version 9\.1\.0[^]*\| 20\/s \| 80\/s \| 150\/s \| 0\.25 \| ±0\.09 \| 4\.0× slower \| 20 \/ 80 \|[^]*Version 9\.0\.0/)
     for (const runs of [ [ later ], [ run, later ] ]) {
         writePages(root, ...runs)
@@ -99,8 +99,34 @@ test("a run of the standbys writes their table with its version, and nothing els
         return { id, metrics, results: [ { role: "floor", values: { share: [ 0.2 ] } }, { role: "ours", values } ] }
     })
     writePages(root, { ...run, scenarios: standbys })
-    assert.match(read()[1], /Version 9\.0\.0, measured by `npm run bench -- standbys[^]*\| etcd \| 0\.2 \| 2\.0 \| 20 \| 40 \| 400 \|/)
+    assert.match(read()[2], /Version 9\.0\.0, measured by `npm run bench -- standbys[^]*\| etcd \| 0\.2 \| 2\.0 \| 20 \| 40 \| 400 \|/)
     assert.deepEqual(others(), before)
+    writePages(root, { ...run, version: "9.1.0", scenarios: standbys.filter(({ id }) => id.includes("table")) })
+    assert.match(read()[2], /Version 9\.0\.0.* standbys table20 table200 .* version 9\.1\.0[^]*\| etcd \| 0\.2 \| 2\.0 \|/)
+})
+
+test("a run of some scenarios rewrites only their rows, and the pages name both runs", (t) => {
+    const { root, read } = copyOfPages(t), lines = () => read().join("").split("\n"), before = lines()
+    const only = (...ids) => ({ ...run, scenarios: scenarios.filter(({ id }) => ids.includes(id)) })
+    const runs = [ only("route/busytable"), only("records/mysqlfree") ]
+    writePages(root, ...runs)
+    const after = lines(), changed = after.filter((text, at) => text !== before[at])
+    const rows = changed.filter((text) => text.startsWith("|")), origins = changed.filter((text) => !rows.includes(text))
+    assert.deepEqual(rows.map((text) => text.split(",")[0]), [ ...Array(6).fill("| PostgreSQL table"), "| MariaDB" ])
+    assert.match(origins.join("\n"), /^Version [^9].* route busytable --rounds 2.* 9\.0\.0.*\nVersion [^9].* records mysqlfree --rounds 2.*$/)
+    writePages(root, ...runs)
+    assert.deepEqual(lines(), after)
+
+    assert.throws(() => writePages(root, only("route/ontable")), /route\/onspm was not measured/)
+    writeFileSync(join(root, "README.md"), read()[0].replace("| Redis, 32 clients", "| Another row"))
+    assert.throws(() => writePages(root, ...runs), /has other rows/)
+})
+
+test("the README has the best and the worst row of the PostgreSQL table", (t) => {
+    const [ readme, performance ] = copyOfPages(t).read()
+    const rows = performance.match(/^\| PostgreSQL table.*/gm).map((text) => text.split(" | ")).sort((one, other) => one[5] - other[5])
+    for (const [ title, peer, ours, theirs ] of [ rows[0], rows.at(-1) ])
+        assert.ok(readme.includes(`| ${ours} | ${peer} | ${theirs} |`), `make a headline in benches/published.mjs of ${title} | ${peer}`)
 })
 
 test("no page changes if a peer was not measured, or if a page has no place for the figures", (t) => {

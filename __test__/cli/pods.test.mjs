@@ -18,7 +18,7 @@ const { list, end } = sessionStatements()
 /** The commands shed what NODE_OPTIONS loads. */
 const by = [ "sh", "-c", "node=$1; shift; exec \"$node\" --require \"$0\" \"$@\"", fileURLToPath(new URL("pod.cjs", import.meta.url)) ]
 
-/** Chooses from the list as the incident page says: by the pid, and by the start and the end of the host. */
+/** Chooses from the list as the manual says: by the pid, and by the start and the end of the host. */
 async function sessionsOf (client, host, pid) {
     return (await client.query(list)).filter(([ , name ]) =>
         name.startsWith(`ipc-mutex ${host.slice(0, 28)}`) && name.split(" ")[2] === String(pid) && name.includes(host.slice(-3)))
@@ -33,7 +33,7 @@ async function hang (t, pod, name) {
 }
 
 for (const pod of [ "notification-service-7d9f8c6b54-x2k9p", "production-customer-notification-service-queue-7d9f8c6b54-x2k9p" ]) {
-    test(`the incident page's statements end only the pod, whose name has ${pod.length} characters`, onLinux, async (t) => {
+    test(`the manual's statements end only the pod, whose name has ${pod.length} characters`, onLinux, async (t) => {
         const job = await hang(t, pod, pod)
         const { held: [ { host, pid, label } ] } = JSON.parse((await run(t, "ipc-mutex", [ "status", "--json", "--name", pod, url ])).stdout)
         assert.match(host, new RegExp(`^${pod.slice(0, 28)}.*k9p$`))
@@ -85,7 +85,7 @@ test("release does not take a holder whose name has lost its end for a neighbour
     assert.deepEqual([ await release(POD), await release(`${START}~k9p`) ], [ 1, 1 ])
 })
 
-test("sessions that spell one host differently are one holder, and the incident page's statement finds both", async (t) => {
+test("sessions that spell one host differently are one holder, and the manual's statement finds both", async (t) => {
     const locks = manager(t, { url: () => server.url("", { ...PATIENT, lock_key: "both" }) })
     const before = (await server.admin.locks()).map(({ key }) => key)
     const keys = (await locks.withLock("both", () => server.admin.locks())).filter(({ key }) => !before.includes(key))

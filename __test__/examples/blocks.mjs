@@ -27,8 +27,8 @@ export function whole (path, code) {
     return path === "docs/api.md" && !/^import /m.test(code) ? `${blocks(path, [ "js" ])[0].code}{\n${code}}` : code
 }
 
-/** The two statements of the incident page for advisory locks. `end()` takes rows of `list`. */
+/** The two statements that end a hold of an advisory lock. `end()` takes rows of `list`. */
 export function sessionStatements () {
-    const [ list, end ] = page("docs/incident.md").match(/(?<=```sql\n)[^`]+/g)
+    const [ list, end ] = page("docs/internals/formats.md").split("## End a hold on the server")[1].match(/(?<=```sql\n)[^`]+/g)
     return { list, end: (rows) => end.replace("<sessions>", rows.map(([ session ]) => session).join(", ")) }
 }

@@ -213,6 +213,27 @@ test("stream: a turn whose client has left ends under its lock, and the next tur
     await copy.stop()
 })
 
+test("upload: a stalled request yields to the resumed one in another copy, which outlasts SIGTERM", onUnix, async (t) => {
+    const { locks, admin, start } = await boxOffice(t), [ one, other ] = await Promise.all([ start(), start() ])
+    const stored = () => admin.command("GET", "upload:poster")
+    const upload = async (copy, offset) =>
+        request({ host: "127.0.0.1", port: await copy.port(), method: "PATCH", path: `/uploads/poster?offset=${offset}`, agent: false })
+
+    const stalled = await upload(one, 0), disconnected = once(stalled, "error")
+    stalled.write("ab")
+    await one.until("the first part", async () => await stored() === "ab")
+    const resumed = await upload(other, 2), answered = once(resumed, "response")
+    resumed.write("cd")
+    await other.until("the second part", async () => await stored() === "abcd")
+    assert.equal((await disconnected)[0].code, "ECONNRESET")
+    assert.equal(await locks.isLocked("wanted:upload:poster"), false)
+
+    await other.stop({ release: () => resumed.end("ef") })
+    const [ finished ] = await answered, [ outdated ] = await once((await upload(one, 2)).end("cd"), "response")
+    assert.deepEqual([ finished.resume().statusCode, outdated.statusCode, await text(outdated), await stored() ], [ 200, 409, `{"offset":6}`, "abcdef" ])
+    await one.stop()
+})
+
 test("release: new copies wait for one run of the task, which outlasts SIGTERM, while an old copy serves", onUnix, async (t) => {
     const { locks, start, ledger } = await boxOffice(t), old = await start(), lock = await locks.lock("ledger")
     await old.port()

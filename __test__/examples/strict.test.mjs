@@ -9,6 +9,12 @@ import { blocks, page, pagesIn, root, whole } from "./blocks.mjs"
 
 const TYPED_PACKAGES = [ "@nestjs", "@opentelemetry", "@types", "croner", "fastify", "ioredis", "node-cron" ]
 
+/** The manual tells its reader to copy these files. */
+const LINKED_EXAMPLES = [
+    "opentelemetry/main.mjs", "node-cron/coordinator.mjs", "node-cron/main.mjs", "recipes/seats.mjs", "recipes/stream.mjs", "recipes/yielding.mjs",
+    "tenants/schedules.mjs"
+]
+
 /** These two packages bring no typings. */
 const DECLARATIONS = `
     declare module "pg"
@@ -51,7 +57,7 @@ test("the recipes compile under strict", async (t) => {
     assert.ok(recipes.length >= 50)
     for (const recipe of recipes)
         write(join(cwd, basename(recipe.path, ".md"), fileName(recipe)), whole(recipe.path, recipe.code))
-    for (const path of [ "opentelemetry/main.mjs", "node-cron/coordinator.mjs", "node-cron/main.mjs", "recipes/seats.mjs", "recipes/stream.mjs" ])
+    for (const path of LINKED_EXAMPLES)
         write(join(cwd, path), page(`examples/${path}`))
     for (const name of [ "token", "webhook" ])
         for (const extension of [ "mts", "cts" ])

@@ -35,7 +35,7 @@ async function follows (fleet, instance, id, expression) {
     assert.match(await send(instance, "GET", id), /^200/)
 }
 
-test("the manual shows the tested recipe", () => assert.ok(page("docs/schedules.md").includes(page("examples/tenants/schedules.mjs"))))
+test("the manual links to the tested recipe", () => assert.ok(page("docs/schedules.md").includes("(../examples/tenants/schedules.mjs)")))
 
 test("the check accepts intervals within its limit, also before a change of the clock, and previews no six fields", (t) => {
     t.mock.method(Date, "now", () => Date.parse("2030-03-30T12:00Z"))

@@ -24,7 +24,8 @@ async function postgresWith (t, ...pages) {
 /** Each starts a server, and resolves with the URL of a confined user. */
 const STORES = {
     async Redis (t) {
-        const server = await redis(t), rules = [ /resetchannels[^`]*/, /~shop:\* [^`]*/ ].flatMap((rule) => quoted("redis", rule)[0].trim().split(/\s+/))
+        const server = await redis(t)
+        const rules = [ quoted("redis", /resetchannels[^`]*/), quoted("internals/limits", /~shop:\* [^`]*/) ].flatMap(([ rule ]) => rule.trim().split(/\s+/))
         await server.admin.command("ACL", "SETUSER", "app", "on", ">secret", ...rules)
         return server.url("", { ...PATIENT, user: "app" }, APP)
     },

@@ -1,4 +1,4 @@
-// Writes the figures of a run into docs/performance.md and its picture. The README repeats a few.
+// Writes the figures of a run into docs/performance.md, its picture and docs/internals/benchmarks.md. The README repeats a few.
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { PANELS, ROUTE, SECTIONS, STANDBYS } from "../published.mjs"
@@ -9,7 +9,17 @@ const BEGIN = "<!-- figures: written by npm run bench -->", END = "<!-- end of f
 const BEGIN_ROUTE = "<!-- figures: written by npm run bench -- route -->"
 const BEGIN_STANDBYS = "<!-- figures: written by npm run bench -- standbys -->"
 const PICTURE = "hand-over.svg"
-const HEAD = [ "case", "compared with", "ipc-mutex", "peer", "ratio", "range" ]
+const FILES = { readme: "README.md", performance: "docs/performance.md", benchmarks: "docs/internals/benchmarks.md" }
+/** In a line, stands for the page's present line. The text before it is how that line must begin, and the text after it is appended. */
+const KEPT = "\0"
+
+const TEXT = "---", FIGURE = "--:"
+const PAIR_HEAD = { "case": TEXT, "compared with": TEXT, "ipc-mutex": FIGURE, "peer": FIGURE }
+const CALL_HEAD = { ...PAIR_HEAD, ratio: FIGURE, range: FIGURE }
+const ROUTE_HEAD = { ...PAIR_HEAD, "no lock": FIGURE, "ratio": FIGURE, "noise": FIGURE, "ipc-mutex is": TEXT, "connections": FIGURE }
+const README_HEAD = { "case": TEXT, "ipc-mutex": FIGURE, "peer": TEXT, "peer's figure": FIGURE }
+
+const has = (scenarios, id) => scenarios.some((scenario) => scenario.id === id)
 
 /** The arguments for `compare()`. */
 function measured (scenarios, id, key) {
@@ -37,12 +47,20 @@ const inOneUnit = (value, unit) => unit === "ns" ? display(value / 1e6, "ms") : 
 
 const line = (cells) => `| ${cells.join(" | ")} |`
 
-function table (scenarios, rows) {
-    const lines = rows.map(({ id, title, peer: label, token = true, metric: key }) => {
-        const [ ours, peer ] = figuresOf(scenarios, id, [ label ], { key })
-        return [ token ? `${title}, with a token` : title, token ? `${label}, no token` : label, ours.shown, peer.shown, ...displayRatio(peer) ]
-    })
-    return [ HEAD, [ "---", "---", "--:", "--:", "--:", "--:" ], ...lines ].map(line).join("\n")
+/** A row has the cells that `cellsOf` gives. If its scenario was not measured, the row stays as it is. */
+function table (scenarios, head, rows, cellsOf) {
+    const lines = rows.map((row) => has(scenarios, row.id) ? line(cellsOf(scenarios, row)) : `| ${row.title}${KEPT}`)
+    return [ line(Object.keys(head)), line(Object.values(head)), ...lines ].join("\n")
+}
+
+function callCells (scenarios, { id, title, peer: label, token = true, metric: key }) {
+    const [ ours, peer ] = figuresOf(scenarios, id, [ label ], { key })
+    return [ token ? `${title}, with a token` : title, token ? `${label}, no token` : label, ours.shown, peer.shown, ...displayRatio(peer) ]
+}
+
+function readmeCells (scenarios, { id, title, peer: label, metric: key }) {
+    const [ ours, peer ] = figuresOf(scenarios, id, [ label ], { key })
+    return [ title, ours.shown, label, peer.shown ]
 }
 
 /** A ratio in words. A difference within the noise is none. It counts from the worse side, so a loss and a win get the same test. */
@@ -53,7 +71,6 @@ export function verdict (ratio, noise) {
     return `${factor.toFixed(factor < 1.1 ? 2 : 1)}× ${ratio > 1 ? "faster" : "slower"}`
 }
 
-/** The cells of a row of the route, by the heading of their column. */
 function routeCells (scenarios, { id, title, peer: label, token = true, metric: key, floor: floorId = id }) {
     const [ ours, peer ] = figuresOf(scenarios, id, [ label ], { key })
     const [ metric, results ] = measured(scenarios, id, key), noise = noiseOf(metric, results)
@@ -61,59 +78,74 @@ function routeCells (scenarios, { id, title, peer: label, token = true, metric: 
     // They are counted after all clients have worked.
     const hasConnections = key !== "one" && "connections" in results[0].values
     const connections = hasConnections ? figuresOf(scenarios, id, [ label ], { key: "connections", show: Math.round }) : []
-    return {
-        "case": token ? `${title}, with a token` : title, "compared with": label, "ipc-mutex": ours.shown, "peer": peer.shown,
-        "no lock": floor === undefined ? "" : display(floor.value, metric.unit),
-        "ratio": peer.ratio.toFixed(2), "noise": `±${noise.toFixed(2)}`, "ipc-mutex is": verdict(peer.ratio, noise),
-        "connections": connections.map(({ shown }) => shown).join(" / ")
-    }
+    return [
+        token ? `${title}, with a token` : title, label, ours.shown, peer.shown, floor === undefined ? "" : display(floor.value, metric.unit),
+        peer.ratio.toFixed(2), `±${noise.toFixed(2)}`, verdict(peer.ratio, noise), connections.map(({ shown }) => shown).join(" / ")
+    ]
 }
 
-/** A table with the columns in `head`, by default all. */
-function routeTable (scenarios, rows, head) {
-    const cells = rows.map((row) => routeCells(scenarios, row)), columns = head ?? Object.keys(cells[0])
-    const rule = columns.map((column) => [ "case", "compared with", "ipc-mutex is" ].includes(column) ? "---" : "--:")
-    return [ columns, rule, ...cells.map((row) => columns.map((column) => row[column])) ].map(line).join("\n")
+function standbyCells (scenarios, { store, title }) {
+    const figures = (key) => STANDBYS.counts.map((count) => compare(...measured(scenarios, `standbys/${store}${count}`, key)))
+    const shares = [ figures("share")[0].floor, ...figures("share").map(({ ours }) => ours) ]
+    return [ title, ...shares.map(({ value }) => value.toFixed(value < 10 ? 1 : 0)), ...figures("connections").map(({ ours }) => ours.value) ]
 }
 
-/** Names each run that these scenarios come from. */
-function origin (scenarios, command) {
-    const sentence = ({ run: { version, rounds, machine } }) => `Version ${version}, measured by \`${command} --rounds ${rounds}\` with ${machine}.`
-    return [ ...new Set(scenarios.map(sentence)) ].join(" ")
+/** Names each run that `rows` come from. If some rows were not measured, the page also keeps naming its earlier runs. */
+function origin (scenarios, rows, command) {
+    const shown = scenarios.filter(({ id }) => has(rows, id)), isWhole = rows.every(({ id }) => has(scenarios, id))
+    const sentences = [ ...new Set(shown.map(({ run }) => run)) ].map(({ version, rounds, machine, scenarios: all }) => {
+        if (isWhole)
+            return `Version ${version}, measured by \`${command} --rounds ${rounds}\` with ${machine}.`
+        const names = [ ...new Set(all.flatMap(({ id }) => id.split("/"))) ].join(" ")
+        return ` The rows of \`npm run bench -- ${names} --rounds ${rounds}\` were measured again on version ${version}, with ${machine}.`
+    })
+    return isWhole ? [ ...new Set(sentences) ].join(" ") : `Version ${KEPT}${sentences.join("")}`
+}
+
+function distance (scenarios) {
+    const [ roundTrip ] = figuresOf(scenarios, "route/onpgtoken", [], { key: "roundTrip" })
+    return ` A round trip from the route to its database took ${(roundTrip.value / 1e6).toFixed(1)} ms.`
 }
 
 function routeFigures (scenarios) {
-    const [ roundTrip ] = figuresOf(scenarios, "route/onpgtoken", [], { key: "roundTrip" })
-    const distance = `A round trip from the route to its database took ${(roundTrip.value / 1e6).toFixed(1)} ms.`
+    const setup = origin(scenarios, ROUTE, "npm run bench -- route") + (has(scenarios, "route/onpgtoken") ? distance(scenarios) : "")
     return {
         marker: BEGIN_ROUTE,
-        page: [ `${origin(scenarios, "npm run bench -- route")} ${distance}`, routeTable(scenarios, ROUTE) ],
-        readme: [ routeTable(scenarios, ROUTE.filter(({ headline }) => headline), [ "case", "ipc-mutex", "no lock", "ipc-mutex is", "compared with" ]) ]
+        performance: [ setup, table(scenarios, ROUTE_HEAD, ROUTE, routeCells) ],
+        readme: [ table(scenarios, README_HEAD, ROUTE.filter(({ headline }) => headline), readmeCells) ]
     }
 }
 
-function otherFigures (scenarios) {
+function callFigures (scenarios) {
+    const tables = SECTIONS.flatMap(({ title, rows }) => [ `### ${title}`, table(scenarios, CALL_HEAD, rows, callCells) ])
+    return { marker: BEGIN, benchmarks: [ origin(scenarios, SECTIONS.flatMap(({ rows }) => rows), "npm run bench --"), ...tables ] }
+}
+
+function pictureFigures (scenarios) {
     const panels = PANELS.map((panel) => ({ ...panel, bars: figuresOf(scenarios, panel.id, panel.peers, { show: inOneUnit }) }))
     const image = (folder) => `![${description(panels)}](${folder}${PICTURE})`
-    const tables = SECTIONS.flatMap(({ title, rows }) => [ `### ${title}`, table(scenarios, rows) ])
-    return {
-        marker: BEGIN,
-        page: [ origin(scenarios, "npm run bench --"), ...tables, "### Waiting", image("") ],
-        readme: [ image("docs/") ],
-        svg: picture(panels)
-    }
+    return { marker: BEGIN, performance: [ origin(scenarios, PANELS, "npm run bench --"), image("") ], readme: [ image("docs/") ], svg: picture(panels) }
 }
 
 function standbyFigures (scenarios) {
     const { stores, counts } = STANDBYS
-    const rows = Object.entries(stores).map(([ store, title ]) => {
-        const figures = (key) => counts.map((count) => compare(...measured(scenarios, `standbys/${store}${count}`, key)))
-        const shares = [ figures("share")[0].floor, ...figures("share").map(({ ours }) => ours) ]
-        return [ title, ...shares.map(({ value }) => value.toFixed(value < 10 ? 1 : 0)), ...figures("connections").map(({ ours }) => ours.value) ]
-    })
+    const rows = Object.entries(stores).map(([ store, title ]) => ({ id: `standbys/${store}${counts[0]}`, store, title }))
     const columns = [ "CPU, no client", ...[ "CPU", "connections" ].flatMap((metric) => counts.map((count) => `${metric}, ${count} standbys`)) ]
-    const lines = [ [ "store", ...columns ], [ "---", ...columns.map(() => "--:") ], ...rows ]
-    return { marker: BEGIN_STANDBYS, page: [ origin(scenarios, "npm run bench -- standbys"), lines.map(line).join("\n") ] }
+    const head = { store: TEXT, ...Object.fromEntries(columns.map((column) => [ column, FIGURE ])) }
+    return { marker: BEGIN_STANDBYS, benchmarks: [ origin(scenarios, rows, "npm run bench -- standbys"), table(scenarios, head, rows, standbyCells) ] }
+}
+
+/** `fresh`, with the line of `present` at the same position for each line that has `KEPT`. */
+function withKeptLines (fresh, present) {
+    const old = present.split("\n"), lines = fresh.split("\n")
+    return lines.map((text, at) => {
+        const [ start, addition ] = text.split(KEPT)
+        if (addition === undefined)
+            return text
+        if (old.length !== lines.length || !old[at].startsWith(start))
+            throw new Error("a page has other rows than benches/published.mjs, so measure all rows of its table")
+        return old[at].endsWith(addition) ? old[at] : old[at] + addition
+    }).join("\n")
 }
 
 /** The text of `file`, with the paragraphs `part[key]` of each part between its markers. */
@@ -123,25 +155,23 @@ function withFigures (file, parts, key) {
         const begin = text.indexOf(marker), end = text.indexOf(END, begin)
         if (begin < 0 || end < 0)
             throw new Error(`${file} needs the lines ${marker} and ${END}`)
-        text = [ text.slice(0, begin) + marker, ...paragraphs, text.slice(end) ].join("\n\n")
+        text = text.slice(0, begin) + withKeptLines([ marker, ...paragraphs, "" ].join("\n\n"), text.slice(begin, end)) + text.slice(end)
     }
     return text
 }
 
 /**
- * Rewrites the figures of the route, of the standbys and of the other rows, depending on what was measured. After an error, no file has changed.
+ * Rewrites the figures that were measured, and leaves the others. After an error, no file has changed.
  * @param {string} root the folder of the repository
  * @param {...{ version: string, machine: string, rounds: number, scenarios: object[] }} runs as saved in benches/results/.
  *     The last run that has a scenario counts
  */
 export function writePages (root, ...runs) {
     const scenarios = [ ...new Map(runs.flatMap((run) => run.scenarios.map((scenario) => [ scenario.id, { ...scenario, run } ]))).values() ]
-    const writerOf = ({ id }) => ({ route: routeFigures, standbys: standbyFigures })[id.split("/")[0]] ?? otherFigures
+    const writerOf = ({ id }) => ({ route: routeFigures, standbys: standbyFigures })[id.split("/")[0]] ?? (has(PANELS, id) ? pictureFigures : callFigures)
     const parts = [ ...new Set(scenarios.map(writerOf)) ].map((writer) => writer(scenarios.filter((scenario) => writerOf(scenario) === writer)))
-    const page = join(root, "docs/performance.md"), readme = join(root, "README.md")
     const files = [
-        [ page, withFigures(page, parts, "page") ],
-        [ readme, withFigures(readme, parts, "readme") ],
+        ...Object.entries(FILES).map(([ key, path ]) => [ join(root, path), withFigures(join(root, path), parts, key) ]),
         ...parts.filter(({ svg }) => svg).map(({ svg }) => [ join(root, "docs", PICTURE), svg ])
     ]
     for (const [ file, text ] of files)

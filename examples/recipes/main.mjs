@@ -1,5 +1,5 @@
 // A box office with the recipes of docs/recipes.md: a webhook, an access token, health routes, a streamed chat, a task once per release,
-// and seats that are reserved together. move.mjs takes its locks to another store.
+// a resumed upload, and seats that are reserved together. move.mjs takes its locks to another store.
 //
 //     npm install express@5 ioredis
 //     PREFIX=shop: VERSION=1.0.0 IPC_MUTEX_URL=redis://localhost REDIS_URL=redis://localhost node main.mjs
@@ -7,10 +7,12 @@
 //     curl --json '{ "id": "evt_1", "subscription": "sub_1" }' localhost:3000/webhook
 //     curl localhost:3000/provider
 //     curl -X POST localhost:3000/chats/ada
+//     curl -X PATCH --data hello 'localhost:3000/uploads/poster?offset=0'
 //     curl --json '{ "owner": "ada", "seats": [ "seat:1", "seat:2" ] }' localhost:3000/bookings
 import express from "express"
 import { LockManager } from "ipc-mutex"
 import { createServer } from "node:http"
+import { addAbortSignal } from "node:stream"
 import { pipeline } from "node:stream/promises"
 import { onShutdown, serverCloser } from "../shutdown/shutdown.mjs"
 import { SEATS, append, database, handledEvents, journal, savedToken } from "./database.mjs"
@@ -20,6 +22,7 @@ import { reserveAll } from "./seats.mjs"
 import { streamWithLock } from "./stream.mjs"
 import { tokenGetter } from "./token.mjs"
 import { oncePerEvent } from "./webhook.mjs"
+import { withYieldingLock } from "./yielding.mjs"
 
 const { IPC_MUTEX_URL = "redis://localhost", PREFIX = "", VERSION = "1.0.0", SCHEDULE = "0 3 * * *", PORT = 3000 } = process.env
 const DAY = 24 * 3_600_000, BOOKING = 30 * 60_000
@@ -64,6 +67,21 @@ app.post("/chats/:id", async ({ params }, response) => {
         yield "saved"
     })
     await pipeline(body, response.writeHead(200, Object.fromEntries(headers)))
+})
+
+// A later request for the same upload disconnects this one. A real route also limits the size.
+app.patch("/uploads/:id", async (request, response) => {
+    const key = `upload:${request.params.id}`
+    const status = await withYieldingLock(locks, key, async (lock, wanted) => {
+        if (Number(request.query.offset) !== await database.strlen(key))
+            return 409
+        for await (const chunk of addAbortSignal(wanted, request)) {
+            lock.signal.throwIfAborted()
+            await database.append(key, chunk)
+        }
+        return 200
+    })
+    response.status(status).json({ offset: await database.strlen(key) })
 })
 
 app.post("/bookings", express.json(), async ({ body }, response) => {
