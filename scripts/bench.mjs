@@ -25,7 +25,7 @@ import { HEAD, cells, table } from "../benches/harness/table.mjs"
 
 const GROUPS = [
     "route", "calls", "network", "records", "reservations", "spm", "names", "permits", "mpm", "lpm", "redis", "pgsql", "etcd", "consul", "rpm",
-    "standbys", "jobs", "schedules", "mongodb", "package"
+    "standbys", "jobs", "schedules", "mongodb", "costs", "package"
 ]
 
 const flag = { type: "boolean" }
