@@ -37,6 +37,12 @@ test("the pages show what the command prints", async (t) => {
     }))
 })
 
+test("for advisory locks, a comment names the second table, and the SQL creates only the first", async (t) => {
+    const sql = await schema(t, "postgres://app@db.example/app")
+    assert.match(sql, /^-- Schedules.* the table of locks\.\n-- .*postgres\+table:/m)
+    assert.equal(sql.match(/^CREATE /gm).length, 1)
+})
+
 test("the output has no password, and grants nothing to an unknown user", async (t) => {
     const sql = await schema(t, "mysql://:hunter2@db.example/app")
     assert.match(sql, /^-- GRANT .* TO <user>;$/m)
