@@ -6,6 +6,7 @@ use ipc_mutex_backend::Backend;
 use ipc_mutex_backend::options::IdleTimeout;
 use ipc_mutex_core::clock;
 use ipc_mutex_core::mode::Mode;
+use std::time::Duration;
 
 #[test]
 fn a_free_lock_and_its_release_take_two_round_trips_and_leave_nothing() {
@@ -46,6 +47,51 @@ fn renewing_a_thousand_holds_takes_two_round_trips() {
         assert_eq!(process.link.counts.round_trips.get(), 2);
         assert!(holds.iter().all(|hold| hold.lease.confirmed_at() >= Some(began)));
     });
+}
+
+/// The writes, the reads and the milliseconds from a release to the grant of a process that has `waited`.
+fn hand_over_costs(model: Model, waited: Duration) -> (usize, usize, u128) {
+    let world = World::new(model);
+    let (holder, waiter) = (world.start(NEAR), world.start(NEAR));
+    let hold = world.run(&holder, async |holder| holder.lock("a").await);
+    let granted = waiter.spawn(async |waiter| waiter.lock("a").await);
+    world.pass(waited).unwrap();
+    let (one, other) = (&holder.link.counts, &waiter.link.counts);
+    let take_counts = || {
+        (
+            one.swaps.take() + other.swaps.take(),
+            one.reads.take() + other.reads.take(),
+        )
+    };
+    take_counts();
+    let released = world.timeline.now();
+    holder.spawn(async move |holder| holder.release(&hold).await);
+    world.finish(secs(2), granted).unwrap();
+    let (writes, reads) = take_counts();
+    (writes, reads, (world.timeline.now() - released).as_millis())
+}
+
+/// A change of the timing shows here. The counts include conflicts and heartbeats.
+#[test]
+fn a_hand_over_has_known_costs_after_short_and_long_waits() {
+    let costs = MODELS.map(|model| [millis(10), secs(1), secs(60)].map(|waited| hand_over_costs(model, waited)));
+    let by_polls = [(3, 1, 7), (3, 3, 68), (8, 3, 394)];
+    let by_watch = [(3, 1, 8), (3, 2, 8), (3, 3, 9)];
+    assert_eq!(costs, [by_polls, by_watch]);
+}
+
+#[test]
+fn a_waiter_whose_watch_misses_the_release_gets_the_lock_by_a_poll() {
+    let world = World::new(Model::Revisions);
+    let (holder, waiter) = (world.start(NEAR), world.start(NEAR));
+    let hold = world.run(&holder, async |holder| holder.lock("a").await);
+    let granted = waiter.spawn(async |waiter| waiter.lock("a").await);
+    world.pass(millis(100)).unwrap();
+    waiter.link.faults.cut_until.set(world.timeline.now() + millis(50));
+    world.run(&holder, async move |holder| holder.release(&hold).await);
+    world.pass(secs(2)).unwrap();
+    assert!(!granted.is_finished());
+    world.finish(NEAR.ttl - secs(2), granted).unwrap();
 }
 
 /// The reads and the round trips of a standby in its second minute.

@@ -9,6 +9,7 @@ use async_trait::async_trait;
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind, Result};
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
@@ -24,6 +25,8 @@ pub struct Faults {
     pub cut_until: Cell<Duration>,
     /// During this time, reads show the state at its start.
     pub stale: RefCell<Range<Duration>>,
+    /// The latest state of each record that the watch has failed to report.
+    unreported: RefCell<BTreeMap<Key, Option<Version>>>,
 }
 
 #[derive(Default)]
@@ -32,6 +35,7 @@ pub struct Counts {
     /// The exchanges that have a swap among several operations. Each takes two commands on MongoDB.
     pub batches: Cell<usize>,
     pub reads: Cell<usize>,
+    pub swaps: Cell<usize>,
     pub answers: Cell<usize>,
     pub purges: Cell<usize>,
     /// Of the bodies, in both directions.
@@ -58,6 +62,21 @@ impl Link {
             true => self.timeline.span(&[100, 1000, 3000, 10_000]),
             false => self.options.round_trip.mul_f64(0.45 + 0.1 * self.timeline.fraction()),
         }
+    }
+
+    /// A cut or a mishap loses the event of a write for good.
+    fn reports_change(&self, key: &Key, seen: Option<&Version>) -> bool {
+        let version = self.server.get(key).map(|record| record.version);
+        let mut unreported = self.faults.unreported.borrow_mut();
+        if version.as_ref() == seen || unreported.get(key) == Some(&version) {
+            return false;
+        }
+        let is_lost = self.timeline.now() < self.faults.cut_until.get() || self.has_mishap();
+        match is_lost {
+            true => unreported.insert(key.clone(), version),
+            false => unreported.remove(key),
+        };
+        !is_lost
     }
 
     /// The request may arrive long after the call has failed.
@@ -101,6 +120,7 @@ impl Store for Link {
         self.counts
             .reads
             .update(|count| count + operations.len() - swaps().count());
+        self.counts.swaps.update(|count| count + swaps().count());
         self.counts
             .batches
             .update(|count| count + usize::from(operations.len() > 1 && swaps().count() > 0));
@@ -142,7 +162,7 @@ impl Store for Link {
         if !self.terms().has_watch {
             return std::future::pending().await;
         }
-        while self.server.get(key).map(|record| record.version).as_ref() == seen {
+        while !self.reports_change(key, seen) {
             self.server.written.notified().await;
         }
         clock::sleep(self.delay()).await;
