@@ -49,9 +49,9 @@ export const RECORD_FAULTS = [
     {
         name: "a crowded record is written for every call",
         changes: [
-            [ `${SOURCE}/crowd.rs`, "has_only_readers(&view.record).then_some(", "false.then_some(" ],
-            [ `${SOURCE}/crowd.rs`, "if demand.releases == 0 ||", "if true ||" ],
-            [ `${SOURCE}/crowd.rs`, "record.held.len() + record.queue.len() >= CROWD", "false" ]
+            [ `${SOURCE}/waiting/crowd.rs`, "has_only_readers(&view.record).then_some(", "false.then_some(" ],
+            [ `${SOURCE}/waiting/crowd.rs`, "if demand.releases == 0 ||", "if true ||" ],
+            [ `${SOURCE}/waiting/crowd.rs`, "record.held.len() + record.queue.len() >= CROWD", "false" ]
         ],
         tests: [ "a_backlog_for_fifty_permits" ]
     }

@@ -1,11 +1,11 @@
 //! One request of this process, from its first `acquire` until its entry is gone.
 
-use super::crowd::Demand;
 use super::format::{Entry, Place};
 use super::plan::Arrival;
 use super::session::Session;
 use super::tickets::Ticket;
 use super::view::{OwnEntries, View};
+use super::waiting::crowd::Demand;
 use ipc_mutex_backend::{AcquireError, Attempt, Event, Grant, Info, LockRequest, Released};
 use ipc_mutex_core::error::{Error, Kind, Result};
 use std::collections::BTreeMap;

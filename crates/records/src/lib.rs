@@ -7,14 +7,11 @@ mod activity;
 mod chores;
 mod claim;
 mod client;
-mod contention;
-mod crowd;
 mod format;
 mod liveness;
 mod lock;
 mod locked_rows;
 mod mark;
-mod pace;
 mod peer;
 mod plan;
 mod query;
@@ -28,8 +25,8 @@ mod sweep;
 #[cfg(test)]
 mod tests;
 mod tickets;
-mod turns;
 mod view;
+mod waiting;
 mod worker;
 
 pub use self::format::may_share_process;

@@ -1,7 +1,7 @@
 //! Plans the one write that serves all requests of a process for a lock. No I/O and no clock; [`rules`] decides who enters.
 
-use super::crowd;
 use super::format::{Entry, GRANTS_PER_WRITE, LockRecord, Turn};
+use super::waiting::crowd;
 use ipc_mutex_core::attempt::Attempt;
 use ipc_mutex_core::mode::Mode;
 use ipc_mutex_core::rules::{self, Storage};
@@ -16,10 +16,10 @@ pub struct Arrival {
 pub struct Limits<'a> {
     /// The process that writes.
     pub process: &'a str,
-    /// The places in the queue whose waiters are passed over, see [`super::turns`].
+    /// The places in the queue whose waiters are passed over, see `waiting/turns.rs`.
     pub missed: &'a [usize],
     pub max_bytes: usize,
-    /// Whether new entries may join, see [`super::contention`].
+    /// Whether new entries may join, see [`super::waiting::contention`].
     pub is_door_open: bool,
     /// The server's time.
     pub now: u64,

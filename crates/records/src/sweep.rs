@@ -1,6 +1,5 @@
 //! Removes what dead processes have left under names that nobody asks for again.
 
-use super::contention::DOOR_LIFE;
 use super::format::{Heartbeat, LockRecord};
 use super::liveness::Reach;
 use super::plan::{Limits, plan};
@@ -8,6 +7,7 @@ use super::query::scan;
 use super::server_clock::ServerTime;
 use super::session::Session;
 use super::store::{Record, Space};
+use super::waiting::contention::DOOR_LIFE;
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::Result;
 use std::sync::Arc;

@@ -1,11 +1,11 @@
-//! What a process does when its swaps lose races. Exclusion depends on none of this.
+//! What a process does when its swaps lose races.
 //!
 //! A loser backs off at random. A distant process could still lose forever against near ones, so after a while it closes the lock's *door*: a record
 //! that asks the others not to join until its write has succeeded.
 
-use super::client::Reply;
-use super::session::Session;
-use super::store::{Key, Version};
+use crate::client::Reply;
+use crate::session::Session;
+use crate::store::{Key, Version};
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::Result;
 use ipc_mutex_core::time::Moment;

@@ -1,12 +1,12 @@
 //! When a waiter polls: often if its turn is near, and seldom if the queue stands still. No I/O and no clock.
 
-use super::format::LockRecord;
+use crate::format::LockRecord;
 use ipc_mutex_core::time::Moment;
 use std::time::Duration;
 
 const SHORTEST_PER_PLACE: Duration = Duration::from_millis(1);
 const LONGEST_PER_PLACE: Duration = Duration::from_millis(100);
-const LONGEST: Duration = Duration::from_millis(1024);
+pub const LONGEST: Duration = Duration::from_millis(1024);
 /// A queue is slow if its turns take this long on average.
 const SLOW_TURN: Duration = Duration::from_millis(80);
 /// The shortest pause of the first waiter in a slow queue.

@@ -1,17 +1,17 @@
-//! When a waiter that does not claim its turn is passed over. No I/O and no clock. Exclusion depends on none of this.
+//! When a waiter that does not claim its turn is passed over. No I/O and no clock.
 //!
 //! Only the turn of the first waiters has come, so those behind them cannot show that they live. Therefore each process waits a little longer than
 //! the processes ahead of it, and then passes over all of these. The first living waiter enters, however many have died before it.
 
-use super::format::{Entry, LockRecord};
-use super::plan::called;
-use super::view::View;
+use crate::format::{Entry, LockRecord};
+use crate::plan::called;
+use crate::view::View;
 use ipc_mutex_core::time::Moment;
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
-/// Longer than the longest pause between two polls, and a claim.
-const PATIENCE: Duration = Duration::from_millis(1500);
+/// How long a turn may stay unclaimed. It covers the longest pause between two polls, and a claim.
+pub const PATIENCE: Duration = Duration::from_millis(1500);
 /// What the last process of an endless queue waits in addition.
 const LONGEST_STAGGER: Duration = Duration::from_millis(1200);
 

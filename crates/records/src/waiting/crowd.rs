@@ -1,10 +1,10 @@
-//! How a process spares a record that many use at once. No I/O and no clock. Exclusion depends on none of this.
+//! How a process spares a record that many use at once. No I/O and no clock.
 //!
 //! Every exchange carries all entries, and a record takes one write per round trip at most. So releases wait for company, if the process has
 //! a backlog for a large semaphore, or if many readers race for the record.
 
-use super::format::LockRecord;
-use super::view::View;
+use crate::format::LockRecord;
+use crate::view::View;
 use ipc_mutex_core::mode::Mode;
 use ipc_mutex_core::time::Moment;
 use std::collections::HashSet;
@@ -16,7 +16,7 @@ const CROWD: usize = 32;
 const BYTES_PER_RELEASE: usize = 4600;
 /// The longest wait for these releases, and the pause between two polls.
 const PAUSE_PER_BYTE: Duration = Duration::from_micros(20);
-const LONGEST_PAUSE: Duration = Duration::from_millis(250);
+pub const LONGEST_PAUSE: Duration = Duration::from_millis(250);
 /// A process without a permit has no release to write, and learns of its turn only by polls.
 const POLLS_WITHOUT_HOLD: u32 = 5;
 /// How long the release of a reader waits for those of its process's other readers.
