@@ -145,3 +145,19 @@ fn idle_timeout_says_when_a_silent_process_closes_its_connections() {
         }
     }
 }
+
+#[test]
+fn standbys_do_not_fetch_a_record_that_stands_still() {
+    let world = World::new(Model::Table);
+    let processes = [(); 16].map(|()| world.start(NEAR));
+    for process in &processes {
+        process.spawn(async |process| process.lock("a").await);
+        world.pass(millis(10)).unwrap();
+    }
+    let counts = &processes[1].link.counts;
+    let [_, (reads, bytes)] = [(); 2].map(|()| {
+        world.pass(secs(1)).unwrap();
+        (counts.reads.take(), counts.bytes.take())
+    });
+    assert!(reads > 0 && bytes == 0, "{bytes} bytes in {reads} reads");
+}
