@@ -11,7 +11,7 @@ export const PATIENCE = 500
 /** Which way the calls of this thread went, oldest first: "lane", "runtime", or "no line" for the runtime because there is no connection. */
 export const ways = []
 
-for (const name of [ "remoteRequest", "remoteRelease" ]) {
+for (const name of [ "remoteRequest", "remoteJobRequest", "remoteRelease" ]) {
     const call = native[name]
     native[name] = (...args) => {
         const way = call(...args)

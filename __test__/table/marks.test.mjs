@@ -26,3 +26,18 @@ test("once() waits for an overdue holder, and a try after lastPeriod() does not"
     assert.deepEqual([ await locks.lastPeriod("job"), await locks.tryLock("job") ], [ null, null ])
     await assert.rejects(locks.once("job", { every: HOUR, timeout: 1000 }, assert.fail), { code: "ERR_TIMEOUT" })
 })
+
+test("a try does not wait for an overdue holder after a once() that was done, or beside a sleeping schedule", async (t) => {
+    const locks = manager(t, server), body = JSON.stringify({ v: 1, held: [ { p: "dead", o: 1, n: 1, ttl: 24 * HOUR } ], queue: [] })
+    const once = () => locks.once("done", { at: new Date("2026-01-01") }, () => {})
+    await once()
+    await admin.query("DELETE FROM ipc_mutex.records WHERE key = 'lock/done'")
+    for (const name of [ "done", "sleeping" ])
+        await admin.query(`INSERT INTO ipc_mutex.records VALUES ('lock/${name}', '${name}', 5, ${Date.now() - 18 * HOUR}, '${body}', NULL)`)
+    assert.deepEqual([ await once(), await locks.tryLock("done") ], [ { ran: false, reason: "done" }, null ])
+
+    const schedule = locks.schedule("sleeping", { cron: "0 0 29 2 *" }, assert.fail)
+    await locks.nextRun("sleeping")
+    assert.equal(await locks.tryLock("sleeping"), null)
+    await Promise.all([ locks.shutdown(), schedule ])
+})

@@ -80,6 +80,9 @@ declare namespace native {
 
         remoteRequest (env: number, call: number, mutex: number, flags: RequestFlags, line: number, id: string | undefined,
             maxHold: number, isAnnounced: boolean): LaneStep
+        /** As `remoteRequest()`, for the try of a job. An addon before 2.8.0 lacks it. */
+        remoteJobRequest (env: number, call: number, mutex: number, flags: RequestFlags, line: number, id: string | undefined,
+            maxHold: number, isAnnounced: boolean): LaneStep
         remoteCancel (env: number, call: number, request: number): void
         remoteAnswered (env: number, call: number, request: number): void
         remoteRelease (env: number, request: number, line: number): LaneStep

@@ -103,6 +103,8 @@ class Request extends Member {
         this.isAnnounced = given.isAnnounced === true
         /** Whether it is a campaign of `lead()`. */
         this.isTerm   = given.isTerm === true
+        /** Whether it is the try of `once()` or of a schedule. */
+        this.isJob    = given.isJob === true
         /** Only with the option `warnAfter`. */
         this.warning  = given.warning
         /** Its place in the list of long-waits.js, and what holders.js knows of it. */

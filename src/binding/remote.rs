@@ -25,6 +25,7 @@ use std::time::Duration;
 
 pub const RAW_FUNCTIONS: &[Export] = &[
     ("remoteRequest", request),
+    ("remoteJobRequest", job_request),
     ("remoteCancel", cancel),
     ("remoteAnswered", answered),
     ("remoteRelease", release),
@@ -150,17 +151,46 @@ pub fn remote_credentials(
 entry! {
     /// `remoteRequest(env, call, mutex, flags, line, id, maxHold, isAnnounced)`: which way it went. `line` is the number of the thread's connection
     /// in the lane, 0 for none; `id` that of the lock if it is not the mutex's own. `maxHold` is 0 for none; see [`MaxHold`].
-    request(8) |js, args| {
-        let call = call(js, args[0], args[1]);
-        let RequestFlags { mode, attempt, fenced, defers_token } = RequestFlags::decode(js.u32(args[3]));
-        let line = line(js, args[4]);
-        let lock = Wanted { mutex: MutexId(js.u32(args[2])), id: js.shared_string(args[5]) };
-        let max_hold = length(js, args[6]).map(|length| match js.bool(args[7]) {
-            true => MaxHold::Announced(length),
-            false => MaxHold::FromGrant(length),
-        });
-        express(js, |express| express.request(lock, call, Ask { mode, attempt, fenced, defers_token, max_hold }, line))
-    }
+    request(8) |js, args| send_request(js, args, false)
+}
+
+entry! {
+    /// `remoteJobRequest()`: as `remoteRequest()`, for the try of a job. An earlier addon would read a new flag as a number of permits.
+    job_request(8) |js, args| send_request(js, args, true)
+}
+
+fn send_request(js: Js, args: [Value; 8], is_job: bool) -> Value {
+    let call = call(js, args[0], args[1]);
+    let RequestFlags {
+        mode,
+        attempt,
+        fenced,
+        defers_token,
+    } = RequestFlags::decode(js.u32(args[3]));
+    let line = line(js, args[4]);
+    let lock = Wanted {
+        mutex: MutexId(js.u32(args[2])),
+        id: js.shared_string(args[5]),
+    };
+    let max_hold = length(js, args[6]).map(|length| match js.bool(args[7]) {
+        true => MaxHold::Announced(length),
+        false => MaxHold::FromGrant(length),
+    });
+    express(js, |express| {
+        express.request(
+            lock,
+            call,
+            Ask {
+                mode,
+                attempt,
+                fenced,
+                defers_token,
+                is_job,
+                max_hold,
+            },
+            line,
+        )
+    })
 }
 
 entry! {

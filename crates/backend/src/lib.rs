@@ -337,7 +337,7 @@ pub trait Backend {
     /// of itself fails with `Connect`. Concurrent calls share round trips. Bounded by the caller; must be safe to drop.
     async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64>;
 
-    /// Reads the mark for a caller other than `once()`. A store may take [`Backend::raise_mark`] with a period of 0 for the start of a job.
+    /// Reads the mark. JavaScript before 2.8.0 announces a job's try by [`Backend::raise_mark`] with a period of 0; this announces nothing.
     async fn read_mark(&self, id: Arc<str>) -> Result<u64> {
         self.raise_mark(id, 0).await
     }

@@ -46,6 +46,8 @@ pub struct LockRequest {
     pub fenced: bool,
     /// Whether only a query can see that token. A store whose tokens are expensive may grant without one, and draw it for the query.
     pub defers_token: Cell<bool>,
+    /// Whether this is the try of a job, for which "busy" means that the job is running. A store may withhold that answer while the holder may be dead.
+    pub is_job: bool,
     /// What a query shows of the caller.
     pub label: Option<Arc<str>>,
     /// The calling JavaScript thread (0 is the main thread).
@@ -79,6 +81,7 @@ impl LockRequest {
             attempt,
             fenced: true,
             defers_token: Cell::new(false),
+            is_job: false,
             label: None,
             thread: 0,
             since: 0,
@@ -106,6 +109,11 @@ impl LockRequest {
     pub fn deferring_token(self, defers_token: bool) -> Self {
         self.defers_token.set(defers_token);
         self
+    }
+
+    /// The same request, as the try of a job or not.
+    pub fn for_job(self, is_job: bool) -> Self {
+        Self { is_job, ..self }
     }
 
     /// The same request, for a store that [expires each hold by itself](super::Backend::expires_holds) or not.

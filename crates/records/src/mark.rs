@@ -15,7 +15,8 @@ use std::time::Duration;
 /// How long the try of a job may follow the read of its mark, as in a burst.
 const LONGEST_CLAIM: Duration = Duration::from_secs(60);
 
-/// Tells the try of a job from other tries: `once()` reads the mark of a lock, and then tries that lock.
+/// Guesses the tries of jobs for a copy of the package before 2.8.0 that shares this addon, and whose requests lack `is_job`.
+/// Its `once()` raises the mark of a lock to 0, and then tries that lock.
 #[derive(Default)]
 pub struct Jobs(RefCell<HashMap<Arc<str>, Moment>>);
 

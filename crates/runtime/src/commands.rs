@@ -35,6 +35,7 @@ pub struct Ask {
     pub attempt: Attempt,
     pub fenced: bool,
     pub defers_token: bool,
+    pub is_job: bool,
     pub max_hold: Option<MaxHold>,
 }
 
@@ -47,6 +48,7 @@ impl Ask {
             attempt,
             fenced: false,
             defers_token: false,
+            is_job: false,
             max_hold: None,
         }
     }

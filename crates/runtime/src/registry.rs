@@ -269,6 +269,7 @@ impl Registry {
         let spec = LockRequest::new(id, self.owner_of(serial), ask.mode, ask.attempt, open.server.terms)
             .fenced(ask.fenced)
             .deferring_token(ask.defers_token)
+            .for_job(ask.is_job)
             .limited(ask.max_hold, open.server.backend.expires_holds())
             .shown_as(open.label.clone(), open.thread, clock::wall_ms());
         let request = Request::new(serial, Caller { call, mutex }, spec, presence, open.server.timeout());

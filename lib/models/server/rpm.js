@@ -102,7 +102,8 @@ class RpmModel {
         if (request.inOrder)
             request.ticket = new Place(request.key)
         const connection = this.lane?.connectionFor(this.mutex, this.id)
-        const step = native.remoteRequest(port.attach(), request.key, this.mutex, encodeRequest(request), connection?.line ?? 0, this.id,
+        const send = request.isJob && native.remoteJobRequest || native.remoteRequest
+        const step = send(port.attach(), request.key, this.mutex, encodeRequest(request), connection?.line ?? 0, this.id,
             Math.ceil(request.maxHold ?? 0), request.isAnnounced || isRepeated)
         if (step !== undefined)
             connection?.go(step)
@@ -215,6 +216,9 @@ class RpmModel {
     }
 
     async raiseMark (id, period) {
+        // The addon takes the next try after a period of 0 for a job's. Only an addon before 2.8.0 needs that hint.
+        if (period === 0 && native.remoteJobRequest !== undefined)
+            return this.readMark(id)
         return Number(await port.call((number) => native.remoteRaiseMark(port.attach(), number, this.mutex, id, period)))
     }
 

@@ -166,6 +166,12 @@ fn an_observer_forgets_a_seal_that_the_owner_has_overwritten() {
 
 /// The first steps of `once()`. Returns whether the job would run.
 async fn claim_job(process: &Process) -> bool {
+    let request = Rc::into_inner(process.request("job", Mode::Exclusive, Attempt::Try)).unwrap();
+    process.acquire(&Rc::new(request.for_job(true))).await
+}
+
+/// The same, by a copy of the package before 2.8.0.
+async fn claim_job_of_older_copy(process: &Process) -> bool {
     process.engine.raise_mark("job".into(), 0).await.unwrap();
     process.is_free("job", Mode::Exclusive).await
 }
@@ -174,7 +180,7 @@ async fn claim_job(process: &Process) -> bool {
 fn a_job_waits_for_an_overdue_holder_to_be_sealed() {
     for model in MODELS {
         // With and without a heartbeat.
-        for held in [secs(1), secs(4)] {
+        for (held, is_older) in [(secs(1), false), (secs(4), false), (secs(4), true)] {
             let world = World::new(model);
             world.run(&world.start(NEAR), async |holder| holder.lock("job").await);
             world.pass(held).unwrap();
@@ -183,7 +189,11 @@ fn a_job_waits_for_an_overdue_holder_to_be_sealed() {
             let next = world.start(NEAR);
             let trying = next.spawn(async |process| process.is_free("job", Mode::Exclusive).await);
             assert_eq!(world.finish(millis(20), trying), Ok(false), "other tries do not wait");
-            assert!(world.finish(NEAR.ttl, next.spawn(claim_job)).unwrap(), "running");
+            let job = match is_older {
+                true => next.spawn(claim_job_of_older_copy),
+                false => next.spawn(claim_job),
+            };
+            assert!(world.finish(NEAR.ttl, job).unwrap(), "running");
         }
     }
 }
