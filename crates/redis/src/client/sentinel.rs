@@ -154,7 +154,9 @@ fn switch(old: &Node, next: Rc<Node>, context: Context) {
     old.foreground.abandon();
     old.renewal.abandon();
     spawn_local(async move {
-        if next.foreground.live().await.is_ok() {
+        // A server that is still loading accepts the login. Its answer to the ping ends the connection.
+        let _ = next.foreground.ping().await;
+        if next.foreground.current().is_some() {
             context.tell(Event::Reconnected);
         }
     });
