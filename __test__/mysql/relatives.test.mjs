@@ -7,7 +7,7 @@ import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { mysql } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
-import { cycle, manager } from "./managers.mjs"
+import { cycle, manager, setGlobal } from "./managers.mjs"
 
 watchLeaks()
 const server = await mysql(after)
@@ -53,6 +53,44 @@ test("error 1105 is an outage if it reports a failover, and otherwise a refusal"
     await assert.rejects(locks.query(), { code: "ERR_SERVER" })
     proxy.rewrite = undefined
 })
+
+/** Each begins a fault in which `SELECT 1` still succeeds, and resolves with the function that ends it. */
+const HALF_OUTAGES = {
+    "is read-only": async (t) => {
+        await setGlobal(t, server, "read_only", true)
+        return () => server.admin.query("SET GLOBAL read_only = false")
+    },
+    "serves no table": async (_, proxy) => {
+        // The server's own error about a missing table becomes 1047, "not ready".
+        const missing = Buffer.of(0xff, 1146 & 255, 1146 >> 8, 0x23)
+        proxy.translate((data) => {
+            if (data.includes(missing))
+                data.writeUInt16LE(1047, data.indexOf(missing) + 1)
+            return data
+        })
+        await server.admin.query("RENAME TABLE ipc_mutex_records TO hidden")
+        return () => server.admin.query("RENAME TABLE hidden TO ipc_mutex_records")
+    }
+}
+
+for (const [ state, begin ] of Object.entries(HALF_OUTAGES)) {
+    test(`an outage lasts while the server ${state}`, async (t) => {
+        const proxy = await relay(t), locks = manager(t, server, {}, proxy.port), events = []
+        await cycle(locks)
+        for (const event of [ "disconnect", "reconnect" ])
+            locks.on(event, () => events.push(event))
+        const end = await begin(t, proxy)
+        await assert.rejects(locks.query(), { code: "ERR_CONNECT" })
+        const before = proxy.accepted
+        await waitFor(() => proxy.accepted > before + 6 || events.length > 1, { what: "further logins" })
+        const during = [ ...events ]
+        await end()
+        assert.deepEqual(during, [ "disconnect" ])
+        await waitFor(() => events.length > 1, { what: "the reconnect" })
+        await cycle(locks)
+        assert.deepEqual(events, [ "disconnect", "reconnect" ])
+    })
+}
 
 test("the URLs of hosted services get advice of their own", () => {
     assert.throws(() => new LockManager("mysql://app:secret@db/app@primary"), { code: "ERR_INVALID_URL", message: /^invalid database.*remove "@primary"/ })

@@ -77,6 +77,11 @@ impl Statements {
         Self { table: parts.join(".") }
     }
 
+    /// The [`status`], and a read that a proxy cannot answer by itself.
+    pub fn readiness(&self) -> [String; 2] {
+        [status(), format!("SELECT 1 FROM {} LIMIT 1", self.table)]
+    }
+
     /// If the swap took place, the reply's insert id is the new version: see `Reply::written_version`.
     /// No assignment reads a column that an earlier one has changed.
     pub fn swap(&self, operation: &Operation, digest: &str) -> Option<String> {

@@ -54,7 +54,7 @@ impl Table {
             creation: Creation::new(&sql.table, server, context.clone()),
             unanswered: Default::default(),
             instance: context.identity.instance.to_string(),
-            client: Client::new(server, context),
+            client: Client::new(server, Script::new(Vec::new(), sql.readiness()), context),
             stand_in: StandIn::default(),
             has_leftover: false,
             sql,

@@ -122,6 +122,11 @@ impl<Channel: Copy + PartialEq, Session> ConnectionPair<Channel, Session> {
         !slot.is_opening.get() && slot.session.try_lock().map_or(true, |kept| kept.is_some())
     }
 
+    /// Whether an outage has begun and not ended.
+    pub fn is_down(&self) -> bool {
+        matches!(self.state.get(), State::Down(_))
+    }
+
     pub fn is_resting(&self) -> bool {
         self.is_resting.get()
     }

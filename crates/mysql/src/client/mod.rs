@@ -8,7 +8,7 @@ pub mod unanswered;
 
 use self::fault::Failure;
 use self::login::{IDLE_LIMIT, Login, Session};
-use self::script::{Interruption, Reply, Script};
+use self::script::{Interruption, Reply, Script, is_read_only};
 use ipc_mutex_backend::net::pair::ConnectionPair;
 use ipc_mutex_backend::url::Server;
 use ipc_mutex_backend::{Context, catch_panic};
@@ -22,13 +22,16 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 pub struct Client {
     login: Login,
+    /// The ping during an outage. Its first row tells whether the server is read-only.
+    readiness: Script,
     pair: ConnectionPair<Channel, Session>,
 }
 
 impl Client {
-    pub fn new(server: &Server, context: Context) -> Rc<Self> {
+    pub fn new(server: &Server, readiness: Script, context: Context) -> Rc<Self> {
         Rc::new(Self {
             login: Login::new(server),
+            readiness,
             pair: ConnectionPair::new(Channel::Renewal, server.options.ttl, context),
         })
     }
@@ -170,7 +173,23 @@ impl Connections for Client {
     }
 
     async fn ping(&self, channel: Channel) -> Result<()> {
-        let outcome = self.run(channel, &Script::ping(), self.deadline()).await;
+        let deadline = self.deadline();
+        // A demoted primary, or a cluster that serves no table, may still answer `SELECT 1`.
+        if self.pair.is_down() {
+            match self.run(channel, &self.readiness, deadline).await {
+                Ok(replies) => {
+                    let status = replies.first().and_then(|reply| reply.rows.first());
+                    return match is_read_only(status.ok_or_else(fault::unreadable)?)? {
+                        true => Err(self.leave_replica(channel)),
+                        false => Ok(()),
+                    };
+                }
+                // A missing table or right is no outage.
+                Err(failure) if failure.code.is_some() && failure.error.kind != Kind::Connect => {}
+                Err(failure) => return Err(failure.error),
+            }
+        }
+        let outcome = self.run(channel, &Script::ping(), deadline).await;
         outcome.map(drop).map_err(|failure| failure.error)
     }
 }
