@@ -3,10 +3,11 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import { setTimeout as sleep } from "node:timers/promises"
 import { deferred } from "../manager/world.mjs"
+import { atEnd } from "../support/ending.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { namespaceOf } from "./world.mjs"
 
-const refuse = (response) => response.writeHead(429, { "retry-after": "1" }).end("Too many requests")
+const refuse = (response, seconds = 1) => response.writeHead(429, { "retry-after": seconds }).end("Too many requests")
 const isBeat = ({ body }) => body.includes("ipc-mutex-beat-")
 const isNewLock = (request) => request.verb === "create" && !isBeat(request)
 const tryMany = (locks, length, prefix = "job") => Promise.all(Array.from({ length }, (_, at) => locks.tryLock(`${prefix} ${at}`)))
@@ -28,23 +29,6 @@ function limitSeats (front, seats, latency) {
     return counts
 }
 
-/** Leaves the client one slot. Resolves with the refused call, whose repetition keeps that slot until `gate` resolves. */
-async function occupyOnlySlot ({ front, locks }, gate) {
-    const repeated = deferred()
-    let count = 0
-    front.intercept = (request, response) => {
-        if (!isNewLock(request))
-            return
-        if (++count === 1)
-            return refuse(response)
-        repeated.resolve()
-        return gate
-    }
-    const call = locks.lock("refused")
-    await repeated.promise
-    return { call }
-}
-
 /** On a slow machine, a burst may trickle in, so there are several. */
 async function expectParallel ({ front, locks }, prefix) {
     for (const latency of [ 100, 400, 1600, 6400 ]) {
@@ -63,24 +47,57 @@ export function throttling (server) {
         assert.ok(counts.refused < 100, `${counts.refused} refusals`)
     })
 
-    test("requests are parallel before a 429, and again after a few answers", async (t) => {
+    test("requests are parallel before an overload, and again after it", async (t) => {
         const client = await (await namespaceOf(t, server)).relayed()
         await expectParallel(client, "before")
-        await (await occupyOnlySlot(client)).call
+        limitSeats(client.front, 2, 20)
+        await tryMany(client.locks, 60)
         await expectParallel(client, "after")
     })
 
-    test("a call waits for a slot, but a renewal does not", async (t) => {
-        const client = await (await namespaceOf(t, server)).relayed({ ttl: 18 }), { front, locks } = client, gate = deferred()
+    test("only the refused requests wait for Retry-After", async (t) => {
+        const { front, locks } = await (await namespaceOf(t, server)).relayed({ connect_timeout: 120 }), waiting = []
+        const isRefused = (request) => isNewLock(request) && request.body.includes("refused")
+        front.intercept = (request, response) => isRefused(request) && refuse(response, 15)
+        // Each round has an exchange of its own, and there are more rounds than concurrent exchanges.
+        for (let round = 0; round < 3; round++) {
+            waiting.push(locks.tryLock(`refused ${round}`))
+            await (await locks.tryLock(`free ${round}`)).release()
+        }
+        front.intercept = () => {}
+        assert.ok((await Promise.all(waiting)).every(Boolean))
+    })
+
+    test("a Retry-After beyond connect_timeout fails no call", async (t) => {
+        const { front, locks } = await (await namespaceOf(t, server)).relayed({ connect_timeout: 30 })
+        let count = 0
+        front.intercept = (request, response) => isNewLock(request) && ++count === 1 && refuse(response, 32)
+        assert.ok((await tryMany(locks, 10)).every(Boolean))
+        assert.equal(count, 11)
+    })
+
+    test("a try rejects if the server refuses everything", async (t) => {
+        const { front, locks } = await (await namespaceOf(t, server)).relayed({ connect_timeout: 3 })
+        await waitFor(() => locks.lock("first"))
+        front.intercept = (_, response) => refuse(response)
+        await assert.rejects(locks.tryLock("job"), { code: "ERR_CONNECT" })
+        front.intercept = () => {}
+    })
+
+    test("after a single refusal, up to 32 requests are in flight, and a renewal does not wait behind them", async (t) => {
+        const { front, locks } = await (await namespaceOf(t, server)).relayed({ ttl: 60 }), gate = deferred()
+        atEnd(t, () => gate.resolve())
+        let count = 0
+        front.intercept = (request, response) => isNewLock(request) && (++count === 1 ? refuse(response) : count > 2 && gate.promise)
         await locks.lock("held")
-        const { call } = await occupyOnlySlot(client, gate.promise)
         front.requests.length = 0
-        const queued = locks.lock("queued")
+        const calls = tryMany(locks, 130)
+        await waitFor(() => count > 2)
         await waitFor(() => front.requests.some((request) => isBeat(request) && request.status < 300), { timeout: 60_000, what: "a renewal" })
         const sent = front.requests.filter(isNewLock).length
         gate.resolve()
-        await Promise.all([ call, queued ])
-        assert.equal(sent, 0)
+        assert.ok((await calls).every(Boolean))
+        assert.ok(sent >= 2 && sent <= 32, `${sent} in flight`)
     })
 
     test("calls wait for their slots beyond connect_timeout while the server answers", async (t) => {

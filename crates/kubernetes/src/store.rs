@@ -1,12 +1,13 @@
 //! Reads, swaps and lists records as Leases.
 
 use super::client::reply::Reply;
+use super::client::window::Window;
 use super::client::{Client, POOL_SIZE, Pool, Verb};
 use super::lease;
 use super::watch::Watch;
 use async_trait::async_trait;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use ipc_mutex_core::error::{Kind, Result};
+use ipc_mutex_core::error::{Condition, Error, Kind, Result};
 use ipc_mutex_records::store::{Answers, Channel, Key, Operation, Page, Seen, Space, Store, Swap, Terms, Version};
 use serde_json::Value;
 use std::rc::Rc;
@@ -34,6 +35,7 @@ pub struct Leases {
     work: Pool,
     renewal: Pool,
     watch: Watch,
+    window: Window,
 }
 
 impl Leases {
@@ -42,6 +44,7 @@ impl Leases {
             watch: Watch::new(client.clone()),
             work: Pool::default(),
             renewal: Pool::for_renewals(client.config.server.options.ttl),
+            window: Window::default(),
             client,
         }
     }
@@ -53,16 +56,34 @@ impl Leases {
         }
     }
 
-    async fn read(&self, pool: &Pool, key: &Key) -> Result<Seen> {
+    /// One request of an exchange. The engine repeats throttled work. A renewal needs no slot, and is repeated within its own limit.
+    async fn call(&self, channel: Channel, verb: Verb, tail: &str, body: Option<&Value>) -> Result<Reply> {
+        if channel == Channel::Renewal {
+            return self.client.call(&self.renewal, verb, tail, body).await;
+        }
+        let slot = self.window.slot().await;
+        let outcome = self.client.call_once(&self.work, verb, tail, body).await;
+        match &outcome {
+            Err(error) if is_throttled(error) => slot.refused(),
+            Err(_) => {}
+            Ok(_) => slot.answered(),
+        }
+        // With few slots, one exchange can outlast `connect_timeout`, and the runtime sees only its end.
+        if outcome.is_ok() && self.window.is_limited() {
+            self.client.tell_busy();
+        }
+        outcome
+    }
+
+    async fn read(&self, channel: Channel, key: &Key) -> Result<Seen> {
         let reply = self
-            .client
-            .call(pool, Verb::Get, &format!("/{}", lease::name(key)), None)
+            .call(channel, Verb::Get, &format!("/{}", lease::name(key)), None)
             .await?;
         seen(false, (reply.status == 200).then_some(&reply.body), reply.now)
     }
 
     /// A list that answers all reads among `operations`, if that is worthwhile and allowed.
-    async fn read_together(&self, pool: &Pool, operations: &[Operation]) -> Result<Option<Reply>> {
+    async fn read_together(&self, channel: Channel, operations: &[Operation]) -> Result<Option<Reply>> {
         let keys = Vec::from_iter(
             operations
                 .iter()
@@ -72,30 +93,33 @@ impl Leases {
         if keys.len() < LIST_FROM {
             return Ok(None);
         }
-        match self.client.call(pool, Verb::List, &lease::among(&keys), None).await {
+        match self.call(channel, Verb::List, &lease::among(&keys), None).await {
             Err(error) if error.kind == Kind::Auth => Ok(None),
             outcome => outcome.map(Some),
         }
     }
 
-    async fn swap(&self, pool: &Pool, key: &Key, swap: &Swap) -> Result<Seen> {
+    async fn swap(&self, channel: Channel, key: &Key, swap: &Swap) -> Result<Seen> {
         let (verb, tail) = match (&swap.expect, &swap.body) {
             (None, _) => (Verb::Create, String::new()),
             (Some(_), Some(_)) => (Verb::Update, format!("/{}", lease::name(key))),
             (Some(_), None) => (Verb::Delete, format!("/{}", lease::name(key))),
         };
         let reply = self
-            .client
-            .call(pool, verb, &tail, Some(&lease::request(key, swap)))
+            .call(channel, verb, &tail, Some(&lease::request(key, swap)))
             .await?;
         match (reply.status, &swap.expect, &swap.body) {
-            (409, ..) => self.read(pool, key).await,
+            (409, ..) => self.read(channel, key).await,
             (404, ..) => seen(false, None, reply.now),
             (.., None) => seen(true, None, reply.now),
             (_, Some(old), _) if lease::version(&reply.body)? <= old.number => Err(lease::unusable_versions()),
             _ => seen(true, Some(&reply.body), reply.now),
         }
     }
+}
+
+fn is_throttled(error: &Error) -> bool {
+    matches!(error.condition, Some(Condition::Throttled { .. }))
 }
 
 fn seen(swapped: bool, lease: Option<&Value>, now: u64) -> Result<Seen> {
@@ -111,13 +135,16 @@ impl Store for Leases {
 
     /// Each request has its own time limit, so a large exchange with a slow server still ends well.
     async fn exchange(&self, channel: Channel, operations: &[Operation]) -> Result<Answers> {
-        let pool = self.pool(channel);
-        let list = &self.read_together(pool, operations).await?;
+        let list = &match self.read_together(channel, operations).await {
+            Err(error) if !is_throttled(&error) => return Err(error),
+            list => list,
+        };
         let answers = operations.iter().map(|Operation { key, swap, .. }| async move {
             match (swap, list) {
-                (Some(swap), _) => self.swap(pool, key, swap).await,
-                (None, None) => self.read(pool, key).await,
-                (None, Some(list)) => {
+                (Some(swap), _) => self.swap(channel, key, swap).await,
+                (None, Err(error)) => Err(error.clone()),
+                (None, Ok(None)) => self.read(channel, key).await,
+                (None, Ok(Some(list))) => {
                     let name = lease::name(key);
                     seen(
                         false,
@@ -130,7 +157,7 @@ impl Store for Leases {
         // A refusal, as by a quota or an admission rule, concerns one Lease. An outage concerns all.
         let answers = stream::iter(answers).buffered(POOL_SIZE / TERMS.max_exchanges);
         let answers = answers.map(|answer| match answer {
-            Err(error) if error.kind == Kind::Connect => Err(error),
+            Err(error) if error.kind == Kind::Connect && !is_throttled(&error) => Err(error),
             answer => Ok(answer),
         });
         answers.try_collect().await.map(Answers::Each)

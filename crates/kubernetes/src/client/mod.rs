@@ -2,7 +2,7 @@
 
 mod logins;
 pub mod reply;
-mod window;
+pub mod window;
 
 use super::config::{Certificates, Config, Login};
 use ipc_mutex_backend::net::endpoints::Endpoints;
@@ -11,7 +11,8 @@ use ipc_mutex_backend::net::tls;
 use ipc_mutex_backend::options::Tls;
 use ipc_mutex_backend::url::{Address, Server};
 use ipc_mutex_backend::{Context, Event};
-use ipc_mutex_core::error::{Error, Kind, Result, root};
+use ipc_mutex_core::clock;
+use ipc_mutex_core::error::{Condition, Error, Kind, Result, root};
 use logins::{Logins, off_thread};
 use reply::Reply;
 use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue, USER_AGENT};
@@ -21,8 +22,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep_until, timeout_at};
-use window::{Slot, Window};
+use tokio::time::{Instant, sleep, timeout_at};
 
 /// How many idle connections a pool keeps.
 pub const POOL_SIZE: usize = 32;
@@ -33,6 +33,8 @@ const RECENT: Duration = Duration::from_secs(1);
 const LEAST_PATIENCE: Duration = Duration::from_secs(1);
 /// Seconds.
 const LONGEST_RETRY_AFTER: u64 = 60;
+/// The most that is added to a pause, so that refused requests do not come back together.
+const JITTER: Duration = Duration::from_millis(250);
 /// The least time between two of [`Event::Busy`]. The runtime scans all its requests for each event.
 const BUSY_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -89,18 +91,12 @@ fn request(verb: Verb, url: &str, login: &Login, body: Option<&Value>) -> Result
     Ok(request)
 }
 
-fn retry_after(response: &Response) -> Duration {
-    let header = response.headers().get("retry-after");
-    let seconds = header.and_then(|value| value.to_str().ok()?.parse().ok());
-    Duration::from_secs(seconds.unwrap_or(1).clamp(1, LONGEST_RETRY_AFTER))
-}
-
 #[derive(Clone, Copy)]
 struct Deadline {
     end: Instant,
     limit: Duration,
-    /// Whether the request waits for a slot, which moves `end`.
-    may_queue: bool,
+    /// Whether the request is repeated here after a 429.
+    may_pause: bool,
 }
 
 impl Deadline {
@@ -109,7 +105,7 @@ impl Deadline {
         Self {
             end,
             limit,
-            may_queue: false,
+            may_pause: true,
         }
     }
 }
@@ -119,9 +115,6 @@ impl Deadline {
 pub struct Pool {
     /// With the certificates that they use.
     connections: RefCell<Option<(Connections, Certificates)>>,
-    /// The end of the pause that a 429 has asked for.
-    paused_until: Cell<Option<Instant>>,
-    window: Window,
     /// If the pool carries renewals: the `ttl`.
     lease: Option<Duration>,
 }
@@ -133,25 +126,6 @@ impl Pool {
             lease: Some(ttl),
             ..Self::default()
         }
-    }
-
-    /// The pause after a 429. A renewal that waited for as long as the server may ask would come too late.
-    fn pause(&self, asked: Duration) -> Duration {
-        self.lease.map_or(asked, |ttl| asked.min(ttl / 10))
-    }
-
-    /// Waits for the end of the pause. Returns `false` at once if that comes too late.
-    async fn await_pause(&self, deadline: Deadline) -> bool {
-        match self.paused_until.get() {
-            Some(end) if end >= deadline.end => return false,
-            Some(end) if self.is_paused() => sleep_until(end).await,
-            Some(_) | None => {}
-        }
-        true
-    }
-
-    fn is_paused(&self) -> bool {
-        self.paused_until.get().is_some_and(|end| Instant::now() < end)
     }
 
     /// The next request makes a new connection.
@@ -208,23 +182,27 @@ impl Client {
 
     /// One request, bounded by the pool's limit. `tail` follows the URL of the Leases. The reply is one that [answers](Reply::answers) `verb`.
     pub async fn call(&self, pool: &Pool, verb: Verb, tail: &str, body: Option<&Value>) -> Result<Reply> {
-        let deadline = Deadline {
-            may_queue: pool.lease.is_none(),
-            ..Deadline::after(self.limit(pool))
-        };
+        self.call_until(Deadline::after(self.limit(pool)), pool, verb, tail, body)
+            .await
+    }
+
+    /// As [`Client::call`], but a 429 fails at once with [`Condition::Throttled`].
+    pub async fn call_once(&self, pool: &Pool, verb: Verb, tail: &str, body: Option<&Value>) -> Result<Reply> {
+        let mut deadline = Deadline::after(self.limit(pool));
+        deadline.may_pause = false;
         self.call_until(deadline, pool, verb, tail, body).await
     }
 
     async fn call_until(
         &self,
-        mut deadline: Deadline,
+        deadline: Deadline,
         pool: &Pool,
         verb: Verb,
         tail: &str,
         body: Option<&Value>,
     ) -> Result<Reply> {
         let url = format!("{}{tail}", self.base);
-        let (response, login) = self.send(pool, verb, &url, body, &mut deadline).await?;
+        let (response, login) = self.send(pool, verb, &url, body, deadline).await?;
         let reply = self.bounded(pool, deadline, Reply::read(response)).await?;
         if !reply.answers(verb) {
             return Err(self.refusal(pool, verb, &reply, &login, deadline).await);
@@ -235,9 +213,9 @@ impl Client {
 
     /// Begins a watch. The caller reads and bounds the body.
     pub async fn watch(&self, pool: &Pool, tail: &str) -> Result<Response> {
-        let mut deadline = Deadline::after(self.limit(pool));
+        let deadline = Deadline::after(self.limit(pool));
         let url = format!("{}{tail}", self.base);
-        let (response, login) = self.send(pool, Verb::Watch, &url, None, &mut deadline).await?;
+        let (response, login) = self.send(pool, Verb::Watch, &url, None, deadline).await?;
         if response.status() == StatusCode::OK {
             return Ok(response);
         }
@@ -278,22 +256,26 @@ impl Client {
         verb: Verb,
         url: &str,
         body: Option<&Value>,
-        deadline: &mut Deadline,
+        deadline: Deadline,
     ) -> Result<(Response, Rc<Login>)> {
         let (mut login, mut is_fresh) = (self.logins.current(), false);
         loop {
-            let slot = self.admit(pool, deadline).await?;
             let connections = self.connections(pool, &login.certificates)?;
             let sent = async { connections.send(request(verb, url, &login, body)?).await };
-            let response = self.bounded(pool, *deadline, sent).await?;
+            let response = self.bounded(pool, deadline, sent).await?;
             connections.answered(http::peer(&response));
             match response.status() {
                 StatusCode::TOO_MANY_REQUESTS => {
-                    let end = Instant::now() + pool.pause(retry_after(&response));
-                    pool.paused_until.set(Some(end));
-                    if let Some(slot) = slot {
-                        slot.refused(end);
+                    let pause = self.pause(pool, response);
+                    let error = self.config.error(Kind::Connect, "has too many requests (status 429)");
+                    if !deadline.may_pause {
+                        let pause_ms = pause.as_millis().try_into().unwrap_or(u16::MAX);
+                        return Err(error.with_condition(Condition::Throttled { pause_ms }));
                     }
+                    if Instant::now() + pause >= deadline.end {
+                        return Err(error);
+                    }
+                    sleep(pause).await;
                 }
                 StatusCode::UNAUTHORIZED if !is_fresh => {
                     let late = |_| {
@@ -307,41 +289,26 @@ impl Client {
                     // A rotated certificate file takes effect with a new connection.
                     pool.clear();
                 }
-                _ => {
-                    if let Some(slot) = slot {
-                        slot.answered();
-                        self.tell_if_busy(pool);
-                    }
-                    return Ok((response, login));
-                }
+                _ => return Ok((response, login)),
             }
         }
     }
 
-    /// Waits until a request may leave. The time behind requests that the server answers does not count against `deadline`.
-    async fn admit<'a>(&self, pool: &'a Pool, deadline: &mut Deadline) -> Result<Option<Slot<'a>>> {
-        let (end, mut queued) = (deadline.end, None);
-        while pool.await_pause(*deadline).await {
-            if !deadline.may_queue {
-                return Ok(None);
-            }
-            let queued = *queued.get_or_insert_with(Instant::now);
-            // The deadlines of the requests ahead bound this wait.
-            let slot = pool.window.slot().await;
-            deadline.end = end + pool.window.busy_since(queued);
-            if pool.window.is_limited() && Instant::now() >= deadline.end {
-                break;
-            }
-            if !pool.is_paused() {
-                return Ok(Some(slot));
-            }
+    /// The pause after a 429. The server may ask for more than a lease or a call lasts, even long after an overload.
+    fn pause(&self, pool: &Pool, refusal: Response) -> Duration {
+        let header = refusal.headers().get("retry-after");
+        let seconds = header.and_then(|value| value.to_str().ok()?.parse().ok());
+        let asked = Duration::from_secs(seconds.unwrap_or(1).clamp(1, LONGEST_RETRY_AFTER)) + clock::part_of(JITTER);
+        match pool.lease {
+            Some(ttl) => asked.min(ttl / 10),
+            None if asked < self.patience() => asked,
+            None => self.patience() / 4 + clock::part_of(JITTER),
         }
-        Err(self.config.error(Kind::Connect, "has too many requests (status 429)"))
     }
 
-    /// With few slots, one exchange can outlast `connect_timeout`, and the runtime sees only its end.
-    fn tell_if_busy(&self, pool: &Pool) {
-        if pool.window.is_limited() && self.told_busy.get().elapsed() >= BUSY_INTERVAL {
+    /// Extends the deadlines of the calls under way.
+    pub fn tell_busy(&self) {
+        if self.told_busy.get().elapsed() >= BUSY_INTERVAL {
             self.told_busy.set(Instant::now());
             self.context.tell(Event::Busy);
         }
@@ -411,8 +378,8 @@ impl Client {
     }
 
     /// An API server that starts denies every request until it has loaded the Roles.
-    async fn check_ready(&self, pool: &Pool, mut deadline: Deadline) -> Result<()> {
-        let (response, _) = self.send(pool, Verb::Get, &self.readiness, None, &mut deadline).await?;
+    async fn check_ready(&self, pool: &Pool, deadline: Deadline) -> Result<()> {
+        let (response, _) = self.send(pool, Verb::Get, &self.readiness, None, deadline).await?;
         if self
             .bounded(pool, deadline, Reply::read(response))
             .await?

@@ -1,40 +1,28 @@
 //! Limits the requests in flight after status 429.
 //!
-//! API Priority and Fairness refuses the requests beyond an account's seats. If all of them came back after the pause, most would be refused again.
-//! Each refusal costs a pause of a second or more. So the limit grows quickly only until the server refuses the added load.
+//! API Priority and Fairness refuses all requests beyond an account's seats, so a process that sends too much sees mostly refusals.
+//! Scattered refusals come from the load of other clients. A smaller window would not end them, and would only delay calls.
 
+use super::{POOL_SIZE, RECENT};
+use ipc_mutex_core::clock;
+use ipc_mutex_core::time::Moment;
 use std::cell::Cell;
 use std::time::Duration;
 use tokio::sync::{Mutex, Notify};
-use tokio::time::Instant;
 
-/// The time between two steps of [`Growth::Slow`].
-const SLOW_STEP: Duration = Duration::from_secs(2);
-/// How long a limit outlasts the last pause.
-const LIFETIME: Duration = Duration::from_secs(30);
-
-#[derive(Clone, Copy)]
-enum Growth {
-    /// The server has answered nothing since the pause.
-    Pending,
-    /// Each answer adds a slot.
-    Fast,
-    Slow,
-}
-
-#[derive(Clone, Copy)]
-struct Limit {
-    slots: usize,
-    growth: Growth,
-    grows_at: Instant,
-    ends_at: Instant,
-}
+/// The window doubles after each such time in which it was not halved.
+const STEP: Duration = Duration::from_secs(2);
+/// Fewer requests in flight do not cause an overload, unless they fill the window.
+const FEW: usize = 4;
 
 #[derive(Default)]
 pub struct Window {
-    limit: Cell<Option<Limit>>,
+    /// When the window was last halved, and to how many slots.
+    halved: Cell<Option<(Moment, usize)>>,
     in_flight: Cell<usize>,
-    last_answer: Cell<Option<Instant>>,
+    answered: Cell<Option<Moment>>,
+    /// A refusal adds two, and a sent request takes one away. So it grows while the server refuses more than half.
+    excess: Cell<usize>,
     /// Keeps the waiting requests in order.
     queue: Mutex<()>,
     freed: Notify,
@@ -44,62 +32,48 @@ pub struct Window {
 pub struct Slot<'a>(&'a Window);
 
 impl Window {
+    /// The deadlines of the requests ahead bound the wait.
     pub async fn slot(&self) -> Slot<'_> {
         let _first = self.queue.lock().await;
-        while self.limit().is_some_and(|limit| self.in_flight.get() >= limit.slots) {
+        while self.in_flight.get() >= self.slots() {
             self.freed.notified().await;
         }
         self.in_flight.update(|count| count + 1);
+        self.excess.update(|excess| excess.saturating_sub(1));
         Slot(self)
     }
 
     pub fn is_limited(&self) -> bool {
-        self.limit().is_some()
+        self.slots() < POOL_SIZE
     }
 
-    /// The time from `start` to the last answer since then.
-    pub fn busy_since(&self, start: Instant) -> Duration {
-        self.last_answer.get().unwrap_or(start).saturating_duration_since(start)
-    }
-
-    fn has_waiters(&self) -> bool {
-        self.queue.try_lock().is_err()
-    }
-
-    fn limit(&self) -> Option<Limit> {
-        self.limit.get().filter(|limit| Instant::now() < limit.ends_at)
+    fn slots(&self) -> usize {
+        self.halved.get().map_or(POOL_SIZE, |(at, slots)| {
+            let steps = clock::now().since(at).as_secs() / STEP.as_secs();
+            POOL_SIZE.min(slots << steps.min(POOL_SIZE.ilog2().into()))
+        })
     }
 }
 
 impl Slot<'_> {
     pub fn answered(self) {
-        let (window, now) = (self.0, Instant::now());
-        window.last_answer.set(Some(now));
-        if let Some(mut limit) = window.limit().filter(|limit| now >= limit.grows_at) {
-            limit.slots += 1;
-            match limit.growth {
-                Growth::Pending | Growth::Fast => limit.growth = Growth::Fast,
-                Growth::Slow => limit.grows_at = now + SLOW_STEP,
-            }
-            window.limit.set(Some(limit));
-        }
+        self.0.answered.set(Some(clock::now()));
     }
 
-    /// Leaves half as many slots as there are requests in flight.
-    pub fn refused(self, paused_until: Instant) {
-        let (window, in_flight) = (self.0, self.0.in_flight.get());
-        let (growth, delay) = match window.limit().map(|limit| limit.growth) {
-            // A refusal in light traffic says nothing about the added slots.
-            Some(Growth::Fast) if in_flight == 1 || !window.has_waiters() => (Growth::Pending, Duration::ZERO),
-            Some(Growth::Fast | Growth::Slow) => (Growth::Slow, SLOW_STEP),
-            Some(Growth::Pending) | None => (Growth::Pending, Duration::ZERO),
-        };
-        window.limit.set(Some(Limit {
-            slots: (in_flight / 2).max(1),
-            growth,
-            grows_at: paused_until + delay,
-            ends_at: paused_until + LIFETIME,
-        }));
+    /// Leaves half as many slots as there are requests in flight, if the overload seems to be this process's.
+    pub fn refused(self) {
+        let (window, slots, in_flight) = (self.0, self.0.slots(), self.0.in_flight.get());
+        let excess = window.excess.get() + 2;
+        window.excess.set(excess.min(slots));
+        if excess > slots && in_flight >= slots.clamp(2, FEW) {
+            let now = clock::now();
+            // A process that gets no answers has no seats to give up. It needs its slots for the backlog when the server recovers.
+            let slots = match window.answered.get().is_some_and(|at| now.since(at) < RECENT) {
+                true => slots.min(in_flight.div_ceil(2)),
+                false => POOL_SIZE / 2,
+            };
+            window.halved.set(Some((now, slots)));
+        }
     }
 }
 
@@ -117,19 +91,32 @@ mod tests {
     use std::iter::from_fn;
 
     fn free_slots(window: &Window) -> Vec<Slot<'_>> {
-        from_fn(|| window.slot().now_or_never()).take(4).collect()
+        from_fn(|| window.slot().now_or_never()).collect()
     }
 
     #[test]
-    fn growth_slows_only_after_a_refusal_while_requests_wait() {
-        for has_waiter in [false, true] {
+    fn a_refused_burst_shrinks_the_window_and_time_alone_restores_it() {
+        let (window, start) = (Window::default(), clock::now());
+        clock::stop_at(start);
+        free_slots(&window).into_iter().for_each(Slot::refused);
+        assert_eq!(free_slots(&window).len(), 16, "without any answer");
+        free_slots(&window).remove(0).answered();
+        free_slots(&window).drain(7..).for_each(Slot::refused);
+        for (steps, slots) in [(0, 4), (1, 8), (2, 16), (3, 32), (1000, 32)] {
+            clock::stop_at(start + STEP * steps);
+            assert_eq!(free_slots(&window).len(), slots);
+        }
+    }
+
+    #[test]
+    fn scattered_refusals_and_those_of_few_requests_leave_the_window_open() {
+        for (in_flight, every) in [(POOL_SIZE, 4), (FEW - 1, 1)] {
             let window = Window::default();
-            free_slots(&window).remove(0).refused(Instant::now());
-            free_slots(&window).remove(0).answered();
-            let (mut slots, mut waiter) = (free_slots(&window), Box::pin(window.slot()));
-            assert!(!has_waiter || waiter.as_mut().now_or_never().is_none());
-            slots.remove(0).refused(Instant::now());
-            assert_eq!(matches!(window.limit().unwrap().growth, Growth::Slow), has_waiter);
+            for _ in 0..100 {
+                let sent = Vec::from_iter(from_fn(|| window.slot().now_or_never()).take(in_flight));
+                sent.into_iter().step_by(every).for_each(Slot::refused);
+                assert!(!window.is_limited());
+            }
         }
     }
 }
