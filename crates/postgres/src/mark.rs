@@ -40,6 +40,8 @@ const DIGEST: &str = "sha256/";
 /// A mark is on disk before its job starts.
 const DURABLE: &str = "SELECT pg_catalog.set_config('synchronous_commit', 'on', true) \
      WHERE pg_catalog.current_setting('synchronous_commit') = 'off'";
+/// If the statistics show a few rows in a large file, the planner would read that file for each mark, or start a JIT compilation.
+const BY_INDEX: &str = "SET LOCAL enable_seqscan = off; SET LOCAL jit = off";
 /// Gives the receipt of the open transaction. System columns have the lower half of an id.
 pub const NUMBER: &str = "SELECT pg_catalog.concat_ws(' ', pg_catalog.txid_current() % 4294967296, \
      EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time()), EXTRACT(epoch FROM pg_catalog.now()))";
@@ -258,7 +260,7 @@ impl<D: Database> Table<D> {
             let (path, table) = (text(path), self.name());
             format!("SELECT pg_catalog.set_config('search_path', {path}, true) WHERE pg_catalog.to_regclass('{table}') IS NULL; ")
         });
-        format!("{}{DURABLE}; {sql}", search.unwrap_or_default())
+        format!("{}{DURABLE}; {BY_INDEX}; {sql}", search.unwrap_or_default())
     }
 
     fn name(&self) -> String {
@@ -330,10 +332,11 @@ impl<D: Database> Exchange for Checks<D> {
         let spellings = |part: &Part<Self>| [part.item.id.to_string(), digest(&part.item.id).to_string()];
         let ids = Vec::from_iter(parts.iter().flat_map(spellings));
         let (table, ids) = (self.0.name(), text(&json!(ids).to_string()));
+        // `LIMIT` keeps the planner from a join that reads all marks.
         let sql = format!(
             "SELECT (wanted.place - 1) / 2, mark.xmin, mark.xmax, {SERVER_TIMES} \
              FROM pg_catalog.json_array_elements_text({ids}::json) WITH ORDINALITY wanted(id, place) \
-             JOIN {table} mark ON mark.id = wanted.id WHERE mark.period > 0"
+             CROSS JOIN LATERAL (SELECT xmin, xmax FROM {table} stored WHERE stored.id = wanted.id AND stored.period > 0 LIMIT 1) mark"
         );
         let rows = match self.0.execute(&sql).await {
             Ok(rows) => rows,

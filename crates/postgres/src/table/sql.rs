@@ -3,6 +3,10 @@
 //! A transaction that locks rows answers only a few kilobytes, which fit the server's buffer. With a larger answer, the server would wait for
 //! its client before the commit, and a client that has vanished would keep the rows locked. `statement_timeout` does not end that wait, and
 //! `tcp_user_timeout` does not on every system, nor on a pooler's Unix socket.
+//!
+//! The statistics of this table are always out of date. After a purge they show a few rows in a large file, and the planner would then read the whole
+//! table, or the whole index on `(deleted_at, key)`. So sequential scans are off, and each search either has [`LIVE`] beside one key, which suits both
+//! indexes, or chooses its index by an `ORDER BY` under [`BY_INDEX`].
 
 use super::text::{array, literal};
 use crate::client::definition::quoted;
@@ -29,10 +33,12 @@ pub const BEGIN: &str = "SET TRANSACTION ISOLATION LEVEL READ COMMITTED READ WRI
 const COMMIT: &str = "BEGIN; COMMIT;";
 /// Only a warning tells that the wait for a synchronous standby was cancelled.
 pub const DURABLE: &str = "SET LOCAL synchronous_commit = on; SET LOCAL client_min_messages = warning;";
-/// The statistics of this table are always out of date. Without these, the planner may choose to read every tombstone.
-/// CockroachDB rejects `enable_sort`. The `SELECT` answers no row.
-const BY_INDEX: &str = "SET LOCAL enable_seqscan = off; SELECT 1 WHERE CASE WHEN pg_catalog.version() LIKE 'CockroachDB%' THEN false \
-     ELSE pg_catalog.set_config('enable_sort', 'off', true) IS NULL END;";
+/// For statements about many rows. Their estimates can be high enough for a JIT compilation, which takes longer than they do.
+/// CockroachDB rejects these settings. The `SELECT` answers no row.
+const BY_INDEX: &str = "SELECT 1 WHERE CASE WHEN pg_catalog.version() LIKE 'CockroachDB%' THEN false \
+     ELSE pg_catalog.set_config('enable_sort', 'off', true) || pg_catalog.set_config('jit', 'off', true) IS NULL END;";
+/// True for each row that has a body.
+const LIVE: &str = "deleted_at IS NULL";
 
 /// The only settings that outlast a transaction, and only for a direct connection. If an outage swallows our reset, the server's next keepalive probe
 /// gets another. Without any answer, the server ends the session after 50 s. A pooler that was not recognized just answers the probes.
@@ -92,7 +98,7 @@ impl Statements {
         Self {
             table: quoted(name),
             begin: format!(
-                "{BEGIN} SET LOCAL statement_timeout = {}; SET LOCAL lock_timeout = 0;",
+                "{BEGIN} SET LOCAL statement_timeout = {}; SET LOCAL lock_timeout = 0; SET LOCAL enable_seqscan = off;",
                 limit.as_millis()
             ),
             row_wait: ROW_WAIT.min(limit / 4),
@@ -107,7 +113,7 @@ impl Statements {
     pub fn swap(&self, writes: &[Write]) -> String {
         let swap = match writes {
             [write] if write.pieces.is_empty() => self.swap_one(write),
-            _ => self.swap_batch(writes),
+            _ => format!("{BY_INDEX} {}", self.swap_batch(writes)),
         };
         self.durably(&format!(
             "SET LOCAL lock_timeout = {}; {swap}",
@@ -125,13 +131,13 @@ impl Statements {
         match write.expect {
             Some(version) => format!(
                 "UPDATE {table} SET version = GREATEST(version + 1, {MICROSECONDS}), written_at = {MILLISECONDS}, \
-                 body = {body}, deleted_at = {deleted_at} WHERE key = {key} AND version = {version} AND body IS NOT NULL \
+                 body = {body}, deleted_at = {deleted_at} WHERE {LIVE} AND key = {key} AND version = {version} AND body IS NOT NULL \
                  RETURNING key, version, written_at"
             ),
             None => format!(
                 "INSERT INTO {table} AS r (key, id, version, written_at, body, deleted_at) \
                  SELECT {key}, {id}, {MICROSECONDS}, {MILLISECONDS}, {body}, {deleted_at} \
-                 WHERE (SELECT t.body IS NULL FROM {table} t WHERE t.key = {key}) IS NOT FALSE \
+                 WHERE (SELECT t.body IS NULL FROM {table} t WHERE t.{LIVE} AND t.key = {key}) IS NOT FALSE \
                  {OVERWRITE} WHERE r.body IS NULL RETURNING key, version, written_at"
             ),
         }
@@ -151,8 +157,8 @@ impl Statements {
             "INSERT INTO {table} AS r (key, id, version, written_at, body, deleted_at) \
              SELECT w.key, w.id, {MICROSECONDS}, {MILLISECONDS}, {body}, CASE WHEN w.body IS NULL THEN {MILLISECONDS} END \
              FROM unnest({keys}::text[], {ids}::text[], {versions}::bigint[], {bodies}::text[]) w(key, id, expect, body) \
-             WHERE CASE WHEN w.expect IS NULL THEN (SELECT t.body IS NULL FROM {table} t WHERE t.key = w.key) IS NOT FALSE \
-             ELSE (SELECT t.body IS NOT NULL{fits} FROM {table} t WHERE t.key = w.key AND t.version = w.expect FOR NO KEY UPDATE) END \
+             WHERE CASE WHEN w.expect IS NULL THEN (SELECT t.body IS NULL FROM {table} t WHERE t.{LIVE} AND t.key = w.key) IS NOT FALSE \
+             ELSE (SELECT t.body IS NOT NULL{fits} FROM {table} t WHERE t.{LIVE} AND t.key = w.key AND t.version = w.expect FOR NO KEY UPDATE) END \
              {OVERWRITE} WHERE r.body IS NULL OR r.key = ANY({compared}::text[]) \
              RETURNING key, version, written_at"
         );
@@ -186,7 +192,7 @@ impl Statements {
         let body = format!(
             "COALESCE((SELECT pg_catalog.string_agg(pg_catalog.substr(t.body, p.start, p.size) || p.added, '' ORDER BY p.n) FROM {table} t, \
              unnest({keys}::text[], {starts}::int[], {sizes}::int[], {added}::text[]) WITH ORDINALITY p(key, start, size, added, n) \
-             WHERE t.key = w.key AND p.key = w.key), w.body)"
+             WHERE t.{LIVE} AND t.key = w.key AND p.key = w.key), w.body)"
         );
         let fits = format!(" AND (w.key <> ALL({spliced}::text[]) OR pg_catalog.octet_length(t.body)::text = w.body)");
         (body, fits)
@@ -198,8 +204,8 @@ impl Statements {
         let keys = array(keys.iter().map(Some));
         let rows = format!("SELECT key FROM {table} WHERE key = ANY({keys}::text[])");
         format!(
-            "{begin} SELECT pg_catalog.string_agg((k.n - 1)::text, ',' ORDER BY k.n) FROM unnest({keys}::text[]) WITH ORDINALITY k(name, n) \
-             WHERE k.name = ANY(ARRAY({rows} AND key <> ALL(ARRAY({rows} FOR NO KEY UPDATE SKIP LOCKED)))); BEGIN; ROLLBACK;"
+            "{begin} {BY_INDEX} SELECT pg_catalog.string_agg((k.n - 1)::text, ',' ORDER BY k.n) FROM unnest({keys}::text[]) WITH ORDINALITY k(name, n) \
+             WHERE k.name = ANY(ARRAY({rows} AND key <> ALL(ARRAY({rows} ORDER BY key FOR NO KEY UPDATE SKIP LOCKED)) ORDER BY key)); BEGIN; ROLLBACK;"
         )
     }
 
@@ -208,7 +214,13 @@ impl Statements {
     /// This follows the commit of the swaps. So a conflict shows the winner's write, and a client that reads slowly blocks no row.
     pub fn read(&self, keys: &[String], known: &[String]) -> String {
         let Self { begin, table, .. } = self;
-        let keys = array(keys.iter().map(Some));
+        let (settings, search) = match keys {
+            [key] => ("", format!("{LIVE} AND key = {}", literal(key))),
+            _ => (
+                BY_INDEX,
+                format!("key = ANY({}::text[]) ORDER BY key", array(keys.iter().map(Some))),
+            ),
+        };
         let body = match known {
             [] => "body".to_owned(),
             _ => format!(
@@ -217,7 +229,7 @@ impl Statements {
             ),
         };
         format!(
-            "{begin} SELECT key, version, written_at, {body} FROM {table} WHERE key = ANY({keys}::text[]) AND body IS NOT NULL; \
+            "{begin} {settings} SELECT key, version, written_at, {body} FROM {table} WHERE body IS NOT NULL AND {search}; \
              SELECT {MILLISECONDS}; {COMMIT}"
         )
     }
@@ -228,7 +240,7 @@ impl Statements {
         let after = literal(after.unwrap_or(space));
         format!(
             "{begin} {BY_INDEX} SELECT key, version, written_at, body, id FROM {table} \
-             WHERE deleted_at IS NULL AND key > {after} AND key < '{space}0' AND body IS NOT NULL ORDER BY deleted_at, key LIMIT {PAGE}; \
+             WHERE {LIVE} AND key > {after} AND key < '{space}0' AND body IS NOT NULL ORDER BY deleted_at, key LIMIT {PAGE}; \
              SELECT {MILLISECONDS}; {COMMIT}"
         )
     }
@@ -236,10 +248,7 @@ impl Statements {
     /// Answers 1 if the oldest record of a sample is a [leftover](ipc_mutex_records::store::Store::has_leftover), and else 0. Marks and reservations sort behind all others.
     pub fn leftover(&self, age: Duration) -> String {
         let Self { begin, table, .. } = self;
-        let (records, age) = (
-            format!("{table} WHERE deleted_at IS NULL AND body IS NOT NULL"),
-            age.as_millis(),
-        );
+        let (records, age) = (format!("{table} WHERE {LIVE} AND body IS NOT NULL"), age.as_millis());
         format!(
             "{begin} {BY_INDEX} WITH sample AS (SELECT written_at, body FROM {records} AND key < 'mark' ORDER BY deleted_at, key LIMIT {PAGE}) \
              SELECT pg_catalog.count(*) FROM (SELECT * FROM sample WHERE written_at = (SELECT pg_catalog.min(written_at) FROM sample) LIMIT 1) oldest \
@@ -250,13 +259,16 @@ impl Statements {
     }
 
     /// Answers the number of deleted rows. Waits for no row and no flush.
+    /// A `DELETE` has no `ORDER BY`, so a bound on `deleted_at` keeps it to these rows in either index.
     pub fn purge(&self) -> String {
         let Self { begin, table, .. } = self;
         let limit = format!("({MILLISECONDS} - {TOMBSTONE_MS})");
         format!(
-            "{begin} {BY_INDEX} SET LOCAL synchronous_commit = off; WITH purged AS (DELETE FROM {table} WHERE key = ANY(ARRAY(\
-             SELECT key FROM {table} WHERE deleted_at < {limit} AND version < {limit} * 1000 AND body IS NULL \
-             ORDER BY deleted_at LIMIT {PURGE} FOR UPDATE SKIP LOCKED)) RETURNING written_at) SELECT pg_catalog.count(*) FROM purged; {COMMIT}"
+            "{begin} {BY_INDEX} SET LOCAL synchronous_commit = off; WITH expired AS (\
+             SELECT key, deleted_at FROM {table} WHERE deleted_at < {limit} AND version < {limit} * 1000 AND body IS NULL \
+             ORDER BY deleted_at LIMIT {PURGE} FOR UPDATE SKIP LOCKED), \
+             purged AS (DELETE FROM {table} WHERE key = ANY(ARRAY(SELECT key FROM expired)) \
+             AND deleted_at <= (SELECT pg_catalog.max(deleted_at) FROM expired) RETURNING written_at) SELECT pg_catalog.count(*) FROM purged; {COMMIT}"
         )
     }
 }
