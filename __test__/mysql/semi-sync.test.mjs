@@ -49,3 +49,20 @@ test("a commit that is visible but unconfirmed grants no lock, and sessions do n
     // On a slow machine, the release can outlast the short limit.
     await locks.close().catch((error) => assert.equal(error.code, "ERR_CONNECT"))
 })
+
+test("a waiter that can read the release gets no lock before its own commit is confirmed", async (t) => {
+    const holder = manager(t, server), lock = await holder.lock("handed")
+    let isGranted = false
+    const granted = manager(t, server).lock("handed").then(() => { isGranted = true })
+    await waitFor(async () => (await holder.query()).pending.some(({ name }) => name === "handed"), { ...LONG, what: "the waiter's entry" })
+    await stall(true)
+    const released = lock.release()
+    try {
+        await waitFor(async () => isGranted || (await stalled()).length >= 2, { ...LONG, what: "the commits of the release and of the claim" })
+        assert.equal(isGranted, false)
+    }
+    finally {
+        await stall(false)
+    }
+    await Promise.all([ granted, released ])
+})

@@ -39,6 +39,29 @@ test("a grant waits for the standby, also when that wait is cancelled", async (t
     await granted
 })
 
+test("a waiter that can read the release gets no lock before its own commit has reached the standby", async (t) => {
+    const [ holder, waiter ] = [ "holder", "waiter" ].map((name) => manager(t, primary, { ttl: 3000, application_name: name }))
+    const lock = await holder.lock("handed")
+    let isGranted = false
+    const granted = waiter.lock("handed").then(() => { isGranted = true })
+    await waitFor(async () => (await holder.query()).pending.some(({ name }) => name === "handed"), { what: "the waiter's entry" })
+    await standby.stop()
+    const released = lock.release()
+    const stalled = (name) => `FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND application_name = '${name}' AND query LIKE '%handed%'`
+    try {
+        await waitFor(async () => {
+            // A cancel makes the release visible, although no standby has it.
+            await primary.admin.query(`SELECT pg_cancel_backend(pid) ${stalled("holder")}`)
+            return (await primary.admin.query(`SELECT pid ${stalled("waiter")}`)).length > 0
+        }, { timeout: 60_000, what: "the waiter's commit", hopeless: () => isGranted && "the lock was granted" })
+        assert.equal(isGranted, false)
+    }
+    finally {
+        await standby.start()
+    }
+    await Promise.all([ granted, released ])
+})
+
 test("a hold survives a failover to the next host", async (t) => {
     const [ locks, other ] = await many(2, () => manager(t, primary, {}, { port: [ standby.port, primary.port ] }))
     const lock = await locks.lock("kept")
