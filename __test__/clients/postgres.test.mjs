@@ -24,6 +24,7 @@ test("a server without TLS", async (t) => {
     const { server, config, connectionString, lockUrl } = await start(t)
     for (const [ name, settings ] of Object.entries({
         "fields": config,
+        "a port that ends with a line feed": { ...config, port: `${config.port}\n` },
         "a socket": { ...config, host: server.folder, user: "support" },
         "a connection string, which overrides the fields": { connectionString, database: "other", password: "other" },
         "a password function": { ...config, password: async ({ user }) => user === "app" ? PASSWORD : "" }
@@ -32,6 +33,13 @@ test("a server without TLS", async (t) => {
             for (const client of [ settings, new pg.Pool(settings), new pg.Client(settings) ])
                 await assertLocks(from(client), lockUrl())
         })
+
+    await t.test("white space around the numbers of the environment is ignored", async (t) => {
+        const { env } = process
+        t.after(() => { process.env = env })
+        process.env = { ...env, PGPORT: `${config.port}\n`, PGCONNECT_TIMEOUT: "60\r\n" }
+        await assertLocks(LockManager.fromPostgres({ ...config, port: undefined }), lockUrl())
+    })
 
     await t.test("settings of node-postgres keep their server beside the fields of an ORM", async () => {
         const warned = once(process, "warning"), elsewhere = connectionString.replace(/shop$/, "other")

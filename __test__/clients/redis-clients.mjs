@@ -23,6 +23,8 @@ export function redisClients (Redis, { createClient, createCluster, createSentin
 
         for (const [ name, client ] of Object.entries({
             "options of ioredis": { host, port: String(port), db: "2", ...login, maxRetriesPerRequest: null },
+            "options of ioredis with line ends": { host, port: `${port}\n`, db: "2\r\n", ...login },
+            "options of node-redis with spaces": { socket: { host, port: ` ${port} ` }, database: " 2", ...login },
             "ioredis with a URL": new Redis(url, { lazyConnect }),
             "ioredis with a socket": new Redis({ path, db: 2, ...login, lazyConnect }),
             "options of node-redis": { url },
@@ -180,6 +182,7 @@ export function redisClients (Redis, { createClient, createCluster, createSentin
             [ { host, port: NaN }, /^invalid setting "port": expected a number from 1 to 65535$/ ],
             [ { host: "redis://:hunter2@cache.example" }, /^invalid setting "host": .*without scheme or port$/ ],
             [ { host: "${REDIS_HOST}" }, /^invalid setting "host": .*not expanded$/ ],
+            [ { host, port: "\n" }, /^invalid setting "port": / ],
             [ { host, db: -1 }, /^invalid setting "db": / ],
             [ { socket: { host }, database: "a" }, /^invalid setting "database": / ],
             [ { url: "redis://cache.example/a" }, /^invalid setting "db" or "url": / ],

@@ -41,6 +41,13 @@ function text (field, value) {
 }
 
 /**
+ * The clients ignore white space around a number, such as the line feed at the end of a mounted secret.
+ * @param {string} field
+ * @param {unknown} value
+ */
+const numberText = (field, value) => text(field, value)?.replace(/^\s*(\d+)\s*$/, "$1")
+
+/**
  * Refuses the fields that change how a client reaches its server.
  * @param {Fields} fields
  * @param {string[]} names
@@ -100,4 +107,4 @@ function readArguments (client, options = {}, known = MANAGER) {
     return { parameters: Object.fromEntries(entries), options: rest }
 }
 
-module.exports = { checkProtection, checkRouting, isObject, isSet, queryOf, readArguments, refusal, text }
+module.exports = { checkProtection, checkRouting, isObject, isSet, numberText, queryOf, readArguments, refusal, text }

@@ -4,7 +4,7 @@
 /* From a pool, a client or a config of node-postgres to the arguments of a manager or a mutex. */
 
 const { MUTEX, warnOnce, wrongType, wrongValue } = require("../settings.js")
-const { checkProtection, checkRouting, isObject, isSet, queryOf, readArguments, refusal, text } = require("./fields.js")
+const { checkProtection, checkRouting, isObject, isSet, numberText, queryOf, readArguments, refusal, text } = require("./fields.js")
 const { checkOtherClient, noServer } = require("./postgres-others.js")
 const { tlsParameters } = require("./tls.js")
 
@@ -113,7 +113,7 @@ function managerArguments (client, given, known) {
     const { host, port, user, database, password } = config
     /** @type {Parameters} */
     const fields = connectionString === undefined
-        ? { host: text("host", host), port: text("port", port), user: text("user", user), dbname: text("database", database) }
+        ? { host: text("host", host), port: numberText("port", port), user: text("user", user), dbname: text("database", database) }
         : {}
     const login = parts.authority.slice(0, Math.max(0, parts.authority.lastIndexOf("@")))
     if (connectionString !== undefined && login === "" && !written.get("user"))

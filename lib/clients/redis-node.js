@@ -6,7 +6,7 @@
 const { isIPv6 } = require("node:net")
 const { resolve } = require("node:path")
 const { unescape } = require("node:querystring")
-const { checkProtection, checkRouting, isSet, refusal, text } = require("./fields.js")
+const { checkProtection, checkRouting, isSet, numberText, refusal, text } = require("./fields.js")
 const { tlsParameters } = require("./tls.js")
 
 /** @typedef {import("./fields.js").Fields} Fields */
@@ -77,7 +77,7 @@ function readNode (fields, tlsField = "tls") {
     checkRouting(socket, [ "lookup" ])
     // node-redis keeps a unix: URL beside the fields that it has made of it.
     const url = fields.url && !(path && String(fields.url).startsWith("unix:")) ? urlFields(fields.url) : {}
-    const place = { host: text("host", url.host ?? host) ?? "localhost", port: text("port", url.port ?? port) ?? "6379" }
+    const place = { host: text("host", url.host ?? host) ?? "localhost", port: numberText("port", url.port ?? port) ?? "6379" }
     const file = text("path", path)
     const provider = url.password === undefined ? ownProvider(fields) : undefined
     const password = provider === undefined ? text("password", url.password ?? fields.password) : undefined
@@ -93,7 +93,7 @@ function readNode (fields, tlsField = "tls") {
         session: {
             user: text("username", url.username ?? fields.username),
             password,
-            db: text("db", [ url.db, fields.db, fields.database ].find(isDatabase)),
+            db: numberText("db", [ url.db, fields.db, fields.database ].find(isDatabase)),
             ...url.query
         },
         provider

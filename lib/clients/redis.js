@@ -90,7 +90,7 @@ function behindSentinels (fields, primary, sentinels, tlsField) {
 function nodeFields (node) {
     if (isObject(node))
         return node
-    const written = String(node)
+    const written = String(node).trim()
     return /^\d+$/.test(written) ? { port: written } : { url: written.includes("://") ? written : `redis://${written}` }
 }
 

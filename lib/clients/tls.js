@@ -30,7 +30,7 @@ function objection (name, value, { host, port, takesServerName }, verifies) {
         case "host":
             return value === host ? undefined : "it must equal the host"
         case "port":
-            return String(value) === port ? undefined : "it must equal the port"
+            return String(value).trim() === port ? undefined : "it must equal the port"
         case "checkServerIdentity":
             return verifies ? `remove it, and ${takesServerName ? "set servername to the certificate's name, or " : ""}${ONLY_CA}` : undefined
         case "minVersion":

@@ -65,6 +65,7 @@ pub fn translate(scheme: &Scheme, text: &str, dialect: Dialect, variables: Varia
             settings.set(name, variables.get(variable).unwrap_or_default());
         }
     }
+    trim_numbers(&mut settings);
     let mut warnings = Vec::from_iter(ignored_address(&settings));
     let location = location(&mut settings, variables)?;
     let tls = tls(&mut settings, names_files, variables)?;
@@ -123,6 +124,16 @@ pub fn translate(scheme: &Scheme, text: &str, dialect: Dialect, variables: Varia
     }
     let url = format!("{}://{location}/?{}", scheme.prefix, parameters.finish());
     Ok(Translation { url, warnings })
+}
+
+/// libpq and node-postgres ignore white space around a number. A blank value stays, so that it selects no default.
+fn trim_numbers(settings: &mut Settings) {
+    for name in ["port", "connect_timeout"] {
+        if let Some(text) = settings.take(name) {
+            let number = text.trim().to_owned();
+            settings.set(name, if number.is_empty() { text } else { number });
+        }
+    }
 }
 
 /// `<user>[:<password>]@<hosts>/<database>`
