@@ -326,6 +326,9 @@ export declare function remoteListMarks(env: number, call: number, mutex: number
 /** Why a hold was lost that `remoteBelieved` has denied, if the runtime says so within 100 ms. The inbox still delivers the loss. */
 export declare function remoteLoss(env: number, request: number): Failure | null
 
+/** Gives a full server back the connections that only serve schedules. */
+export declare function remoteMakeRoom(env: number, call: number, mutex: number): void
+
 /**
  * Returns the mutex's number; `call` is answered when it is open. `provider`, if it is not 0, receives questions for credentials.
  * `variables` has the values of those that the URL's target lists. A client that `only_looks` creates no table.

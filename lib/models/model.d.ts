@@ -56,6 +56,8 @@ export interface Model {
     claimMark? (id: string, period: number, receipts: string[]): Promise<number>
     /** Whether a write with one of the `receipts` has set the mark, and nobody else has tried to write it since. */
     ownsMark? (id: string, receipts: string[]): Promise<boolean>
+    /** Gives a full server back the connections that only serve schedules. Undefined with an addon before 2.8.0. */
+    makeRoom? (): Promise<unknown> | undefined
     /** Reads a mark where `raiseMark(id, 0)` would announce the try of a job. Undefined with an addon before 2.3.0. */
     readMark? (id: string): Promise<number> | undefined
     /** The marks of all locks, in no order. Undefined with an addon before 2.3.0. */

@@ -320,6 +320,17 @@ pub fn remote_list(env: u32, call: u32, mutex: u32, ids: String) -> guard::Resul
     })
 }
 
+/// Gives a full server back the connections that only serve schedules.
+#[napi]
+pub fn remote_make_room(env: u32, call: u32, mutex: u32) -> guard::Result<()> {
+    guard::run(|| {
+        if let Some(runtime) = environment::running() {
+            let (mutex, call) = (MutexId(mutex), Call { env, cookie: call });
+            runtime.send(Command::MakeRoom { mutex, call });
+        }
+    })
+}
+
 /// `call` receives the mark, in decimal. Unlike `remoteRaiseMark` with a period of 0, this does not announce the try of a job.
 #[napi]
 pub fn remote_read_mark(env: u32, call: u32, mutex: u32, id: String) -> guard::Result<()> {

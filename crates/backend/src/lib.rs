@@ -354,6 +354,9 @@ pub trait Backend {
         Ok(false)
     }
 
+    /// A schedule cannot start, because the server is full. Closes the connections that no other work needs.
+    async fn make_room(&self) {}
+
     /// The marks of all locks, each once, in no order. Each exchange is bounded by `connect_timeout`.
     async fn list_marks(&self) -> Result<Vec<Listed>>;
 

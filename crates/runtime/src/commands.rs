@@ -126,6 +126,8 @@ pub enum Command {
     ClearMark { lock: Wanted, call: Call },
     /// See [`ipc_mutex_backend::Backend::read_mark`]: `Mark` or `Failed`.
     ReadMark { lock: Wanted, call: Call },
+    /// See [`ipc_mutex_backend::Backend::make_room`]: `Done` or `Failed`.
+    MakeRoom { mutex: MutexId, call: Call },
     /// See [`ipc_mutex_backend::Backend::list_marks`]: `Marks` or `Failed`.
     ListMarks { mutex: MutexId, call: Call },
     /// See [`ipc_mutex_backend::Backend::survey`]: `Survey`, `Done` if the store takes none, or `Failed`.

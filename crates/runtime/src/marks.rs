@@ -52,6 +52,12 @@ pub async fn clear(server: &RemoteServer, id: Arc<str>) -> Result<Notice> {
         .map(|()| Notice::Done)
 }
 
+/// Not [`bounded`], whose success counts as an answer of the server.
+pub async fn make_room(server: &RemoteServer) -> Result<Notice> {
+    let _ = tokio::time::timeout(server.timeout(), server.backend.make_room()).await;
+    Ok(Notice::Done)
+}
+
 pub async fn reservations(server: &RemoteServer, space: Space, operation: Operation) -> Result<Notice> {
     let read = || server.backend.reservations(space, operation.clone());
     let answer = match operation {

@@ -138,6 +138,9 @@ impl Registry {
             Command::ReadMark { lock, call } => {
                 self.answer(lock, call, async |server, id| marks::read(server, id).await)
             }
+            Command::MakeRoom { mutex, call } => {
+                self.answer(mutex.into(), call, async |server, _| marks::make_room(server).await)
+            }
             Command::ListMarks { mutex, call } => {
                 self.answer(mutex.into(), call, async |server, _| marks::list(server).await)
             }

@@ -206,6 +206,10 @@ class RpmModel {
         return native.remoteReadMark && port.call((number) => native.remoteReadMark(port.attach(), number, this.mutex, id)).then(Number)
     }
 
+    makeRoom () {
+        return native.remoteMakeRoom && port.call((number) => native.remoteMakeRoom(port.attach(), number, this.mutex))
+    }
+
     listMarks () {
         return native.remoteListMarks && port.call((number) => native.remoteListMarks(port.attach(), number, this.mutex)).then(JSON.parse)
     }

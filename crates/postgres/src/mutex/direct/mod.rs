@@ -64,7 +64,6 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
 /// An answer that is not older than this is as good as a new one.
@@ -77,16 +76,13 @@ const GAP_EVERY: u8 = 17;
 pub async fn connect(server: &Server, login: Login) -> Result<Rc<dyn Backend>> {
     let locks = Locks::new(server, login);
     locks.main.session().await?;
-    let (usage, mut yielding) = (Rc::<Usage>::default(), JoinSet::new());
-    yielding.spawn_local(usage.clone().yield_in_shortage(locks.clone()));
     Ok(Rc::new(Direct {
         marks: Marks::new(locks.clone()),
         semaphores: Semaphores::new(&locks),
         locks,
         names: Names::default(),
         releases: Cell::new(0),
-        usage,
-        _yielding: yielding,
+        usage: Usage::default(),
     }))
 }
 
@@ -97,8 +93,7 @@ struct Direct {
     semaphores: Semaphores,
     /// Counts up to [`GAP_EVERY`].
     releases: Cell<u8>,
-    usage: Rc<Usage>,
-    _yielding: JoinSet<()>,
+    usage: Usage,
 }
 
 impl Direct {
@@ -288,6 +283,10 @@ impl Backend for Direct {
 
     async fn owns_mark(&self, id: Arc<str>, receipts: Vec<String>) -> Result<bool> {
         self.marks.owns(id, receipts).await
+    }
+
+    async fn make_room(&self) {
+        self.usage.make_room(&self.locks).await;
     }
 
     async fn list_marks(&self) -> Result<Vec<Listed>> {
