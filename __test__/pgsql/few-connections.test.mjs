@@ -32,6 +32,15 @@ async function limitedTo (t, limit) {
 
 const connectRecords = (locks) => locks.nextRun("unknown")
 
+/** Leaves the manager all connections but that of its records, and lets it open no other. */
+async function loseRecords (locks) {
+    await connectRecords(locks)
+    await setLimit(0)
+    const ofRecords = `FROM pg_stat_activity WHERE usename = '${server.user}' AND query LIKE '%body%'`
+    assert.notEqual((await server.admin.query(`SELECT pg_terminate_backend(pid) ${ofRecords}`)).length, 0)
+    await waitFor(async () => (await server.admin.query(`SELECT 1 ${ofRecords}`)).length === 0, { timeout: 60_000 })
+}
+
 for (const limit of [ 3, 2 ])
     test(`with ${limit} connections, a job runs although the records have connected first`, async (t) => {
         const locks = await limitedTo(t, limit), name = `job-${limit}`
@@ -101,6 +110,29 @@ test("a job's try that has started nothing keeps no connection at a full server"
     await setLimit(0)
     const call = locks.schedule("taken", { cron: "0 3 * * *", onError () {} }, () => {})
     await waitFor(async () => await sessionCount() === 0, { timeout: 60_000, what: "the end of its sessions" })
+    await Promise.all([ locks.shutdown(), call ])
+})
+
+for (const query of [ "lastRun", "nextRun", "jobStatus" ])
+    test(`a refused ${query}() leaves once() the connections with which it has only read its mark`, async (t) => {
+        const locks = await limitedTo(t, 10), other = manager(t, server), run = (runner, at) => runner.once(query, { at: new Date(at) }, () => {})
+        await run(other, 1000)
+        await other.close()
+        assert.equal((await run(locks, 1000)).reason, "done")
+        await loseRecords(locks)
+        await assert.rejects(locks[query](query), { code: "ERR_CONNECT" })
+        assert.equal((await run(locks, 2000)).ran, true)
+    })
+
+test("a refused hourly read leaves once() its connections", async (t) => {
+    const locks = await limitedTo(t, 10), clock = steerClock(t, "2030-03-01T12:30Z")
+    const call = locks.schedule("sleeping", { cron: "0 3 * * *", timeZone: "UTC" }, () => {})
+    await locks.nextRun("sleeping")
+    await loseRecords(locks)
+    const before = refusals()
+    clock.now += 1_800_000
+    await waitFor(() => refusals() > before + 5, { timeout: 60_000, what: "the logins for the records" })
+    assert.equal((await locks.once("beside", { at: new Date(1000) }, () => {})).ran, true)
     await Promise.all([ locks.shutdown(), call ])
 })
 

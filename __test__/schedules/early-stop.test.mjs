@@ -12,8 +12,8 @@ import { steerPacer } from "./pacer.mjs"
 
 const LONGEST_WAIT = 2000
 
-function start (t, world, prefix) {
-    const locks = manager(t, world), stop = new AbortController(), names = Array.from({ length: 300 }, (_, number) => `${prefix}${number}`)
+function start (t, world, prefix, length = 300) {
+    const locks = manager(t, world), stop = new AbortController(), names = Array.from({ length }, (_, number) => `${prefix}${number}`)
     steerPacer(t)
     for (const name of names)
         locks.schedule(name, { cron: "@yearly", timeZone: "UTC", signal: stop.signal }, () => {})
@@ -40,6 +40,14 @@ for (const [ store, startServer ] of Object.entries(STORES))
             assert.equal(await countPlans(manager(t, world)), names.length, end)
         }
     })
+
+test("shutdown() stores more plans than a manager reads at a time", async (t) => {
+    const world = worldOf(await redis(t)), { locks, names, countPlans } = start(t, world, "job", 3000)
+    holdWaits(t, LONGEST_WAIT)
+    await locks.runNow(names[0])
+    await locks.shutdown()
+    assert.equal(await countPlans(manager(t, world)), names.length)
+})
 
 test("when nextRun() of the first schedule resolves, all plans are stored", async (t) => {
     const { url } = createServer(), world = { url: () => url }, { locks, names, countPlans } = start(t, world, "job")

@@ -6,22 +6,23 @@ import { setImmediate as turn } from "node:timers/promises"
 import { LockManager } from "../../index.mjs"
 import { Pattern } from "../../lib/cron/pattern.js"
 import { REAL_TIME } from "../../lib/host/clock.js"
+import { Members } from "../../lib/host/members.js"
 import { StaggeredClock } from "../../lib/jobs/staggered-clock.js"
 import { slackOf } from "../../lib/schedules/rules/next.js"
 import { createServer } from "../../lib/testing/index.mjs"
 import { relayed, worldOf } from "../jobs/world.mjs"
 import { manager } from "../manager/world.mjs"
-import { postgres, redis } from "../support/servers.mjs"
+import { postgres, postgresTable, redis } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { steerClock } from "./clock.mjs"
 import { Pacer, deadlineOf, steerPacer } from "./pacer.mjs"
 
-const HOUR = 3_600_000, LONG = { timeout: 180_000 }, SLOTS = 64
+const HOUR = 3_600_000, LONG = { timeout: 180_000 }, SLOTS = 128
 
 function scene (t) {
     const time = steerPacer(t), pacer = new Pacer(REAL_TIME, () => time.now), started = [], slots = []
     return {
-        time, pacer, started,
+        time, pacer, started, slots,
         enter (count, kind, ...rest) {
             for (let number = 0; number < count; number++)
                 Promise.resolve(pacer.enter(kind, ...rest)).then((slot) => started.push(kind) && slots.push(slot))
@@ -37,22 +38,64 @@ function scene (t) {
     }
 }
 
-test("a distant server gets more tasks, a slow one fewer, and one that refuses the least", async (t) => {
-    const { enter, round, pacer } = scene(t)
-    enter(50_000, "run")
-    await round(20)
-    const prompt = await round(20), slow = await round(100)
-    assert.ok(prompt > 10 * SLOTS && slow < prompt && !pacer.hasJustFailed, `${prompt}, then ${slow}`)
-    assert.deepEqual([ await round(1, { code: "ERR_CONNECT" }), pacer.hasJustFailed ], [ SLOTS, true ])
+test("a near server gets the same number of tasks, however long its later reads take", async (t) => {
+    const { enter, round } = scene(t)
+    enter(5000, "run")
+    for (const length of [ 5, 5, 5, 30, 30, 30, 30, 30, 300, 1 ])
+        assert.equal(await round(length), SLOTS)
 })
 
-test("a delay that the tasks do not cause stops limiting them", async (t) => {
-    const { enter, round } = scene(t)
-    enter(50_000, "run")
-    await round(0.1)
-    for (let count = 0; count < 6; count++)
-        await round(30)
-    assert.ok(await round(30) > 10 * SLOTS)
+test("the fastest read sets the tasks of a distant server, except in an outage", async (t) => {
+    const { enter, round, pacer } = scene(t)
+    enter(5000, "run")
+    assert.deepEqual([ await round(300), await round(50), await round(50), await round(200), pacer.hasJustFailed ], [ 1000, 500, 500, 500, false ])
+    assert.deepEqual([ await round(1, { code: "ERR_CONNECT" }), pacer.hasJustFailed ], [ SLOTS, true ])
+    assert.equal(await round(1000), 500)
+})
+
+for (const [ progress, advance ] of Object.entries({
+    "one task ends": ({ slots }) => slots.shift()(),
+    "one read is answered": ({ pacer }) => pacer.timed(Promise.resolve())
+}))
+    test(`tasks keep their slots while ${progress} between two checks`, async (t) => {
+        const stage = scene(t)
+        stage.enter(5000, "run")
+        await turn()
+        for (let count = 0; count < 20; count++) {
+            advance(stage)
+            stage.time.check()
+            await turn()
+        }
+        assert.equal(stage.slots.length, SLOTS)
+    })
+
+test("each waiter starts at its own deadline, also after steps of the clock", async (t) => {
+    const { enter, time, started } = scene(t)
+    const startsAt = (now) => {
+        time.now = now
+        time.check()
+        return turn().then(() => started.splice(0).length)
+    }
+    enter(SLOTS + 1, "run")
+    for (const deadline of [ 1e12, 400, 300, 200, 100, 100, 2e12 ])
+        enter(1, "run", deadline)
+    assert.deepEqual([ await startsAt(0), await startsAt(100), await startsAt(300), await startsAt(1e12) ], [ SLOTS, 2, 2, 2 ])
+    time.now = 0
+    enter(1, "run", 100)
+    assert.equal(await startsAt(100), 1)
+})
+
+test("a check touches no waiter that is not due", (t) => {
+    const { enter, time } = scene(t), add = t.mock.method(Members.prototype, "add")
+    let touches = 0
+    enter(SLOTS + 100, "run", HOUR)
+    for (const { arguments: [ waiter ] } of add.mock.calls)
+        for (const [ key, value ] of Object.entries(waiter))
+            Object.defineProperty(waiter, key, { get: () => ++touches && value })
+    enter(1, "start", 100)
+    time.now = 100
+    time.check()
+    assert.deepEqual([ add.mock.callCount(), touches ], [ 101, 0 ])
 })
 
 test("due runs go before hourly reads, and a query does not wait for their burst", async (t) => {
@@ -66,7 +109,7 @@ test("due runs go before hourly reads, and a query does not wait for their burst
 
 test("a wait ends at its deadline or its signal, and stalled tasks give way", async (t) => {
     const { enter, time, started } = scene(t), stop = new AbortController(), news = () => turn().then(() => started.splice(0).length)
-    enter(200, "run")
+    enter(400, "run")
     enter(30, "run", 500)
     enter(3, "start", Infinity, stop.signal)
     enter(40, "query")
@@ -102,10 +145,10 @@ test("runs that wait for scheduleConcurrency leave their slots to queries", asyn
     assert.equal(status?.cron, options.cron)
 })
 
-/** A manager with 200 nightly schedules. A job is in flight from when the relay sees the read of its plan, until it is in `ended`. */
+/** A manager with 400 nightly schedules. A job is in flight from when the relay sees the read of its plan, until it is in `ended`. */
 async function service (t, options) {
     const world = await relayed(t, worldOf(await redis(t))), clock = steerClock(t, "2030-03-01T01:30Z"), locks = manager(t, world)
-    const names = Array.from({ length: 200 }, (_, number) => `job${100 + number}`), seen = new Set(), ended = new Set(), flight = { most: 0 }
+    const names = Array.from({ length: 400 }, (_, number) => `job${100 + number}`), seen = new Set(), ended = new Set(), flight = { most: 0 }
     const time = steerPacer(t)
     for (const name of names)
         locks.schedule(name, { cron: "0 3 * * *", timeZone: "UTC", ...options }, () => ended.add(name))
@@ -126,6 +169,19 @@ test("due runs reach the server a few at a time", async (t) => {
     await waitFor(() => ended.size === names.length, LONG)
     await locks.shutdown()
     assert.ok(flight.most > 0 && flight.most <= SLOTS, `${flight.most}`)
+})
+
+test("in a burst on the table, no message names more plans than there are slots", async (t) => {
+    const world = await relayed(t, worldOf(await postgresTable(t))), locks = manager(t, world), count = 4 * SLOTS
+    let runs = 0, most = 0
+    steerClock(t, "2030-03-01T01:30Z")
+    steerPacer(t)
+    world.proxy.screen((bytes) => { most = Math.max(most, new Set(bytes.toString("latin1").match(/job\d+(?=%\w*plan)/g)).size) })
+    for (let number = 0; number < count; number++)
+        locks.schedule(`job${number}`, { cron: "@every 1d", immediately: true }, () => runs++)
+    await waitFor(() => runs === count, LONG)
+    await locks.shutdown()
+    assert.ok(most > 0 && most <= SLOTS, `${most}`)
 })
 
 test("calls of jobStatus() reach the server a few at a time, and shutdown() waits for all", async (t) => {

@@ -12,9 +12,12 @@ class DelayedStarts {
     #end = Promise.resolve()
     #resolve = () => {}
 
-    /** @param {() => Promise<unknown> | undefined} endOfRead its promise never rejects */
-    async add (endOfRead) {
-        if (this.#count === MAX_COUNT)
+    /**
+     * @param {() => Promise<unknown> | undefined} endOfRead its promise never rejects
+     * @param {number} [maxCount] with so many reads under way, `endOfRead` is not called
+     */
+    async add (endOfRead, maxCount = MAX_COUNT) {
+        if (this.#count >= maxCount)
             return
         if (this.#count++ === 0)
             this.#end = new Promise((resolve) => { this.#resolve = resolve })

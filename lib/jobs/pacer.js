@@ -4,8 +4,7 @@
 /*
  * Paces the bookkeeping of a manager's jobs. Locks share the event loop, the connection and the server with it, and would wait behind a burst.
  *
- * A task takes a slot before its first request. The number of slots follows the time that reads take: it grows while they are answered promptly,
- * and shrinks when they queue or fail. So a distant server gets many tasks at once, and a busy one gets few.
+ * A task takes a slot before its first request. The number of slots follows the distance of the server, which is its fastest read. Load never raises it.
  */
 
 const aborts = require("../core/aborts.js")
@@ -18,19 +17,17 @@ const { Turns } = require("./turns.js")
 
 /** @typedef {"run" | "start" | "query" | "idle"} Kind a due run, a schedule's first read, a call such as `jobStatus()`, or a read with nothing due */
 /** @typedef {() => void} Slot call it to free the slot. A further call does nothing */
-/** @typedef {Member & { deadline: number, start: (slot: Slot) => void, unlisten?: () => void }} Waiter */
+/** @typedef {Member & { tick: number, start: (slot: Slot) => void, unlisten?: () => void }} Waiter */
 
 /** With fewer slots, a database spends most of a burst on the commits of small batches. */
-const MIN_SLOTS = 64, MAX_SLOTS = 2000
+const MIN_SLOTS = 128
+/** For each millisecond of a round trip. Without these, a burst on a distant server would spend its time waiting for answers. */
+const SLOTS_PER_MILLISECOND = 10
 /** An idle read starts only while fewer tasks are under way. */
 const IDLE_SLOTS = 2
 /** Enough to fill the stores' batches. This also bounds the schedules that have reached their deadline. */
 const MAX_READS = 1000
-/** A read has queued if it takes this many milliseconds longer than two round trips. A batch may wait for the one before. */
-const MAX_QUEUEING = 5
-/** A prompt read adds a slot for each so many milliseconds of a round trip, up to `MAX_GROWTH`. */
-const ROUND_TRIP_PER_SLOT = 8, MAX_GROWTH = 4
-/** In milliseconds: how often deadlines are checked, and how long no task may end before all count as stalled. */
+/** In milliseconds: how often deadlines are checked, and after how long without progress all tasks count as stalled. */
 const CHECK_INTERVAL = 100, STALL = 1000
 
 /** @type {Slot} */
@@ -43,15 +40,17 @@ const NO_SLOT = () => {}
  */
 const deadlineOf = (now, slack) => now + (slack - 5000) / 4
 
+/** @param {number} time of day */
+const tickOf = (time) => Math.floor(time / CHECK_INTERVAL)
+
 class Pacer {
     /** A schedule reads the store in one of these turns. */
     reads = new Turns(MAX_READS)
     #clock
     #staggered = new StaggeredClock()
     #timeOfDay
-    #limit = MIN_SLOTS
-    /** The time of a read without a queue, in milliseconds. */
-    #roundTrip = Infinity
+    /** In milliseconds. */
+    #fastestRead = Infinity
     /** @type {Set<Slot>} */
     #slots = new Set()
     /** @type {Record<Kind, Members>} */
@@ -59,7 +58,11 @@ class Pacer {
     /** These take turns, so that a burst of one kind does not starve another. */
     #rotation = [ this.#waiters.run, this.#waiters.start, this.#waiters.query ]
     #waiterCount = 0
-    /** The checks since a task last took a slot. Unlike a time, this count ignores a blocked event loop. */
+    /** @type {Map<number, Set<Waiter>>} by the tick of their deadline */
+    #deadlines = new Map()
+    /** No waiter has an earlier tick. */
+    #firstTick = Infinity
+    /** The checks since a task last took a slot or a read was answered. Unlike a time, this count ignores a blocked event loop. */
     #quietChecks = 0
     #failedAt = -Infinity
     #isFillPlanned = false
@@ -87,7 +90,7 @@ class Pacer {
 
     /** Whether the store has answered any read. */
     get hasReachedStore () {
-        return this.#roundTrip < Infinity
+        return this.#fastestRead < Infinity
     }
 
     /** A test's fake clock would run on while a task waits for a turn of the event loop. */
@@ -109,7 +112,9 @@ class Pacer {
             return this.#takeSlot()
         return new Promise((start) => {
             /** @type {Waiter} */
-            const waiter = Object.assign(new Member(), { deadline, start })
+            const waiter = Object.assign(new Member(), { tick: tickOf(deadline), start })
+            this.#deadlines.set(waiter.tick, (this.#deadlines.get(waiter.tick) ?? new Set()).add(waiter))
+            this.#firstTick = Math.min(this.#firstTick, waiter.tick)
             this.#waiters[kind].add(waiter)
             if (this.#waiterCount++ === 0)
                 this.#planCheck()
@@ -119,37 +124,20 @@ class Pacer {
     }
 
     /**
-     * Learns from one read of an open store.
+     * Notes the outcome of one read of an open store.
      * @template T
      * @param {Promise<T>} read
      */
     timed (read) {
         const begun = timing.now()
-        read.then(() => this.#adapt(timing.now() - begun), this.#onFailure)
+        read.then(() => {
+            this.#fastestRead = Math.min(this.#fastestRead, timing.now() - begun)
+            this.#quietChecks = 0
+        }, (error) => {
+            if (isOutage(error))
+                this.#failedAt = timing.now()
+        })
         return read
-    }
-
-    /** @param {unknown} error */
-    #onFailure = (error) => {
-        if (!isOutage(error))
-            return
-        this.#limit    = MIN_SLOTS
-        this.#failedAt = timing.now()
-    }
-
-    /** @param {number} duration of a read */
-    #adapt (duration) {
-        this.#roundTrip = Math.min(this.#roundTrip, duration)
-        const hasQueued = duration > 2 * this.#roundTrip + MAX_QUEUEING
-        if (hasQueued && this.#limit === MIN_SLOTS)
-            // So few tasks cause no queue. The server has moved, or the application keeps it or the event loop busy.
-            this.#roundTrip += (duration - this.#roundTrip) / 100
-        else if (hasQueued)
-            this.#limit = Math.max(MIN_SLOTS, this.#limit - 0.2)
-        else if (this.#waiterCount > this.#waiters.idle.size) {
-            this.#limit = Math.min(MAX_SLOTS, this.#limit + Math.min(this.#roundTrip / ROUND_TRIP_PER_SLOT, MAX_GROWTH))
-            this.#planFill()
-        }
     }
 
     #takeSlot () {
@@ -167,6 +155,9 @@ class Pacer {
      * @param {Slot} slot
      */
     #start (waiter, slot) {
+        const sameTick = this.#deadlines.get(waiter.tick)
+        if (sameTick?.delete(waiter) && sameTick.size === 0)
+            this.#deadlines.delete(waiter.tick)
         waiter.among.delete(waiter)
         waiter.unlisten?.()
         waiter.start(slot)
@@ -185,9 +176,10 @@ class Pacer {
         })
     }
 
-    #fill () {
-        const { idle } = this.#waiters
-        while (this.#waiterCount > idle.size && this.#slots.size < this.#limit) {
+    #fill (hasStalled = false) {
+        const { idle } = this.#waiters, isServing = this.hasReachedStore && !this.hasJustFailed && !hasStalled
+        const limit = isServing ? Math.max(MIN_SLOTS, Math.min(SLOTS_PER_MILLISECOND * this.#fastestRead, MAX_READS)) : MIN_SLOTS
+        while (this.#waiterCount > idle.size && this.#slots.size < limit) {
             const queue = /** @type {Members} */ (this.#rotation.shift())
             this.#rotation.push(queue)
             if (queue.size > 0)
@@ -206,17 +198,20 @@ class Pacer {
      * Queries then start too, or an outage would add up their timeouts.
      */
     #check () {
-        const now = this.#timeOfDay(), hasStalled = ++this.#quietChecks * CHECK_INTERVAL >= STALL
+        const now = tickOf(this.#timeOfDay()), passed = now - this.#firstTick + 1, { query } = this.#waiters
         this.#planCheck()
-        for (const [ kind, queue ] of Object.entries(this.#waiters))
-            for (const waiter of [ ...queue ])
-                if (waiter.deadline <= now || hasStalled && kind === "query")
-                    this.#start(waiter, NO_SLOT)
-        if (hasStalled) {
-            this.#slots.clear()
-            this.#limit = MIN_SLOTS
-            this.#fill()
-        }
+        // A step of the clock can pass any number of ticks.
+        const ticks = passed > this.#deadlines.size ? this.#deadlines.keys() : Array.from({ length: passed }, (_, index) => this.#firstTick + index)
+        for (const tick of ticks)
+            if (tick <= now)
+                this.#deadlines.get(tick)?.forEach((waiter) => this.#start(waiter, NO_SLOT))
+        this.#firstTick = now + 1
+        if (++this.#quietChecks * CHECK_INTERVAL < STALL)
+            return
+        while (query.size > 0)
+            this.#start(query.first, NO_SLOT)
+        this.#slots.clear()
+        this.#fill(true)
     }
 }
 
