@@ -81,10 +81,15 @@ test("many locks at once are asked for in few writes", async (t) => {
     const proxy = await startProxy(server, t)
     const mutexes = await Promise.all(Array.from({ length: 64 }, (_, at) => opened(t, server.url(`foo-${at}`, {}, proxy.port))))
     await warm(mutexes[0])
+    const { mock } = t.mock.method(Socket.prototype, "write")
+    let writes
     await byLane(async () => {
+        mock.resetCalls()
         await Promise.all(mutexes.map((mutex) => mutex.acquire()))
+        writes = mock.calls.filter((call) => call.this.remotePort === proxy.port).length
         await Promise.all(mutexes.map((mutex) => mutex.release()))
     }, { times: 5 })
+    assert.ok(writes > 0 && writes <= mutexes.length / 4, `${writes} writes`)
     await over(server, ...mutexes)
 })
 

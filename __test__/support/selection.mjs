@@ -30,7 +30,7 @@ const QUICK_FILES = [
     /^__test__\/(architecture|examples\/api|package\/(protocol|surface)|model\/transitions|leaders\/(calls|local))\./,
     /^__test__\/conformance\/(spm|mpm|lpm)\./,
     /^__test__\/manager\/(?!(memory|workers|warnings|mpm|lpm)\.)/,
-    /^__test__\/(testing|url)\//
+    /^__test__\/(testing|url|schedules\/rules)\//
 ]
 
 /** @param {string} path from the top folder */
