@@ -1,8 +1,9 @@
 "use strict"
 
-const { createHook, executionAsyncResource } = require("node:async_hooks")
+const { createHook, executionAsyncId, executionAsyncResource } = require("node:async_hooks")
 const { MutexError } = require("../errors.js")
 const { Context } = require("./notify.js")
+const { PendingPromises, isOfWithLock, traceCreation } = require("./pending-promises.js")
 const { setImmediate } = require("../host/timing.js")
 
 /*
@@ -18,8 +19,12 @@ const { setImmediate } = require("../host/timing.js")
  * thing that it did in this step was to wait for the request's promise, and outside of that for the calls in which this happened; if
  * nothing of the flow has run since; and if no timer or the like, started by the flow, is left that could release.
  *
+ * An async function that returns the request's promise waits for it in a later step, as does a task that the holder has only started. So the
+ * order of the steps says nothing there, and pending-promises.js decides.
+ *
  * Known limits:
  *
+ * - A returned call is found only under withLock() and request(), and without a `signal`. Other code may release a handle, or abort the signal.
  * - A call is never rejected if it has a `timeout`, if nobody awaits it, or if it is made in the callback of a timer. Cycles of several locks are not
  *   found.
  * - The code that acquires a lock is assumed to release it too.
@@ -42,6 +47,10 @@ const started = new Map()
 let fresh = []
 /** Suspicions of flows that only wait. */
 const waiting = new Set()
+/** By holder under withLock(): all suspicions of its flow, oldest first. */
+const nested = new Map()
+/** The number of the promise whose step has just begun. If it is pending after that step, it has adopted the state of a thenable. */
+let adopter
 /** Whether a request is being asked: what begins then is no activity of the flow either. */
 let isAsking = false
 /** The number of the last resource of all, and of the last one before this step. */
@@ -76,7 +85,29 @@ function suspect (asked, urls, shared) {
     }
 }
 
-const hook = createHook({
+/** Shows a new promise of a flow to each of its holders under withLock(). */
+function watch (flow, number, trigger) {
+    const running = executionAsyncId(), target = trigger === running ? undefined : trigger
+    let trace
+    for (let each = flow; each !== undefined; each = each.outer) {
+        const { pending } = each.request
+        if (!pending?.isWatching)
+            continue
+        trace ??= traceCreation(callbacks.init)
+        pending.add(number, { trace, target })
+        if (adopter === running && target !== undefined)
+            pending.add(adopter, { trace, target, isResolved: true })
+    }
+    adopter = undefined
+}
+
+/** The hold of a request, or of a group of them, is over. */
+function unwatch (request) {
+    request.pending?.stop()
+    nested.delete(request)
+}
+
+const callbacks = {
     init (number, type, trigger, resource) {
         newest = number
         if (type === "PROMISE")
@@ -94,20 +125,28 @@ const hook = createHook({
                 flows.set(resource, { request, outer: holding(outer) })
             else if (outer !== undefined)
                 flows.set(resource, outer)
+            watch(outer, number, trigger)
+            if (request !== undefined && isOfWithLock(traceCreation(callbacks.init)))
+                request.pending ??= new PendingPromises()
         }
         for (const suspicion of fresh)
             suspicion.goesOn(number, trigger)
     },
-    before () {
+    before (number) {
         step()
+        PendingPromises.remove(number)
+        adopter = number
         before = newest
         const flow = flows.get(executionAsyncResource())
         if (flow !== undefined)
             for (const suspicion of waiting)
                 if (belongs(flow, suspicion.behind))
                     waiting.delete(suspicion)
+        if (flow !== undefined && nested.size > 0)
+            later()
     },
     after: step,
+    promiseResolve: PendingPromises.remove,
     destroy (number) {
         const flow = started.get(number)
         if (flow === undefined)
@@ -117,7 +156,9 @@ const hook = createHook({
             each.request.active--
         later()
     }
-})
+}
+
+const hook = createHook(callbacks)
 
 function start (number, flow) {
     started.set(number, flow)
@@ -140,7 +181,7 @@ let isComing = false
 
 /** Judges when all that was to run at once has run. */
 function later () {
-    if (isComing || waiting.size === 0)
+    if (isComing || waiting.size + nested.size === 0)
         return
     isComing = true
     hookless.runInAsyncScope(setImmediate, undefined, judge)
@@ -154,12 +195,27 @@ function judge () {
     step()
     for (const suspicion of [ ...waiting ])
         suspicion.judge()
+    for (const [ holder, suspicions ] of nested)
+        judgeNested(holder, suspicions)
+}
+
+/** Rejects only the newest call of a holder that is stuck. The holder may have started the others without waiting for them. */
+function judgeNested (holder, suspicions) {
+    const open = suspicions.filter((each) => each.isOpen)
+    if (open.length === 0 || !holder.pending.isWatching)
+        return nested.delete(holder)
+    nested.set(holder, open)
+    if (holder.active === 0 && holder.pending.waitOnlyFor(new Set(open.map((each) => each.number))))
+        open.at(-1).judge()
 }
 
 /** A flow asks for what it holds. */
 class Suspicion {
     /** Whether the last thing that the flow did was to wait for the request. */
     waits = false
+    /** That of the request's promise. */
+    number = 0
+    #isRejected = false
     #asked
     #since = before
     /** The numbers of the promises that depend on the request's; it is the first. */
@@ -178,8 +234,19 @@ class Suspicion {
         this.behind = behind
     }
 
+    /** Whether the request still waits for the holder. */
+    get isOpen () {
+        return !this.#isRejected && this.#asked.flow.isAsked && this.holder.isHeld
+    }
+
     promised (number) {
+        this.number = number
         this.#dependent.add(number)
+        if (!this.behind.pending?.isWatching || this.#asked.hasSignal)
+            return
+        if (!nested.has(this.behind))
+            nested.set(this.behind, [])
+        nested.get(this.behind).push(this)
     }
 
     goesOn (number, trigger) {
@@ -193,11 +260,12 @@ class Suspicion {
 
     judge () {
         const { flow } = this.#asked
-        if (!flow.isAsked || !this.holder.isHeld)
+        if (!this.isOpen)
             return waiting.delete(this)
         if (this.behind.active > 0)
             return
         waiting.delete(this)
+        this.#isRejected = true
         this.#asked.withdraw(new MutexError("ERR_DEADLOCK", `lock "${this.holder.name}" is held by the caller itself, which acquired it ` +
             `at ${place(this.holder)}; acquiring it again at ${place(flow)} would wait forever`))
     }
@@ -245,6 +313,7 @@ class Group {
     active = 0
     /** Ends the call with an error. */
     withdraw
+    hasSignal = false
     #number = 0
 
     /**
@@ -298,8 +367,10 @@ class Group {
 
     /** One of them is over. */
     ended () {
-        if (!this.members.some(({ isHeld }) => isHeld))
-            promised.delete(this.#number)
+        if (this.members.some(({ isHeld }) => isHeld))
+            return
+        promised.delete(this.#number)
+        unwatch(this)
     }
 }
 
@@ -307,6 +378,7 @@ class Group {
 function over (flow) {
     flow.isAsked = flow.isHeld = false
     promised.delete(flow.number)
+    unwatch(flow)
     // These keep what ran when it was made, and so all that the flow had before.
     flow.trace = flow.suspicion = undefined
 }

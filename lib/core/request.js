@@ -165,6 +165,10 @@ class Request extends Member {
         return this.#kind.wait && !this.steal && this.#timeout === undefined
     }
 
+    get hasSignal () {
+        return this.#signal !== undefined
+    }
+
     /**
      * Asks the model, unless the mutex has been closed or the signal aborted. The place in the queue is taken before this returns.
      * @returns {Promise<unknown>} the result of the call

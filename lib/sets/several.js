@@ -188,8 +188,10 @@ async function takeAll (order, given, take, ahead, group, clock = REAL_TIME) {
     // Aborts for the caller's reason, or because one of those that are held is lost while others are waited for.
     const withdrawal = new Withdrawal()
     const unlisten = given.signal === undefined ? ignore : aborts.listen(given.signal, (reason) => { withdrawal.abort(reason) })
-    if (group !== undefined)
+    if (group !== undefined) {
         group.withdraw = (error) => { withdrawal.abort(error) }
+        group.hasSignal = given.signal !== undefined
+    }
     const taken = []
     /** The release of those that were free, but behind one that was not. */
     let released

@@ -1,0 +1,112 @@
+// detectDeadlocks and an async function that returns a nested call without awaiting it.
+import assert from "node:assert/strict"
+import { EventEmitter, once } from "node:events"
+import { test } from "node:test"
+import { setImmediate as turn } from "node:timers/promises"
+import { LockManager } from "../../index.mjs"
+import { runtime } from "../support/runtime.mjs"
+
+const skip = runtime !== "node" && "only Node.js has detectDeadlocks"
+const add = async (locks, name = "cart") => locks.withLock(name, () => "added")
+const addLater = async (locks) => { await turn(); return add(locks) }
+
+async function open (t) {
+    const locks = new LockManager("spm:", { detectDeadlocks: true })
+    t.after(() => locks.close())
+    await locks.open()
+    return locks
+}
+
+/** The detector judges in the turn of the event loop after a step, and no function here takes more than a few turns. */
+async function judged () {
+    for (let count = 0; count < 20; count++)
+        await turn()
+    return "still waiting"
+}
+
+for (const [ title, holder ] of Object.entries({
+    "returns the call": add,
+    "awaits a method that returns it": async (locks) => { await add(locks) },
+    "awaits a method that returns it after other work": async (locks) => { await addLater(locks) },
+    "returns such a method": addLater,
+    "returns it from then()": (locks) => turn().then(() => add(locks)).finally(() => {}),
+    "awaits several": (locks) => Promise.all([ add(locks), add(locks) ]),
+    "returns lock()": async (locks) => locks.lock("cart"),
+    "returns a call for several names": (locks) => add(locks, [ "cart", "stock" ]),
+    "returns it under another lock": async (locks) => locks.withLock("user", () => add(locks))
+}))
+    test(`a holder that ${title} gets ERR_DEADLOCK`, { skip }, async (t) => {
+        const locks = await open(t)
+        for (const [ name, options = {} ] of [ [ "cart" ], [ [ "cart", "order" ] ], [ "cart", { rejectOnLoss: true } ] ])
+            await assert.rejects(Promise.race([ locks.withLock(name, options, () => holder(locks)), judged() ]), { code: "ERR_DEADLOCK" })
+        await assert.rejects(Promise.race([ locks.request("cart", () => holder(locks)), judged() ]), { code: "ERR_DEADLOCK" })
+    })
+
+/** Each waits for an event that the detector cannot see, like the reply on an open connection. */
+const QUERIES = {
+    "a new promise": (server) => new Promise((resolve) => server.once("reply", resolve)),
+    "an older promise": (server) => server.replied,
+    "an async function": async (server) => { await once(server, "reply") },
+    "a thenable": async (server) => ({ then: (resolve) => server.once("reply", resolve) }),
+    "a promise of the engine": (server) => import(`data:text/javascript,await globalThis.replied // ${server.id}`)
+}
+let servers = 0
+
+for (const [ title, holder ] of Object.entries({
+    "starts a task, and then a query": async (start, query) => { start(); await query() },
+    "starts a query, and then a task": async (start, query) => { const reply = query(); start().catch(() => {}); await reply },
+    "returns a query beside a task": async (start, query) => { const reply = query(); start(); return reply },
+    "races a task against a query": (start, query) => Promise.race([ query(), start() ]),
+    "races them in a thenable": async (start, query) => {
+        const task = start()
+        return { then (resolve) { task.then(resolve); query().then(resolve) } }
+    }
+}))
+    test(`a holder that ${title} lets the task in afterwards`, { skip }, async (t) => {
+        const locks = await open(t)
+        for (const [ kind, query ] of Object.entries(QUERIES))
+            for (const method of [ add, addLater, async () => { await add(locks); return "added" } ]) {
+                const server = Object.assign(new EventEmitter(), { id: servers++ })
+                globalThis.replied = server.replied = once(server, "reply")
+                let task
+                const held = locks.withLock("cart", () => holder(() => task = method(locks), () => query(server)))
+                await judged()
+                server.emit("reply")
+                await held
+                assert.equal(await task, "added", kind)
+            }
+    })
+
+test("a holder that has passed its handle on may wait for the lock again", { skip }, async (t) => {
+    const locks = await open(t), server = new EventEmitter()
+    const task = (async () => {
+        const lock = await locks.lock("cart")
+        server.once("reply", () => lock.release())
+        return await add(locks)
+    })()
+    await judged()
+    server.emit("reply")
+    assert.equal(await task, "added")
+})
+
+test("a returned call with a signal waits for that signal", { skip }, async (t) => {
+    const locks = await open(t)
+    for (const name of [ "cart", [ "cart", "stock" ] ]) {
+        const controller = new AbortController(), reason = new Error("deadline")
+        const held = locks.withLock("cart", async () => locks.withLock(name, { signal: controller.signal }, () => {}))
+        await judged()
+        controller.abort(reason)
+        await assert.rejects(held, reason)
+    }
+})
+
+test("a task that the holder has only started outlasts the rejection of a later call", { skip }, async (t) => {
+    const locks = await open(t)
+    let task
+    const held = locks.withLock("cart", async () => {
+        task = add(locks)
+        await add(locks)
+    })
+    await assert.rejects(Promise.race([ held, judged() ]), { code: "ERR_DEADLOCK" })
+    assert.equal(await task, "added")
+})
