@@ -67,6 +67,13 @@ test("the error of a wrong pattern names the cause", () => {
         assert.throws(() => Pattern.of(cron, "UTC"), { message }, cron)
 })
 
+test("quotes that an env file has left in a pattern or a zone are named", () => {
+    for (const cron of [ "\"@every 10m\"", "'@daily'\r", "\"0 3 * * *\"", "@every \"10m\"", "\"@daily\" # report", "\u201c@daily\u201d", "\"0" ])
+        assert.throws(() => Pattern.of(cron, "UTC"), { code: "ERR_INVALID_ARG_VALUE", message: /contains quotes; remove them/ }, cron)
+    assert.throws(() => Pattern.of("@daily", "'Europe/Berlin'"), { code: "ERR_OUT_OF_RANGE", message: /remove the quotes/ })
+    assert.throws(() => Pattern.of("@daily", "Europe/Berlin\r"), { code: "ERR_OUT_OF_RANGE", message: /remove the white space/ })
+})
+
 test("a step of 1 and a list of all hours run in the repeated hour, as a star does", () => {
     for (const [ zone, from ] of [ [ "Europe/Berlin", "2030-10-26T22:00Z" ], [ "Australia/Lord_Howe", "2030-04-06T12:00Z" ] ])
         for (const [ cron, starred, count = 8 ] of [

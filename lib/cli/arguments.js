@@ -99,7 +99,8 @@ function timeZone (text, option) {
         return text === undefined ? undefined : new Intl.DateTimeFormat("en-US", { timeZone: text }).resolvedOptions().timeZone
     }
     catch {
-        throw usage(`${option} takes the name of a time zone such as Europe/Berlin or UTC`)
+        const advice = /["'\s]/.test(String(text)) ? ", without quotes or white space in the value" : ""
+        throw usage(`${option} takes the name of a time zone such as Europe/Berlin or UTC${advice}`)
     }
 }
 

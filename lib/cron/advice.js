@@ -20,6 +20,15 @@ const faultOfField = ({ name, text }) => native.cronFault(FIELDS.map((each) => e
 const adviceFor = (cron) => native.cronFault(cron) === undefined ? `; write ${JSON.stringify(cron)}` : ""
 
 /**
+ * Some readers of env files, such as `docker run --env-file`, keep the quotes around a value.
+ * @param {string} cron is invalid
+ */
+function faultOfQuotes (cron) {
+    const hasQuotes = /["'`\u2018-\u201e]/.test(cron) && !/^(CRON_)?TZ ?=/i.test(cron)
+    return hasQuotes ? "the value itself contains quotes; remove them, for example from your env file" : undefined
+}
+
+/**
  * Finds the mistakes that shift the fields, after which the addon rejects a field that is right.
  * @param {string} cron is invalid
  */
@@ -94,4 +103,4 @@ function adviceForHabit (cron) {
 const withCause = (error, text) =>
     text === undefined ? error : Object.defineProperty(error, "cause", { value: quoted(text), writable: true, configurable: true })
 
-module.exports = { FIRST_RUN_ADVICE, adviceForHabit, faultOf, withCause }
+module.exports = { FIRST_RUN_ADVICE, adviceForHabit, faultOf, faultOfQuotes, withCause }

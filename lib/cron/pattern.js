@@ -8,7 +8,7 @@ const { MutexError } = require("../errors.js")
 const { TimeZone, cached } = require("../jobs/time-zone.js")
 const { outOfRange } = require("../limits.js")
 const { wrongValue } = require("../settings.js")
-const { adviceForHabit, faultOf, withCause } = require("./advice.js")
+const { adviceForHabit, faultOf, faultOfQuotes, withCause } = require("./advice.js")
 const { hasDisjointDays } = require("./days.js")
 const { fieldsOf, hasAllValues } = require("./fields.js")
 const { faultOfInterval, isInterval, lengthOfInterval, startsAround } = require("./interval.js")
@@ -80,7 +80,7 @@ class Pattern {
             this.#forRepeatedHour = forRepeatedHour(cron)
         const fault = syntaxFault ?? (hasDisjointDays(cron) || this.next(SAMPLE) === Infinity ? "no date matches it" : undefined)
         if (fault !== undefined)
-            throw withCause(wrongValue(`invalid cron pattern ${JSON.stringify(cron.slice(0, 64))}: ${fault}`), adviceForHabit(cron))
+            throw withCause(wrongValue(`invalid cron pattern ${JSON.stringify(cron.slice(0, 64))}: ${faultOfQuotes(cron) ?? fault}`), adviceForHabit(cron))
     }
 
     /**

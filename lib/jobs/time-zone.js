@@ -14,6 +14,16 @@ const MAX_CACHED = 512
 /** @type {Map<string, TimeZone>} */
 const zones = new Map()
 
+/**
+ * Names what the reader of an env file may have left around a value.
+ * @param {string} name of an unknown zone
+ */
+function adviceForZone (name) {
+    if (/["'`\u2018-\u201e]/.test(name))
+        return "; remove the quotes from the value"
+    return name === name.trim() ? "" : "; remove the white space around the value"
+}
+
 class TimeZone {
     #format
     /** @type {Map<number, number>} by second */
@@ -33,7 +43,8 @@ class TimeZone {
             this.#format = new Intl.DateTimeFormat("en-US", { timeZone, timeZoneName: "longOffset" })
         }
         catch {
-            throw outOfRange(`"options.timeZone" must be a time zone such as "Europe/Berlin", not ${JSON.stringify(timeZone.slice(0, 64))}`)
+            const shown = JSON.stringify(timeZone.slice(0, 64))
+            throw outOfRange(`"options.timeZone" must be a time zone such as "Europe/Berlin", not ${shown}${adviceForZone(timeZone)}`)
         }
     }
 
