@@ -19,8 +19,10 @@ import { Pacer, deadlineOf, steerPacer } from "./pacer.mjs"
 
 const HOUR = 3_600_000, LONG = { timeout: 180_000 }, SLOTS = 128
 
-function scene (t) {
+function scene (t, { isNew = false } = {}) {
     const time = steerPacer(t), pacer = new Pacer(REAL_TIME, () => time.now), started = [], slots = []
+    if (!isNew)
+        pacer.enter("query")()
     return {
         time, pacer, started, slots,
         enter (count, kind, ...rest) {
@@ -37,6 +39,20 @@ function scene (t) {
         }
     }
 }
+
+for (const [ event, cause, count ] of [
+    [ "one ends", ({ slots }) => slots.shift()(), SLOTS ],
+    [ "they stall", ({ time }) => Array.from({ length: 10 }, () => time.check()), 8 + SLOTS ]
+])
+    test(`the first tasks are few, until ${event}`, async (t) => {
+        const stage = scene(t, { isNew: true })
+        stage.enter(500, "start")
+        await turn()
+        assert.equal(stage.slots.length, 8)
+        cause(stage)
+        await turn()
+        assert.equal(stage.slots.length, count)
+    })
 
 test("a near server gets the same number of tasks, however long its later reads take", async (t) => {
     const { enter, round } = scene(t)

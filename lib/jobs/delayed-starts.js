@@ -4,7 +4,7 @@
 const { within } = require("../core/drain.js")
 
 /** A wait covers this many reads, and lasts this many milliseconds, at most. */
-const MAX_COUNT = 1000, LONGEST_WAIT = 2000
+const MAX_COUNT = 1100, LONGEST_WAIT = 2000
 
 /** The first reads of schedules that the pacer has delayed. They store the plans, without which no instance catches up on a new job. */
 class DelayedStarts {

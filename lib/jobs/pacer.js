@@ -4,7 +4,7 @@
 /*
  * Paces the bookkeeping of a manager's jobs. Locks share the event loop, the connection and the server with it, and would wait behind a burst.
  *
- * A task takes a slot before its first request. The number of slots follows the distance of the server, which is its fastest read. Load never raises it.
+ * A task takes a slot before its first request. The number of slots follows the distance of the server, which is its fastest read. Slower reads change nothing.
  */
 
 const aborts = require("../core/aborts.js")
@@ -21,6 +21,8 @@ const { Turns } = require("./turns.js")
 
 /** With fewer slots, a database spends most of a burst on the commits of small batches. */
 const MIN_SLOTS = 128
+/** Until a task has ended or stalled. So few cause no queue that would look like distance. */
+const FIRST_SLOTS = 8
 /** For each millisecond of a round trip. Without these, a burst on a distant server would spend its time waiting for answers. */
 const SLOTS_PER_MILLISECOND = 10
 /** An idle read starts only while fewer tasks are under way. */
@@ -49,6 +51,7 @@ class Pacer {
     #clock
     #staggered = new StaggeredClock()
     #timeOfDay
+    #floor = FIRST_SLOTS
     /** In milliseconds. */
     #fastestRead = Infinity
     /** @type {Set<Slot>} */
@@ -108,7 +111,7 @@ class Pacer {
     enter (kind, deadline = Infinity, signal = undefined) {
         if (this.#isOff || deadline <= this.#timeOfDay())
             return NO_SLOT
-        if (this.#waiterCount === 0 && this.#slots.size < (kind === "idle" ? IDLE_SLOTS : MIN_SLOTS))
+        if (this.#waiterCount === 0 && this.#slots.size < (kind === "idle" ? IDLE_SLOTS : this.#floor))
             return this.#takeSlot()
         return new Promise((start) => {
             /** @type {Waiter} */
@@ -142,6 +145,7 @@ class Pacer {
 
     #takeSlot () {
         const free = () => {
+            this.#floor = MIN_SLOTS
             if (this.#slots.delete(free))
                 this.#planFill()
         }
@@ -178,7 +182,7 @@ class Pacer {
 
     #fill (hasStalled = false) {
         const { idle } = this.#waiters, isServing = this.hasReachedStore && !this.hasJustFailed && !hasStalled
-        const limit = isServing ? Math.max(MIN_SLOTS, Math.min(SLOTS_PER_MILLISECOND * this.#fastestRead, MAX_READS)) : MIN_SLOTS
+        const limit = isServing ? Math.max(MIN_SLOTS, Math.min(SLOTS_PER_MILLISECOND * this.#fastestRead, MAX_READS)) : this.#floor
         while (this.#waiterCount > idle.size && this.#slots.size < limit) {
             const queue = /** @type {Members} */ (this.#rotation.shift())
             this.#rotation.push(queue)
@@ -211,6 +215,7 @@ class Pacer {
         while (query.size > 0)
             this.#start(query.first, NO_SLOT)
         this.#slots.clear()
+        this.#floor = MIN_SLOTS
         this.#fill(true)
     }
 }
