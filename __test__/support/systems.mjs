@@ -13,7 +13,7 @@ export const RESTRICTED = [
     [ /^__test__\/cli\/(group|hidden|inherited|killed|profiler|stopped|terminal|unread)\./, LINUX, "needs /proc and the tools of util-linux" ],
     [ /^__test__\/(lpm\/neighbours|servers\/addresses)\./, LINUX, "needs namespaces, mounts or further loopback addresses" ],
     [ /^__test__\/(support\/(children|install|servers)\.|torture\/)/, LINUX, "needs /proc or apt-get" ],
-    [ /^__test__\/(cli\/(machine|permits)|package\/(bundlers|git|publish))\./, UNIX, "needs sh" ],
+    [ /^__test__\/(cli\/(machine|permits)|package\/(bundlers|git|publish|registry))\./, UNIX, "needs sh" ],
     [ /^__test__\/(adapters\/lock-file-signals|lpm\/stopped|support\/processes)\./, UNIX, "needs signals" ]
 ]
 

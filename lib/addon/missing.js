@@ -33,16 +33,19 @@ function reason (attempts, name, fromDisk, isBundled) {
         return `the binary is installed but cannot be used: ${firstLine(broken)}`
     if (!PLATFORMS.includes(platformId()))
         return "no binary is prebuilt for this platform; in a clone of the repository, with Rust 1.89 or newer, run: npm install && npm run build"
+    const { optionalDependencies } = require("../../package.json"), packages = installed(fromDisk)
+    if (optionalDependencies !== undefined && !(platformPackage() in optionalDependencies) && !packages.includes(platformPackage()))
+        return `it was packed without a binary for this platform. In a clone, run: npm run build && npm run pack:team -- <folder> --name ${name}. ` +
+            `Then publish ${platformPackage()}, and add it to your optionalDependencies (docs/deploy.md)`
     if (isBundled)
-        return `it was bundled; mark ${name} as external, and install it in a node_modules beside the bundle. ` +
+        return `it was bundled; mark ${name}${name === "ipc-mutex" ? "" : " or its alias"} as external, and install it in a node_modules beside the bundle. ` +
             `In a pnpm workspace, the application itself must list ${name} in its dependencies (docs/deploy.md)`
-    const packages = installed(fromDisk)
     if (packages.includes(platformPackage()))
         return `${platformPackage()} lacks its .node file; install again, and copy the whole package when you deploy`
     if (packages.length > 0)
         return `node_modules was made on another system (it has ${packages.join(", ")}); delete node_modules and run npm install here`
     // Only the published package names the platform packages.
-    if (require("../../package.json").optionalDependencies === undefined)
+    if (optionalDependencies === undefined)
         return "it was not built. In a clone, run: npm run build. From a git URL, allow its scripts (Bun: --trust). Both need Rust 1.89 or newer. " +
             `From tarballs, install that of ${platformPackage()} too`
     return "optional dependencies were left out; run: npm install --include=optional. " +

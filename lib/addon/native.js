@@ -24,7 +24,9 @@ function places () {
     // The top folder of the package, or the folder above a bundle.
     const top = path.basename(__filename) === "native.js" ? "../../.." : "../.."
     const built = path.resolve(__filename, `${top}/ipc-mutex.${id}.node`)
-    const packages = isBundled ? [ fromPackage, besideBundle ] : [ fromPackage ]
+    // A package that was packed under another name may be installed with the alias ipc-mutex.
+    const installedNames = isBundled ? [ ...new Set([ names().name, "ipc-mutex" ]) ] : []
+    const packages = [ fromPackage, ...installedNames.map((name) => () => besideBundle(name)) ]
     // To ask first is much cheaper than the error of a file that is not there.
     return existsSync(built) ? [ () => fromDisk(built), ...packages ] : packages
 }
@@ -46,8 +48,8 @@ function fromPackage (from = fromDisk) {
 }
 
 /** pnpm shows the platform package only to the installed main package. In a bundle of Bun, `__filename` is where the source was. */
-function besideBundle () {
-    const installed = createRequire(globalThis.Bun?.main ?? __filename).resolve(`${names().name}/package.json`)
+function besideBundle (installedName) {
+    const installed = createRequire(globalThis.Bun?.main ?? __filename).resolve(`${installedName}/package.json`)
     return fromPackage(createRequire(installed))
 }
 
