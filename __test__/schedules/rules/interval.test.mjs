@@ -55,7 +55,8 @@ table("startsAround", ({ now, every = HOUR, zone }) => {
     [ "a day in spring is short", inBerlin(SPRING - HOUR, 1440), [ SPRING - 2 * HOUR, SPRING + 21 * HOUR ] ],
     [ "a day in autumn is long", inBerlin(AUTUMN + HOUR, 1440), [ AUTUMN - 3 * HOUR, AUTUMN + 22 * HOUR ] ],
     [ "a skipped start moves to the jump", inBerlin(SPRING - 1, 120), [ SPRING - 2 * HOUR, SPRING ] ],
-    [ "the jump starts a short period", inBerlin(SPRING - 1, 40), [ SPRING - 40 * MINUTE, SPRING ] ],
+    [ "the jump starts a short period", inBerlin(SPRING - 30 * MINUTE, 55), [ SPRING - 30 * MINUTE, SPRING ] ],
+    [ "the old offset holds until the change", inBerlin(AUTUMN - 50 * MINUTE, 35), [ AUTUMN - 55 * MINUTE, AUTUMN - 20 * MINUTE ] ],
     [ "a short period starts again in the repeated hour", inBerlin(AUTUMN - 1, 45), [ AUTUMN - 45 * MINUTE, AUTUMN + 15 * MINUTE ] ],
     [ "a long period does not", inBerlin(AUTUMN - 1, 120), [ AUTUMN - HOUR, AUTUMN + 2 * HOUR ] ]
 ])
