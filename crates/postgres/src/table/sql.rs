@@ -214,11 +214,12 @@ impl Statements {
     /// This follows the commit of the swaps. So a conflict shows the winner's write, and a client that reads slowly blocks no row.
     pub fn read(&self, keys: &[String], known: &[String]) -> String {
         let Self { begin, table, .. } = self;
-        let (settings, search) = match keys {
-            [key] => ("", format!("{LIVE} AND key = {}", literal(key))),
+        let (settings, search, order) = match keys {
+            [key] => ("", format!("{LIVE} AND key = {}", literal(key)), ""),
             _ => (
                 BY_INDEX,
-                format!("key = ANY({}::text[]) ORDER BY key", array(keys.iter().map(Some))),
+                format!("key = ANY({}::text[])", array(keys.iter().map(Some))),
+                " ORDER BY key",
             ),
         };
         let body = match known {
@@ -229,7 +230,7 @@ impl Statements {
             ),
         };
         format!(
-            "{begin} {settings} SELECT key, version, written_at, {body} FROM {table} WHERE body IS NOT NULL AND {search}; \
+            "{begin} {settings} SELECT key, version, written_at, {body} FROM {table} WHERE {search} AND body IS NOT NULL{order}; \
              SELECT {MILLISECONDS}; {COMMIT}"
         )
     }
