@@ -218,7 +218,8 @@ class Mutex extends ObservedEmitter {
             return Promise.reject(error)
         }
         // A subclass's lock() sees the token.
-        return withLock(() => this.lock(this.lock === plainLock ? optionsFor(options, fn, this.#target) : options), fn, rejectOnLoss)
+        const acquire = () => this.lock(this.lock === plainLock ? optionsFor(options, fn, this.#target) : options)
+        return withLock(acquire, this.#detector?.section(fn) ?? fn, rejectOnLoss)
     }
 
     isHeld () {

@@ -12,6 +12,9 @@ const { toString } = Function.prototype
 /** Only an arrow function lacks `arguments`. The source of a bound function or a proxy is native code. */
 const NO_PARAMETERS = /^(?:async\s*)?\(\s*\)\s*=>/
 
+/** @param {Function} fn */
+const ignoresLock = (fn) => NO_PARAMETERS.test(toString.call(fn))
+
 /**
  * @template {{ token?: unknown }} Given
  * @param {Given | undefined} given the checked options of a call
@@ -20,8 +23,8 @@ const NO_PARAMETERS = /^(?:async\s*)?\(\s*\)\s*=>/
  * @returns {Given | undefined} the same options, with the token marked as unread if it is
  */
 function optionsFor (given, fn, target) {
-    const isUnread = target.hashesNames === true && given?.token === undefined && NO_PARAMETERS.test(toString.call(fn))
+    const isUnread = target.hashesNames === true && given?.token === undefined && ignoresLock(fn)
     return isUnread ? /** @type {Given} */ ({ ...given, token: UNREAD }) : given
 }
 
-module.exports = { UNREAD, optionsFor }
+module.exports = { UNREAD, ignoresLock, optionsFor }

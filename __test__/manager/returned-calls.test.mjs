@@ -3,7 +3,7 @@ import assert from "node:assert/strict"
 import { EventEmitter, once } from "node:events"
 import { test } from "node:test"
 import { setImmediate as turn } from "node:timers/promises"
-import { LockManager } from "../../index.mjs"
+import { LockManager, Mutex } from "../../index.mjs"
 import { runtime } from "../support/runtime.mjs"
 
 const skip = runtime !== "node" && "only Node.js has detectDeadlocks"
@@ -109,4 +109,45 @@ test("a task that the holder has only started outlasts the rejection of a later 
     })
     await assert.rejects(Promise.race([ held, judged() ]), { code: "ERR_DEADLOCK" })
     assert.equal(await task, "added")
+})
+
+test("a function that receives its lock may leave the release to a listener", { skip }, async (t) => {
+    const locks = await open(t), mutex = new Mutex("spm:cart", { detectDeadlocks: true })
+    t.after(() => mutex.close())
+    await mutex.open()
+    for (const run of [
+        (fn) => locks.withLock("cart", fn),
+        (fn) => locks.withLock([ "cart", "order" ], fn),
+        (fn) => locks.withLock("cart", { rejectOnLoss: true }, fn),
+        (fn) => locks.request("cart", fn),
+        (fn) => mutex.withLock(fn)
+    ]) {
+        const server = new EventEmitter()
+        const held = run(async (lock) => {
+            server.once("reply", () => lock.release())
+            return run(() => "added")
+        })
+        assert.equal(await Promise.race([ held, judged() ]), "still waiting")
+        server.emit("reply")
+        assert.equal(await held, "added")
+    }
+})
+
+test("a returned call waits for the end of the holder's maxHold", { skip }, async (t) => {
+    for (const name of [ "cart", [ "cart", "order" ] ]) {
+        const locks = await open(t)
+        assert.equal(await Promise.race([ locks.withLock(name, { maxHold: 3_600_000 }, () => add(locks)), judged() ]), "still waiting")
+        await locks.close()
+    }
+})
+
+test("a long hold stops capturing stack traces", { skip }, async (t) => {
+    const locks = await open(t)
+    await locks.withLock("cart", async () => {
+        for (let count = 0; count < 1000; count++)
+            await count
+        const { mock } = t.mock.method(Error, "captureStackTrace")
+        await turn()
+        assert.equal(mock.callCount(), 0)
+    })
 })

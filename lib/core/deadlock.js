@@ -5,6 +5,7 @@ const { MutexError } = require("../errors.js")
 const { Context } = require("./notify.js")
 const { PendingPromises, isOfWithLock, traceCreation } = require("./pending-promises.js")
 const { setImmediate } = require("../host/timing.js")
+const { ignoresLock } = require("../unread-token.js")
 
 /*
  * Which asynchronous flow holds what, for the option `detectDeadlocks`: a heuristic, which would rather miss a deadlock than refuse a
@@ -24,7 +25,8 @@ const { setImmediate } = require("../host/timing.js")
  *
  * Known limits:
  *
- * - A returned call is found only under withLock() and request(), and without a `signal`. Other code may release a handle, or abort the signal.
+ * - A returned call is found only under withLock() and request(), if their function cannot see its lock, the hold has no `maxHold`, and the
+ *   call has no `signal`. Otherwise the wait may end without the holder. A steal, close() or `max_hold` is not foreseen.
  * - A call is never rejected if it has a `timeout`, if nobody awaits it, or if it is made in the callback of a timer. Cycles of several locks are not
  *   found.
  * - The code that acquires a lock is assumed to release it too.
@@ -242,7 +244,7 @@ class Suspicion {
     promised (number) {
         this.number = number
         this.#dependent.add(number)
-        if (!this.behind.pending?.isWatching || this.#asked.hasSignal)
+        if (!this.behind.pending?.isWatching || this.#asked.hasSignal || this.holder.hold?.limit !== undefined)
             return
         if (!nested.has(this.behind))
             nested.set(this.behind, [])
@@ -380,7 +382,7 @@ function over (flow) {
     promised.delete(flow.number)
     unwatch(flow)
     // These keep what ran when it was made, and so all that the flow had before.
-    flow.trace = flow.suspicion = undefined
+    flow.trace = flow.suspicion = flow.hold = undefined
 }
 
 /** How many mutexes that use it are open. */
@@ -413,6 +415,20 @@ class Detector {
             request.flow.suspicion = suspect(request, new Set([ url ]), shared)
     }
 
+    /**
+     * A function that sees its lock may leave the release to other code, so its pending promises prove no deadlock.
+     * @param {(lock: any) => any} fn of withLock() or request()
+     * @returns {(lock: any) => any} the function to call in its place
+     */
+    section (fn) {
+        return ignoresLock(fn) ? fn : (lock) => {
+            const flow = flows.get(executionAsyncResource())
+            if (flow !== undefined)
+                unwatch(flow.request)
+            return fn(lock)
+        }
+    }
+
     /** For a call that asks for several locks. */
     group () {
         return new Group()
@@ -435,6 +451,7 @@ class Detector {
     granted ({ flow }, hold) {
         flow.isAsked = false
         flow.isHeld = true
+        flow.hold = hold
         hold.flow = flow
     }
 

@@ -26,8 +26,8 @@ const COMBINATORS = [ "all", "allSettled", "any", "race" ]
 const GENERATOR_METHODS = [ "next", "return", "throw" ]
 /** Up to five frames of the hooks, the creator of a promise, and its caller. */
 const MAX_FRAMES = 7
-/** A holder with more pending promises is no longer watched. That bounds the memory of a long hold. */
-const MAX_PENDING = 1000
+/** A holder that has created more promises is no longer watched. A trace is slow to capture, and keeps the objects of its frames alive. */
+const MAX_PROMISES = 1000
 
 /** @type {Map<number, Set<PendingPromises>>} by async id. Under nested locks, a promise has several holders. */
 const watchers = new Map()
@@ -84,6 +84,7 @@ function kindOf ({ trace, target, isResolved }) {
 class PendingPromises {
     /** @type {Map<number, Pending>} by async id */
     #promises = new Map()
+    #created = 0
     isWatching = true
 
     /** @param {number} id of a promise that has settled, or whose wait is over */
@@ -98,7 +99,7 @@ class PendingPromises {
      * @param {Pending} promise
      */
     add (id, promise) {
-        if (this.#promises.size === MAX_PENDING)
+        if (++this.#created > MAX_PROMISES)
             this.stop()
         if (!this.isWatching)
             return

@@ -104,7 +104,7 @@ class Parts {
         // A subclass's lock() sees the token, and so do nested calls.
         const options = manager.lock === plainLock && !this.#setup.options.reentrant ? optionsFor(given, fn, this.#setup.place.target) : given
         const acquire = () => warning === undefined ? manager.lock(name, options) : this.#lockWith(warning, /** @type {string} */ (name), options)
-        return withLock(acquire, fn, rejectOnLoss, Array.isArray(name) ? checkSet : undefined, this.#work)
+        return withLock(acquire, this.#setup.detector?.section(fn) ?? fn, rejectOnLoss, Array.isArray(name) ? checkSet : undefined, this.#work)
     }
 
     /**
@@ -137,7 +137,7 @@ class Parts {
     webRequest (args) {
         /** @type {(name: string, kind: any, given: any, callback: Function) => Promise<unknown>} */
         const send = (name, kind, given, callback) => this.connection.request(name, kind, optionsFor(given, callback, this.#setup.place.target))
-        return webLocks.request(send, args)
+        return webLocks.request(send, args, this.#setup.detector)
     }
 }
 

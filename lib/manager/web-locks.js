@@ -59,8 +59,9 @@ function check (name, { ifAvailable, mode, signal, steal }) {
  * @param {(name: string, kind: string, given: object, callback: Function) => Promise<unknown>} send makes the request. If the manager has to open first,
  *     it may resolve to `[ promise ]`
  * @param {unknown[]} args of the call
+ * @param {import("./setup.js").Setup["detector"]} [detector]
  */
-async function request (send, args) {
+async function request (send, args, detector) {
     if (args.length < 2)
         throw settings.wrongType("callback", "a function", undefined)
     const name = `${args[0]}`
@@ -88,7 +89,7 @@ async function request (send, args) {
         await aborted
     let loss
     try {
-        return await untilLost(held, callback, (error) => loss = translated(error))
+        return await untilLost(held, detector?.section(callback) ?? callback, (error) => loss = translated(error))
     }
     catch (error) {
         // As in core/stacks.js: only here does V8 know who awaits the call.
