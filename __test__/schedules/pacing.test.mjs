@@ -17,7 +17,7 @@ import { waitFor } from "../support/waiting.mjs"
 import { steerClock } from "./clock.mjs"
 import { Pacer, deadlineOf, steerPacer } from "./pacer.mjs"
 
-const HOUR = 3_600_000, LONG = { timeout: 180_000 }, SLOTS = 128
+const HOUR = 3_600_000, LONG = { timeout: 180_000 }, FIRST_SLOTS = 64, SLOTS = 128
 
 function scene (t, { isNew = false } = {}) {
     const time = steerPacer(t), pacer = new Pacer(REAL_TIME, () => time.now), started = [], slots = []
@@ -42,13 +42,13 @@ function scene (t, { isNew = false } = {}) {
 
 for (const [ event, cause, count ] of [
     [ "one ends", ({ slots }) => slots.shift()(), SLOTS ],
-    [ "they stall", ({ time }) => Array.from({ length: 10 }, () => time.check()), 8 + SLOTS ]
+    [ "they stall", ({ time }) => Array.from({ length: 10 }, () => time.check()), FIRST_SLOTS + SLOTS ]
 ])
-    test(`the first tasks are few, until ${event}`, async (t) => {
+    test(`the first 64 tasks start together, and the others wait until ${event}`, async (t) => {
         const stage = scene(t, { isNew: true })
         stage.enter(500, "start")
         await turn()
-        assert.equal(stage.slots.length, 8)
+        assert.equal(stage.slots.length, FIRST_SLOTS)
         cause(stage)
         await turn()
         assert.equal(stage.slots.length, count)

@@ -21,8 +21,8 @@ const { Turns } = require("./turns.js")
 
 /** With fewer slots, a database spends most of a burst on the commits of small batches. */
 const MIN_SLOTS = 128
-/** Until a task has ended or stalled. So few cause no queue that would look like distance. */
-const FIRST_SLOTS = 8
+/** Until a task has ended or stalled. The queue of more would look like distance. With fewer, a short program could exit before it has stored its plans. */
+const FIRST_SLOTS = 64
 /** For each millisecond of a round trip. Without these, a burst on a distant server would spend its time waiting for answers. */
 const SLOTS_PER_MILLISECOND = 10
 /** An idle read starts only while fewer tasks are under way. */
