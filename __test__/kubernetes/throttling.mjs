@@ -68,6 +68,23 @@ export function throttling (server) {
         assert.ok((await Promise.all(waiting)).every(Boolean))
     })
 
+    test("a refused request is repeated ahead of the calls that came after it", async (t) => {
+        const { front, locks } = await (await namespaceOf(t, server)).relayed({ ttl: 30 }), gate = deferred(), order = []
+        atEnd(t, () => gate.resolve())
+        await locks.lock("held")
+        front.intercept = (request, response) => isNewLock(request) && (order.push(request.body.includes("refused")) === 1 ? refuse(response) : gate.promise)
+        const refused = locks.tryLock("refused")
+        await waitFor(() => order.length > 0)
+        const later = tryMany(locks, 400)
+        // The time between two renewals is longer than the pause.
+        front.requests.length = 0
+        await waitFor(() => front.requests.filter(isBeat).length >= 2, { timeout: 60_000, what: "two renewals" })
+        gate.resolve()
+        await Promise.all([ refused, later ])
+        // Two exchanges of 64 were under way, and two more include the repetition.
+        assert.ok(order.lastIndexOf(true) < 320, `repeated as request ${order.lastIndexOf(true)}`)
+    })
+
     test("a Retry-After beyond connect_timeout fails no call", async (t) => {
         const { front, locks } = await (await namespaceOf(t, server)).relayed({ connect_timeout: 30 })
         let count = 0

@@ -87,6 +87,13 @@ impl<E: Exchange> Batcher<E> {
         answer
     }
 
+    /// As [`Batcher::submit`], but ahead of all waiting calls. For the repetition of a call that has already waited for its turn.
+    pub fn submit_first(self: &Rc<Self>, item: E::Item) -> oneshot::Receiver<E::Answer> {
+        let answer = self.submit(item);
+        self.waiting.borrow_mut().rotate_right(1);
+        answer
+    }
+
     fn is_wanted(part: &Part<E>) -> bool {
         E::SENDS_ABANDONED || !part.is_abandoned()
     }
