@@ -2,11 +2,14 @@
 // time limit: 600 s
 import { after, test } from "node:test"
 import assert from "node:assert/strict"
+import { readFile } from "node:fs/promises"
+import { join } from "node:path"
 import { PATIENT } from "../conformance/world.mjs"
 import { LockManager } from "../manager/world.mjs"
 import { atEnd } from "../support/ending.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { postgres } from "../support/servers.mjs"
+import { waitFor } from "../support/waiting.mjs"
 import { manager, many, tokenOf } from "./world.mjs"
 
 watchLeaks()
@@ -50,7 +53,8 @@ for (const kept of [ 0, 1, 2, 5 ]) {
     })
 
     test(`jobs on advisory locks find their marks by the index if the statistics show ${kept} rows`, async (t) => {
-        const locks = new LockManager(server.url("", { ...PATIENT, idle_timeout: 0 })), once = (name) => locks.once(name, { at: new Date("2026-01-01") }, () => {})
+        const locks = new LockManager(server.url("", { ...PATIENT, idle_timeout: 0 }))
+        const once = (name) => locks.once(name, { at: new Date("2026-01-01") }, () => {})
         atEnd(t, () => locks.close())
         await once(`first:${kept}`)
         await mislead("ipc_mutex_marks", `INSERT INTO ipc_mutex_marks SELECT id, 1 FROM ${ROWS}`, kept)
@@ -58,3 +62,13 @@ for (const kept of [ 0, 1, 2, 5 ]) {
             await assertCheap(width, () => many(width, (at) => once(`job:${width}:${at}`)))
     })
 }
+
+test("a large batch of swaps does not compare each key with each row", async (t) => {
+    const config = [ "shared_preload_libraries = 'auto_explain'", "auto_explain.log_min_duration = 0" ]
+    const explaining = await postgres(t, { database: "postgres", mayCreate: true, config }), locks = manager(t, explaining)
+    const joins = await waitFor(async () => {
+        await many(500, (at) => locks.withLock(`order:${at}`, tokenOf))
+        return (await readFile(join(explaining.folder, "log"), "utf8")).match(/(Hash|Merge|Nested Loop) (Left|Right) Join/g)
+    }, { timeout: 120_000, what: "a large batch" })
+    assert.deepEqual(joins.filter((kind) => kind.startsWith("Nested Loop")), [])
+})

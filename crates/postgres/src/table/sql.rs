@@ -37,6 +37,9 @@ pub const DURABLE: &str = "SET LOCAL synchronous_commit = on; SET LOCAL client_m
 /// CockroachDB rejects these settings. The `SELECT` answers no row.
 const BY_INDEX: &str = "SELECT 1 WHERE CASE WHEN pg_catalog.version() LIKE 'CockroachDB%' THEN false \
      ELSE pg_catalog.set_config('enable_sort', 'off', true) || pg_catalog.set_config('jit', 'off', true) IS NULL END;";
+/// For a batch of swaps, which must be free to sort. From PostgreSQL 16 on, the join in [`packed`] would otherwise compare each key with each row.
+const NO_JIT: &str = "SELECT 1 WHERE CASE WHEN pg_catalog.version() LIKE 'CockroachDB%' THEN false \
+     ELSE pg_catalog.set_config('jit', 'off', true) IS NULL END;";
 /// True for each row that has a body.
 const LIVE: &str = "deleted_at IS NULL";
 
@@ -113,7 +116,7 @@ impl Statements {
     pub fn swap(&self, writes: &[Write]) -> String {
         let swap = match writes {
             [write] if write.pieces.is_empty() => self.swap_one(write),
-            _ => format!("{BY_INDEX} {}", self.swap_batch(writes)),
+            _ => format!("{NO_JIT} {}", self.swap_batch(writes)),
         };
         self.durably(&format!(
             "SET LOCAL lock_timeout = {}; {swap}",
