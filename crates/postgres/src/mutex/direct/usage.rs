@@ -21,7 +21,7 @@ pub struct Usage {
 
 impl Usage {
     pub fn note_lock(&self, request: &LockRequest) {
-        if !request.is_job || self.running.borrow_mut().remove(&request.id) {
+        if self.running.borrow_mut().remove(&request.id) || !request.is_job {
             self.last_work.set(Some(Instant::now()));
         }
     }
