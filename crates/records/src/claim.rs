@@ -88,6 +88,11 @@ impl Claim {
         self.is_acquiring() && !self.is_deferred && matches!(self.state, State::Acquiring { is_current: false, .. })
     }
 
+    /// Whether the caller has waited since before the last exchange began.
+    pub fn awaits_exchange(&self) -> bool {
+        self.is_acquiring() && matches!(self.state, State::Acquiring { is_current: true, .. })
+    }
+
     pub fn is_holding(&self) -> bool {
         self.is_granted && matches!(self.state, State::Idle)
     }

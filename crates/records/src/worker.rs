@@ -115,10 +115,13 @@ impl<'a> Worker<'a> {
     async fn write(&mut self, base: &View, plan: Plan) -> Result<()> {
         let (lock, session) = (self.lock, &self.lock.session);
         lock.exchange_begins(Some(&plan.record));
+        let callers = lock.count(Claim::awaits_exchange);
+        let is_wanted = || lock.count(Claim::awaits_exchange) == callers;
         let swap = session.work.replace(
             lock.key(Space::Lock),
             base.body.clone(),
             plan.record.replacing(base.version.clone()),
+            &is_wanted,
         );
         let reply = match lock.has(Claim::is_acquiring) {
             true => {

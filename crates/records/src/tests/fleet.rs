@@ -1,6 +1,6 @@
 //! What befalls a fleet. `scripts/record-faults.mjs` names the faults that these scenarios catch.
 
-use super::world::{Check, MODELS, Model, NEAR, Options, Process, World, millis, secs};
+use super::world::{Check, MODELS, Model, NEAR, Options, Process, World, millis, secs, within};
 use crate::format::Heartbeat;
 use crate::store::Space;
 use futures_util::future::join_all;
@@ -266,5 +266,22 @@ fn an_idle_process_is_silent_and_closes_its_connections_but_purges_when_it_is_us
         world.run(&process, async |process| process.is_free("a", Mode::Shared).await);
         world.pass(secs(10)).unwrap();
         assert!(link.counts.purges.get() > 0, "no purge");
+    }
+}
+
+#[test]
+fn a_throttled_theft_is_repeated_only_while_its_caller_waits() {
+    for (patience, steals) in [(secs(2), true), (millis(100), false)] {
+        let world = World::new(Model::Kubernetes);
+        let hold = world.run(&world.start(NEAR), async |holder| holder.lock("a").await);
+        world.run(&world.start(NEAR), async move |thief| {
+            // The theft is then planned on the holder's record.
+            assert!(!thief.is_free("a", Mode::Exclusive).await);
+            thief.link.faults.throttled_until.set(millis(500));
+            let theft = thief.request("a", Mode::Exclusive, Attempt::Steal);
+            assert_eq!(within(patience, thief.acquire(&theft)).await.is_some(), steals);
+            thief.release(&theft).await;
+        });
+        assert_eq!(world.history.was_robbed(&hold), steals);
     }
 }

@@ -7,7 +7,7 @@ use crate::splice::splice;
 use crate::store::{Answers, Channel, Key, Operation, Page, Seen, Space, Store, Terms, Version};
 use async_trait::async_trait;
 use ipc_mutex_core::clock;
-use ipc_mutex_core::error::{Error, Kind, Result};
+use ipc_mutex_core::error::{Condition, Error, Kind, Result};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -23,6 +23,8 @@ pub struct Faults {
     /// The probability of each mishap that a message can have.
     pub rate: Cell<f64>,
     pub cut_until: Cell<Duration>,
+    /// Until then, the server refuses swaps, and asks for a pause of a second.
+    pub throttled_until: Cell<Duration>,
     /// During this time, reads show the state at its start.
     pub stale: RefCell<Range<Duration>>,
     /// The latest state of each record that the watch has failed to report.
@@ -124,6 +126,11 @@ impl Store for Link {
         self.counts
             .batches
             .update(|count| count + usize::from(operations.len() > 1 && swaps().count() > 0));
+        if swaps().count() > 0 && self.timeline.now() < self.faults.throttled_until.get() {
+            let refusal =
+                Error::new(Kind::Connect, "too many requests").with_condition(Condition::Throttled { pause_ms: 1000 });
+            return Ok(Answers::Each(vec![Err(refusal); operations.len()]));
+        }
         let is_blocked = |each: &Operation| each.swap.is_some() && self.server.locked.borrow().contains(&each.key);
         if operations.iter().any(is_blocked) {
             clock::sleep(ROW_WAIT).await;
