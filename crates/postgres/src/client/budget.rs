@@ -9,12 +9,25 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 type OnRefusal = Box<dyn Fn(&Error)>;
 
 thread_local! {
-    static SHORTAGE: Rc<Notify> = Rc::default();
+    static SHORTAGES: Rc<[Notify; 2]> = Rc::default();
 }
 
-/// Resolves when a server refuses this process the connection for a job's mark. Waits and tokens can do without theirs.
-pub async fn shortage() {
-    SHORTAGE.with(Rc::clone).notified().await;
+/// Which connection of a job a server has refused this process. Waits and tokens can do without theirs.
+#[derive(Clone, Copy)]
+pub enum Shortage {
+    Marks,
+    Records,
+}
+
+impl Shortage {
+    pub fn report(self) {
+        SHORTAGES.with(|shortages| shortages[self as usize].notify_waiters());
+    }
+
+    /// Resolves at the next report.
+    pub async fn reported(self) {
+        SHORTAGES.with(Rc::clone)[self as usize].notified().await;
+    }
 }
 
 pub struct Budget {
@@ -46,12 +59,12 @@ impl Budget {
         let _ = self.on_refusal.set(Box::new(subscriber));
     }
 
-    /// Reports a [`shortage`] if `work` fails after a refusal.
+    /// Reports [`Shortage::Marks`] if `work` fails after a refusal.
     pub async fn with_priority<T>(&self, work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
         let before = self.refusals.get();
         let outcome = work.await;
         if outcome.is_err() && self.refusals.get() != before {
-            SHORTAGE.with(|shortage| shortage.notify_waiters());
+            Shortage::Marks.report();
         }
         outcome
     }

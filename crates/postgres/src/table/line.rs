@@ -1,7 +1,7 @@
 //! One connection that carries one message at a time, and is opened again when it has ended.
 
 use super::sql;
-use crate::client::budget::shortage;
+use crate::client::budget::Shortage;
 use crate::client::connect::to_any_host;
 use crate::client::connection::{Connection, Rows};
 use crate::client::fault;
@@ -45,7 +45,7 @@ impl Lines {
         loop {
             tokio::select! {
                 () = self.work.closed.wait() => return,
-                () = shortage() => self.work.make_room().await,
+                () = Shortage::Marks.reported() => self.work.make_room().await,
             }
         }
     }
@@ -118,7 +118,10 @@ impl Line {
             Ok(_) if answer.is_closed() => return,
             Ok(connection) => self.send(&connection, sql).await,
             // This is no outage: the runtime's pings would take the next free connection for nobody.
-            Err(error) if self.only_records.get() && error.condition == Some(Condition::ServerFull) => Err(error),
+            Err(error) if self.only_records.get() && error.condition == Some(Condition::ServerFull) => {
+                Shortage::Records.report();
+                Err(error)
+            }
             Err(error) => {
                 // No connection was open that could have shown the outage.
                 if error.kind == Kind::Connect && self.has_rested.take() {

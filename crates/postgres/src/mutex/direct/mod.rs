@@ -64,6 +64,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
 /// An answer that is not older than this is as good as a new one.
@@ -76,13 +77,16 @@ const GAP_EVERY: u8 = 17;
 pub async fn connect(server: &Server, login: Login) -> Result<Rc<dyn Backend>> {
     let locks = Locks::new(server, login);
     locks.main.session().await?;
+    let (usage, mut yielding) = (Rc::<Usage>::default(), JoinSet::new());
+    yielding.spawn_local(usage.clone().yield_in_shortage(locks.clone()));
     Ok(Rc::new(Direct {
         marks: Marks::new(locks.clone()),
         semaphores: Semaphores::new(&locks),
         locks,
         names: Names::default(),
         releases: Cell::new(0),
-        usage: Usage::default(),
+        usage,
+        _yielding: yielding,
     }))
 }
 
@@ -93,7 +97,8 @@ struct Direct {
     semaphores: Semaphores,
     /// Counts up to [`GAP_EVERY`].
     releases: Cell<u8>,
-    usage: Usage,
+    usage: Rc<Usage>,
+    _yielding: JoinSet<()>,
 }
 
 impl Direct {
@@ -274,6 +279,10 @@ impl Backend for Direct {
     async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64> {
         self.usage.note_mark(&id, period);
         self.marks.raise(id, period, None).await
+    }
+
+    async fn read_mark(&self, id: Arc<str>) -> Result<u64> {
+        self.marks.raise(id, 0, None).await
     }
 
     async fn claim_mark(&self, id: Arc<str>, period: u64, receipt: Receipt) -> Result<u64> {

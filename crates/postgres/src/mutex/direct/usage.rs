@@ -4,12 +4,16 @@
 //! Instances that kept it while they waited for the connection of records would block each other forever.
 
 use super::locks::Locks;
-use ipc_mutex_backend::LockRequest;
+use crate::client::budget::Shortage;
+use ipc_mutex_backend::{Attempt, LockRequest};
 use std::cell::{Cell, RefCell};
 use std::collections::HashSet;
 use std::rc::Rc;
 use std::sync::Arc;
 use tokio::time::Instant;
+
+/// Beyond so many announced jobs, a job's try may count as the application's, which only keeps the sessions longer.
+const MAX_ANNOUNCED: usize = 4096;
 
 /// Tracks the work for which a process keeps its sessions: the application's locks, and jobs that run.
 #[derive(Default)]
@@ -17,20 +21,40 @@ pub struct Usage {
     last_work: Cell<Option<Instant>>,
     /// The jobs that have written their mark, and not yet released their lock.
     running: RefCell<HashSet<Arc<str>>>,
+    /// The jobs of a copy of the package before 2.8.0 that shares this addon. It raises a mark to 0, and then tries that lock without `is_job`.
+    announced: RefCell<HashSet<Arc<str>>>,
 }
 
 impl Usage {
     pub fn note_lock(&self, request: &LockRequest) {
-        if self.running.borrow_mut().remove(&request.id) || !request.is_job {
+        let is_job =
+            request.is_job || (request.attempt == Attempt::Try && self.announced.borrow().contains(&request.id));
+        if self.running.borrow_mut().remove(&request.id) || !is_job {
             self.last_work.set(Some(Instant::now()));
         }
     }
 
-    /// The period 0 is a read.
+    /// The period 0 announces a job.
     pub fn note_mark(&self, id: &Arc<str>, period: u64) {
+        let mut announced = self.announced.borrow_mut();
         if period > 0 {
+            announced.remove(id);
             self.running.borrow_mut().insert(id.clone());
-            self.last_work.set(Some(Instant::now()));
+            return self.last_work.set(Some(Instant::now()));
+        }
+        if announced.len() >= MAX_ANNOUNCED {
+            announced.clear();
+        }
+        announced.insert(id.clone());
+    }
+
+    /// A copy that announces its jobs never asks for room, so any refusal of records stands for that. Runs until it is dropped.
+    pub async fn yield_in_shortage(self: Rc<Self>, locks: Rc<Locks>) {
+        loop {
+            Shortage::Records.reported().await;
+            if !self.announced.borrow().is_empty() {
+                self.make_room(&locks).await;
+            }
         }
     }
 
