@@ -219,7 +219,7 @@ class Mutex extends ObservedEmitter {
         }
         // A subclass's lock() sees the token.
         const acquire = () => this.lock(this.lock === plainLock ? optionsFor(options, fn, this.#target) : options)
-        return withLock(acquire, this.#detector?.section(fn) ?? fn, rejectOnLoss)
+        return withLock(acquire, this.#detector?.section(fn, this.lock !== plainLock) ?? fn, rejectOnLoss)
     }
 
     isHeld () {

@@ -133,6 +133,26 @@ test("a function that receives its lock may leave the release to a listener", { 
     }
 })
 
+test("a subclass's lock() may leave the release to a listener", { skip }, async (t) => {
+    for (const [ Base, url, ...name ] of [ [ LockManager, "spm:", "cart" ], [ Mutex, "spm:cart" ] ]) {
+        const handles = []
+        class Tracked extends Base {
+            lock (...args) {
+                const granted = super.lock(...args)
+                granted.then((lock) => handles.push(lock), () => {})
+                return granted
+            }
+        }
+        const locks = new Tracked(url, { detectDeadlocks: true })
+        t.after(() => locks.close())
+        await locks.open()
+        const held = locks.withLock(...name, async () => locks.withLock(...name, () => "added"))
+        assert.equal(await Promise.race([ held, judged() ]), "still waiting")
+        await handles[0].release()
+        assert.equal(await held, "added")
+    }
+})
+
 test("a returned call waits for the end of the holder's maxHold", { skip }, async (t) => {
     for (const name of [ "cart", [ "cart", "order" ] ]) {
         const locks = await open(t)

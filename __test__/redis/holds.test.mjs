@@ -202,6 +202,19 @@ test("to renew an exclusive hold costs the server two commands, however many the
     await locks.close()
 })
 
+test("detectDeadlocks lets a returned nested call wait for the end of max_hold", async (t) => {
+    const server = await redis(t), locks = new LockManager(server.url("", { max_hold: 3600 }), { detectDeadlocks: true })
+    await locks.open()
+    let nested
+    const held = locks.withLock("cart", async () => nested = locks.withLock("cart", () => {})).catch(() => {})
+    await waitFor(() => nested !== undefined)
+    // The detector judges within a turn of the event loop, and each query takes one.
+    for (let count = 0; count < 3; count++)
+        await locks.isLocked("other")
+    await Promise.all([ locks.close(), held ])
+    await assert.rejects(nested, { code: "ERR_CLOSED" })
+})
+
 test("max_hold ends a hold as lost", async (t) => {
     const server = await redis(t)
     const mutex = await opened(t, server.url("foo", { max_hold: 0.3 }))

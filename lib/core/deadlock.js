@@ -25,8 +25,8 @@ const { ignoresLock } = require("../unread-token.js")
  *
  * Known limits:
  *
- * - A returned call is found only under withLock() and request(), if their function cannot see its lock, the hold has no `maxHold`, and the
- *   call has no `signal`. Otherwise the wait may end without the holder. A steal, close() or `max_hold` is not foreseen.
+ * - A returned call is found only under withLock() and request(), if no code of the user's sees their lock, the hold has no limit, and the
+ *   call has no `signal`. Otherwise the wait may end without the holder. A steal or close() is not foreseen.
  * - A call is never rejected if it has a `timeout`, if nobody awaits it, or if it is made in the callback of a timer. Cycles of several locks are not
  *   found.
  * - The code that acquires a lock is assumed to release it too.
@@ -68,6 +68,9 @@ function belongs (flow, request) {
 
 /** What a request, or a group of them, has. */
 const holders = ({ request }) => (request.members ?? [ request ]).filter((each) => each.isHeld)
+
+/** Whether the hold of a request ends by itself. */
+const hasLimit = ({ hold, url }) => hold?.limit !== undefined || /[?&]max_hold=/.test(url)
 
 /** Those of a flow that still hold something: one that goes on for ever must not drag all along that it ever had. */
 function holding (flow) {
@@ -244,7 +247,7 @@ class Suspicion {
     promised (number) {
         this.number = number
         this.#dependent.add(number)
-        if (!this.behind.pending?.isWatching || this.#asked.hasSignal || this.holder.hold?.limit !== undefined)
+        if (!this.behind.pending?.isWatching || this.#asked.hasSignal || hasLimit(this.holder))
             return
         if (!nested.has(this.behind))
             nested.set(this.behind, [])
@@ -418,10 +421,11 @@ class Detector {
     /**
      * A function that sees its lock may leave the release to other code, so its pending promises prove no deadlock.
      * @param {(lock: any) => any} fn of withLock() or request()
+     * @param {boolean} [isOverridden] whether a subclass's lock() sees the lock too
      * @returns {(lock: any) => any} the function to call in its place
      */
-    section (fn) {
-        return ignoresLock(fn) ? fn : (lock) => {
+    section (fn, isOverridden = false) {
+        return !isOverridden && ignoresLock(fn) ? fn : (lock) => {
             const flow = flows.get(executionAsyncResource())
             if (flow !== undefined)
                 unwatch(flow.request)

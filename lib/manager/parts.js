@@ -104,7 +104,8 @@ class Parts {
         // A subclass's lock() sees the token, and so do nested calls.
         const options = manager.lock === plainLock && !this.#setup.options.reentrant ? optionsFor(given, fn, this.#setup.place.target) : given
         const acquire = () => warning === undefined ? manager.lock(name, options) : this.#lockWith(warning, /** @type {string} */ (name), options)
-        return withLock(acquire, this.#setup.detector?.section(fn) ?? fn, rejectOnLoss, Array.isArray(name) ? checkSet : undefined, this.#work)
+        const section = this.#setup.detector?.section(fn, manager.lock !== plainLock) ?? fn
+        return withLock(acquire, section, rejectOnLoss, Array.isArray(name) ? checkSet : undefined, this.#work)
     }
 
     /**
