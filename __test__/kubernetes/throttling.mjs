@@ -117,6 +117,25 @@ export function throttling (server) {
         assert.ok(sent >= 2 && sent <= 32, `${sent} in flight`)
     })
 
+    test("work that keeps the only seat full leaves it to a refused renewal", async (t) => {
+        const { front, locks } = await (await namespaceOf(t, server)).relayed({ ttl: 30 }), held = await locks.lock("held")
+        let seated = 0, renewals = 0
+        front.intercept = (request, response) => {
+            if (isNewLock(request)) {
+                seated++
+                sleep(250).then(() => seated--)
+            }
+            else if (isBeat(request) && seated > 0)
+                return refuse(response)
+            else if (isBeat(request))
+                renewals++
+        }
+        for (let job = 0; renewals === 0 && !held.signal.aborted; job++)
+            await locks.withLock(`job ${job}`, () => {})
+        front.intercept = () => {}
+        assert.equal(held.signal.aborted, false)
+    })
+
     test("calls wait for their slots beyond connect_timeout while the server answers", async (t) => {
         const { front, locks } = await (await namespaceOf(t, server)).relayed({ connect_timeout: 10 })
         limitSeats(front, 2, 400)

@@ -22,7 +22,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 /// How many idle connections a pool keeps.
 pub const POOL_SIZE: usize = 32;
@@ -35,6 +35,8 @@ const LEAST_PATIENCE: Duration = Duration::from_secs(1);
 const LONGEST_RETRY_AFTER: u64 = 60;
 /// The most that is added to a pause, so that refused requests do not come back together.
 const JITTER: Duration = Duration::from_millis(250);
+/// How long before the repeat of a starved renewal no work is sent, so that the work in flight frees its seats.
+const DRAIN: Duration = Duration::from_millis(500);
 /// The least time between two of [`Event::Busy`]. The runtime scans all its requests for each event.
 const BUSY_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -152,6 +154,8 @@ pub struct Client {
     logins: Rc<Logins>,
     state: Cell<State>,
     told_busy: Cell<Instant>,
+    /// Until when work leaves the seats to a renewal.
+    yields_until: Cell<Instant>,
     context: Context,
 }
 
@@ -175,6 +179,7 @@ impl Client {
             logins: Logins::new(config.clone()).await?,
             state: Cell::new(State::New),
             told_busy: Cell::new(Instant::now()),
+            yields_until: Cell::new(Instant::now()),
             config,
             context,
         }))
@@ -186,8 +191,11 @@ impl Client {
             .await
     }
 
-    /// As [`Client::call`], but a 429 fails at once with [`Condition::Throttled`].
+    /// As [`Client::call`], but a 429 fails at once with [`Condition::Throttled`]. Lets one starved renewal go first.
     pub async fn call_once(&self, pool: &Pool, verb: Verb, tail: &str, body: Option<&Value>) -> Result<Reply> {
+        if Instant::now() < self.yields_until.get() {
+            sleep_until(self.yields_until.get()).await;
+        }
         let mut deadline = Deadline::after(self.limit(pool));
         deadline.may_pause = false;
         self.call_until(deadline, pool, verb, tail, body).await
@@ -258,7 +266,7 @@ impl Client {
         body: Option<&Value>,
         deadline: Deadline,
     ) -> Result<(Response, Rc<Login>)> {
-        let (mut login, mut is_fresh) = (self.logins.current(), false);
+        let (mut login, mut is_fresh, mut was_throttled) = (self.logins.current(), false, false);
         loop {
             let connections = self.connections(pool, &login.certificates)?;
             let sent = async { connections.send(request(verb, url, &login, body)?).await };
@@ -275,7 +283,11 @@ impl Client {
                     if Instant::now() + pause >= deadline.end {
                         return Err(error);
                     }
-                    sleep(pause).await;
+                    match was_throttled && pool.lease.is_some() {
+                        true => self.free_seats_within(pause).await,
+                        false => sleep(pause).await,
+                    }
+                    was_throttled = true;
                 }
                 StatusCode::UNAUTHORIZED if !is_fresh => {
                     let late = |_| {
@@ -304,6 +316,16 @@ impl Client {
             None if asked < self.patience() => asked,
             None => self.patience() / 4 + clock::part_of(JITTER),
         }
+    }
+
+    /// The pause of a renewal that was refused twice. If the server answers this process's work, that work may be keeping all seats full.
+    async fn free_seats_within(&self, pause: Duration) {
+        let repeat = Instant::now() + pause;
+        sleep(pause.saturating_sub(DRAIN)).await;
+        if self.answered_recently() {
+            self.yields_until.update(|until| until.max(repeat + JITTER));
+        }
+        sleep_until(repeat).await;
     }
 
     /// Extends the deadlines of the calls under way.
