@@ -14,12 +14,15 @@ use tokio::sync::{Mutex, Notify};
 const STEP: Duration = Duration::from_secs(2);
 /// Fewer requests in flight do not cause an overload, unless they fill the window.
 const FEW: usize = 4;
+/// The window of a process that gets no answers. It has no seats to give up, and needs its slots for the backlog when the server recovers.
+const UNSERVED: usize = POOL_SIZE / 2;
 
 #[derive(Default)]
 pub struct Window {
     /// When the window was last halved, and to how many slots.
     halved: Cell<Option<(Moment, usize)>>,
     in_flight: Cell<usize>,
+    /// When the server last answered a request that was sent during an overload.
     answered: Cell<Option<Moment>>,
     /// A refusal adds two, and a sent request takes one away. So it grows while the server refuses more than half.
     excess: Cell<usize>,
@@ -29,7 +32,11 @@ pub struct Window {
 }
 
 /// One request in flight.
-pub struct Slot<'a>(&'a Window);
+pub struct Slot<'a> {
+    window: &'a Window,
+    /// The answer to a request from before an overload does not show that the server still serves this process.
+    is_in_overload: bool,
+}
 
 impl Window {
     /// The deadlines of the requests ahead bound the wait.
@@ -39,8 +46,12 @@ impl Window {
             self.freed.notified().await;
         }
         self.in_flight.update(|count| count + 1);
+        let is_in_overload = self.excess.get() > 0 || self.slots() < UNSERVED;
         self.excess.update(|excess| excess.saturating_sub(1));
-        Slot(self)
+        Slot {
+            window: self,
+            is_in_overload,
+        }
     }
 
     pub fn is_limited(&self) -> bool {
@@ -57,20 +68,21 @@ impl Window {
 
 impl Slot<'_> {
     pub fn answered(self) {
-        self.0.answered.set(Some(clock::now()));
+        if self.is_in_overload {
+            self.window.answered.set(Some(clock::now()));
+        }
     }
 
     /// Leaves half as many slots as there are requests in flight, if the overload seems to be this process's.
     pub fn refused(self) {
-        let (window, slots, in_flight) = (self.0, self.0.slots(), self.0.in_flight.get());
+        let (window, slots, in_flight) = (self.window, self.window.slots(), self.window.in_flight.get());
         let excess = window.excess.get() + 2;
         window.excess.set(excess.min(slots));
         if excess > slots && in_flight >= slots.clamp(2, FEW) {
             let now = clock::now();
-            // A process that gets no answers has no seats to give up. It needs its slots for the backlog when the server recovers.
             let slots = match window.answered.get().is_some_and(|at| now.since(at) < RECENT) {
                 true => slots.min(in_flight.div_ceil(2)),
-                false => POOL_SIZE / 2,
+                false => UNSERVED,
             };
             window.halved.set(Some((now, slots)));
         }
@@ -79,8 +91,8 @@ impl Slot<'_> {
 
 impl Drop for Slot<'_> {
     fn drop(&mut self) {
-        self.0.in_flight.update(|count| count - 1);
-        self.0.freed.notify_one();
+        self.window.in_flight.update(|count| count - 1);
+        self.window.freed.notify_one();
     }
 }
 
@@ -100,12 +112,28 @@ mod tests {
         clock::stop_at(start);
         free_slots(&window).into_iter().for_each(Slot::refused);
         assert_eq!(free_slots(&window).len(), 16, "without any answer");
+        free_slots(&window).remove(0).refused();
         free_slots(&window).remove(0).answered();
         free_slots(&window).drain(7..).for_each(Slot::refused);
         for (steps, slots) in [(0, 4), (1, 8), (2, 16), (3, 32), (1000, 32)] {
             clock::stop_at(start + STEP * steps);
             assert_eq!(free_slots(&window).len(), slots);
         }
+    }
+
+    #[test]
+    fn a_server_that_begins_to_refuse_everything_leaves_half_the_window() {
+        let window = Window::default();
+        clock::stop_at(clock::now());
+        let mut slots = free_slots(&window);
+        let late = slots.remove(0);
+        slots.into_iter().for_each(Slot::answered);
+        free_slots(&window).into_iter().for_each(Slot::refused);
+        late.answered();
+        for _ in 0..10 {
+            free_slots(&window).into_iter().for_each(Slot::refused);
+        }
+        assert_eq!(free_slots(&window).len(), 16);
     }
 
     #[test]

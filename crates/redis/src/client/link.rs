@@ -86,8 +86,6 @@ pub struct Link {
     /// The connection before the present one: it is closed at the server before anything is sent on a
     /// new one, so that a command still on its way on the old one cannot overtake.
     previous: RefCell<Option<Name>>,
-    /// Whether the last connection was given up because its server refused a write.
-    was_read_only: Cell<bool>,
     /// When the last connection was opened.
     pub opened: Cell<Option<Moment>>,
 }
@@ -102,7 +100,6 @@ impl Link {
             live: RefCell::default(),
             opening: SingleFlight::default(),
             previous: RefCell::new(None),
-            was_read_only: Cell::new(false),
             opened: Cell::new(None),
         })
     }
@@ -138,10 +135,8 @@ impl Link {
                 name: name.clone(),
                 pushes: link.listener.clone(),
                 previous: link.previous.borrow().clone(),
-                was_read_only: link.was_read_only.get(),
             };
             let opened = catch_panic(connect::open(&link.peer, &introduction)).await?;
-            link.was_read_only.set(false);
             let (client, address) = (opened.hello.id, opened.address);
             link.previous.replace(Some(Name { text: name, client }));
             let live = Rc::new(Live {
@@ -448,7 +443,6 @@ impl Link {
 
     /// What an error that the server answered means. A connection that cannot be used for locks any more is given up.
     pub fn refused(self: &Rc<Self>, live: &Live, error: redis::ServerError) -> Fault {
-        self.was_read_only.update(|was| was || error.code() == "READONLY");
         let fault = self
             .peer
             .explain_answer(&RedisError::from(error), live.hello.is_cluster);
