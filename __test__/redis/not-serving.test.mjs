@@ -22,6 +22,9 @@ async function restartLoading (server) {
 }
 
 const finishLoading = (server) => server.admin.command("CONFIG", "SET", "key-load-delay", "0")
+const demote = async (server) => server.admin.command("REPLICAOF", "127.0.0.1", String(await server.takePort()))
+const promote = (server) => server.admin.command("REPLICAOF", "NO", "ONE")
+const hideRole = (proxy) => proxy.translate((data) => Buffer.from(data.toString("latin1").replaceAll("$7\r\nreplica", "$6\r\nmaster"), "latin1"))
 
 async function watched (t, server) {
     const proxy = await startProxy(server), events = []
@@ -59,21 +62,31 @@ test("a manager opens during the load, and its call waits", async (t) => {
     await Promise.all([ client.locks.withLock("job", () => {}), expectOneOutage(client, () => finishLoading(server)) ])
 })
 
-for (const [ code, servesStale ] of [ [ "READONLY", "yes" ], [ "MASTERDOWN", "no" ] ]) {
-    for (const isHidden of [ false, true ]) {
-        test(`${code} is one outage${isHidden ? ", also if a proxy calls the replica a primary" : ""}`, async (t) => {
-            const server = await redis(t, { config: [ `replica-serve-stale-data ${servesStale}` ] })
-            if (isHidden && await server.admin.majorVersion() < 7)
-                return t.skip("needs Redis 7")
-            const client = await watched(t, server)
-            if (isHidden)
-                client.proxy.translate((data) => Buffer.from(data.toString("latin1").replaceAll("$7\r\nreplica", "$6\r\nmaster"), "latin1"))
-            await server.admin.command("REPLICAOF", "127.0.0.1", String(await server.takePort()))
-            const promote = () => server.admin.command("REPLICAOF", "NO", "ONE")
-            await Promise.all([ client.locks.withLock("job", () => {}), expectOneOutage(client, promote) ])
-        })
-    }
+for (const [ code, servesStale, isHidden ] of [ [ "READONLY", "yes", false ], [ "MASTERDOWN", "no", false ], [ "MASTERDOWN", "no", true ] ]) {
+    test(`${code} is one outage${isHidden ? ", also if a proxy calls the replica a primary" : ""}`, async (t) => {
+        const server = await redis(t, { config: [ `replica-serve-stale-data ${servesStale}` ] })
+        if (isHidden && await server.admin.majorVersion() < 7)
+            return t.skip("needs Redis 7")
+        const client = await watched(t, server)
+        if (isHidden)
+            hideRole(client.proxy)
+        await demote(server)
+        await Promise.all([ client.locks.withLock("job", () => {}), expectOneOutage(client, () => promote(server)) ])
+    })
 }
+
+test("a read-only replica that a proxy calls a primary still answers for marks", async (t) => {
+    const server = await redis(t), { proxy, locks, events } = await watched(t, server), at = new Date(1000)
+    await locks.once("job", { at }, () => {})
+    hideRole(proxy)
+    await demote(server)
+    const waiting = locks.withLock("write", () => {})
+    await waitFor(() => events.length > 0, { what: "the refused write" })
+    // Each refused write ends the connection, and with it the reads under way.
+    await waitFor(() => locks.once("job", { at }, () => {}).then(({ reason }) => reason === "done", () => false), { what: "an answer" })
+    await promote(server)
+    await waiting
+})
 
 test("a user who may not ping can reconnect", async (t) => {
     const server = await redis(t), { proxy, locks, events } = await watched(t, server)

@@ -55,8 +55,6 @@ pub struct Introduction {
     pub pushes: Option<mpsc::UnboundedSender<PushInfo>>,
     /// A connection that the server is to drop, because its last commands may still be on their way.
     pub previous: Option<Name>,
-    /// Whether the server has refused a write on the previous connection.
-    pub was_read_only: bool,
 }
 
 /// Opens a connection within `connect_timeout`. Needs Redis 6.2 or Valkey, in the peer's role.
@@ -238,22 +236,21 @@ async fn introduce(
     introduction: &Introduction,
     role: Role,
 ) -> redis::RedisResult<Value> {
-    let Introduction {
-        name, pushes, previous, ..
-    } = introduction;
+    let Introduction { name, pushes, previous } = introduction;
     let mut pipeline = redis::pipe();
     pipeline.cmd("CLIENT").arg("SETNAME").arg(name);
     // Without a version, Dragonfly goes back to RESP2.
     pipeline.cmd("HELLO").arg(3);
-    let probe = readiness_probe(introduction, role);
     let before = previous
         .as_ref()
         .and_then(|before| Some((before.client?, &before.text)));
     if let Some((number, _)) = before {
         pipeline.add_command(client("LIST", number));
     }
-    if let Some(probe) = &probe {
-        pipeline.add_command(probe.clone());
+    // A connection that replaces another ends an outage, and a server may accept logins before it serves.
+    let must_serve = previous.is_some() && matches!(role, Role::Named | Role::Announced);
+    if must_serve {
+        pipeline.cmd("PING");
     }
     let count = pipeline.len();
     let mut listener = connection.clone();
@@ -284,8 +281,9 @@ async fn introduce(
         answer => answer.unwrap_or_default(),
     };
     // `reach` deals with a server that admits to being a replica. Other errors, such as a missing permission, show no outage.
-    if let Some(Value::ServerError(error)) = probe.and_then(|_| answers.next_back())
-        && matches!(error.code(), "LOADING" | "MASTERDOWN" | "READONLY")
+    if must_serve
+        && let Some(Value::ServerError(error)) = answers.next_back()
+        && matches!(error.code(), "LOADING" | "MASTERDOWN")
         && Hello::read(&hello).is_some_and(|hello| !hello.is_replica)
     {
         return Err(error.into());
@@ -298,16 +296,6 @@ async fn introduce(
         connection.send_packed_command(&client("KILL", number)).await?;
     }
     Ok(hello)
-}
-
-/// A command that fails on a server which accepts logins but does not serve. A connection that replaces another ends an outage, so it must pass.
-fn readiness_probe(introduction: &Introduction, role: Role) -> Option<Cmd> {
-    let replaces_primary = introduction.previous.is_some() && matches!(role, Role::Named | Role::Announced);
-    replaces_primary.then(|| match introduction.was_read_only {
-        // A proxy may call a replica a primary. From Redis 7 on, a script with this header counts as a write, and needs no key.
-        true => redis::cmd("EVAL").arg(("#!lua\nreturn 1", 0)).clone(),
-        false => redis::cmd("PING"),
-    })
 }
 
 /// `LIST` shows the connection that the server numbers so. `KILL` ends it: nothing that is still on its way on it is done any more.
