@@ -69,6 +69,15 @@ test("the fastest read sets the tasks of a distant server, except in an outage",
     assert.equal(await round(1000), 500)
 })
 
+test("each burst measures the distance of the server anew", async (t) => {
+    const { enter, round } = scene(t)
+    for (const [ length, count ] of [ [ 1, SLOTS ], [ 50, 500 ], [ 1, SLOTS ] ]) {
+        enter(1000, "run")
+        assert.equal(await round(length), count)
+        while (await round(length) > 0);
+    }
+})
+
 for (const [ progress, advance ] of Object.entries({
     "one task ends": ({ slots }) => slots.shift()(),
     "one read is answered": ({ pacer }) => pacer.timed(Promise.resolve())

@@ -4,7 +4,7 @@
 /*
  * Paces the bookkeeping of a manager's jobs. Locks share the event loop, the connection and the server with it, and would wait behind a burst.
  *
- * A task takes a slot before its first request. The number of slots follows the distance of the server, which is its fastest read. Slower reads change nothing.
+ * A task takes a slot before its first request. The number of slots follows the distance of the server, which is the fastest read of the present burst. Slower reads change nothing.
  */
 
 const aborts = require("../core/aborts.js")
@@ -52,7 +52,9 @@ class Pacer {
     #staggered = new StaggeredClock()
     #timeOfDay
     #floor = FIRST_SLOTS
-    /** In milliseconds. */
+    /** Whether the store has answered any read. */
+    hasReachedStore = false
+    /** In milliseconds, since the pacer was last empty. A failover can move the server. */
     #fastestRead = Infinity
     /** @type {Set<Slot>} */
     #slots = new Set()
@@ -91,11 +93,6 @@ class Pacer {
         return !this.#isOff && timing.now() - this.#failedAt < STALL
     }
 
-    /** Whether the store has answered any read. */
-    get hasReachedStore () {
-        return this.#fastestRead < Infinity
-    }
-
     /** A test's fake clock would run on while a task waits for a turn of the event loop. */
     get #isOff () {
         return this.#clock !== REAL_TIME || timing.hasFakeTimers()
@@ -111,6 +108,8 @@ class Pacer {
     enter (kind, deadline = Infinity, signal = undefined) {
         if (this.#isOff || deadline <= this.#timeOfDay())
             return NO_SLOT
+        if (this.#waiterCount === 0 && this.#slots.size === 0)
+            this.#fastestRead = Infinity
         if (this.#waiterCount === 0 && this.#slots.size < (kind === "idle" ? IDLE_SLOTS : this.#floor))
             return this.#takeSlot()
         return new Promise((start) => {
@@ -134,6 +133,7 @@ class Pacer {
     timed (read) {
         const begun = timing.now()
         read.then(() => {
+            this.hasReachedStore = true
             this.#fastestRead = Math.min(this.#fastestRead, timing.now() - begun)
             this.#quietChecks = 0
         }, (error) => {
@@ -181,7 +181,7 @@ class Pacer {
     }
 
     #fill (hasStalled = false) {
-        const { idle } = this.#waiters, isServing = this.hasReachedStore && !this.hasJustFailed && !hasStalled
+        const { idle } = this.#waiters, isServing = this.#fastestRead < Infinity && !this.hasJustFailed && !hasStalled
         const limit = isServing ? Math.max(MIN_SLOTS, Math.min(SLOTS_PER_MILLISECOND * this.#fastestRead, MAX_READS)) : this.#floor
         while (this.#waiterCount > idle.size && this.#slots.size < limit) {
             const queue = /** @type {Members} */ (this.#rotation.shift())
