@@ -161,6 +161,21 @@ test("a returned call waits for the end of the holder's maxHold", { skip }, asyn
     }
 })
 
+test("a returned call waits while the loss of an inner lock can end the holder", { skip }, async (t) => {
+    for (const inner of [
+        (locks, fn) => locks.withLock("step", { rejectOnLoss: true }, fn),
+        (locks, fn) => locks.withLock([ "step", "user" ], { rejectOnLoss: true }, fn),
+        (locks, fn) => locks.request("step", fn)
+    ]) {
+        const locks = await open(t)
+        let nested
+        const held = locks.withLock("cart", () => inner(locks, () => nested = add(locks)))
+        assert.equal(await Promise.race([ held, judged() ]), "still waiting")
+        await Promise.all([ assert.rejects(held), locks.withLock("step", { steal: true }, () => {}) ])
+        assert.equal(await nested, "added")
+    }
+})
+
 test("a long hold stops capturing stack traces", { skip }, async (t) => {
     const locks = await open(t)
     await locks.withLock("cart", async () => {

@@ -101,6 +101,15 @@ for (const tool of [ "esbuild", "webpack", "rollup", "vite", "bun" ])
         assert.match(run("cat dist/*js", path), /(from |require\()["']ipc-mutex\/testing["']/)
     })
 
+test("detectDeadlocks works in a whole ES module of esbuild", () => {
+    const path = project("npm")
+    writeFileSync(join(path, "main.mjs"), `import { LockManager } from "ipc-mutex"
+        const locks = new LockManager("spm:", { detectDeadlocks: true })
+        await locks.open()
+        await locks.withLock("a", async () => { await locks.lock("a") }).catch(({ code }) => console.log(code))`)
+    assert.match(run(recipes.find((commands) => commands.startsWith("esbuild ") && commands.includes("--banner")), path), /^ERR_DEADLOCK$/m)
+})
+
 /** How to bundle the JavaScript of the package too, and how to run the result. */
 const WHOLE = {
     esbuild: [ "main.cjs --bundle --platform=node --outfile=dist/whole.js", "node" ],

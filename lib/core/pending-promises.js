@@ -9,16 +9,19 @@
  * A promise that other code can settle, such as one of `new Promise()`, differs from that of an async function only by the stack of its creation.
  */
 
-const { join } = require("node:path")
+const { dirname, join } = require("node:path")
 
 /**
  * @typedef {object} Pending
  * @property {Error} trace of its creation
  * @property {number} [target] the async id of the promise that it waits for
  * @property {boolean} [isResolved] whether it was resolved with a thenable, which may be `target`
+ * @property {boolean} [isFirst] whether it is the holder's first promise
  */
 
-const WITH_LOCK = join(__dirname, "with-lock.js"), WEB_LOCKS = join(__dirname, "../manager/web-locks.js")
+/** An ES module of esbuild has no `__dirname`. */
+const FOLDER = dirname(__filename)
+const WITH_LOCK = join(FOLDER, "with-lock.js"), WEB_LOCKS = join(FOLDER, "../manager/web-locks.js")
 const HOOKS = /^node:internal\/(async|promise)_hooks$/, TASK_QUEUES = "node:internal/process/task_queues"
 /** Only their arguments settle the promises of these functions. */
 const COMBINATORS = [ "all", "allSettled", "any", "race" ]
@@ -68,7 +71,7 @@ const isOfWithLock = (trace) => [ WITH_LOCK, WEB_LOCKS ].includes(framesOf(trace
  * @param {Pending} promise
  * @returns {"function" | "await" | "derived" | "open"} other promises settle a derived promise, and any code may settle an open one
  */
-function kindOf ({ trace, target, isResolved }) {
+function kindOf ({ trace, target, isResolved, isFirst }) {
     const [ creator, caller ] = framesOf(trace)
     const name = creator?.getFunctionName() ?? "", callerFile = caller?.getFileName()
     if (creator?.getFileName())
@@ -78,7 +81,8 @@ function kindOf ({ trace, target, isResolved }) {
         return name === "then" && (!caller || caller.getFunctionName() === "runMicrotasks" || callerFile === TASK_QUEUES) ? "derived" : "open"
     if (GENERATOR_METHODS.includes(name))
         return "function"
-    return name === "then" || COMBINATORS.includes(name) || callerFile === WITH_LOCK ? "derived" : "open"
+    // The first promise of untilLost() is the holder's own. A later one also settles when an inner lock is lost.
+    return name === "then" || COMBINATORS.includes(name) || isFirst && callerFile === WITH_LOCK ? "derived" : "open"
 }
 
 class PendingPromises {
@@ -103,7 +107,7 @@ class PendingPromises {
             this.stop()
         if (!this.isWatching)
             return
-        this.#promises.set(id, promise)
+        this.#promises.set(id, this.#created === 1 ? { ...promise, isFirst: true } : promise)
         watchers.set(id, (watchers.get(id) ?? new Set()).add(this))
     }
 
