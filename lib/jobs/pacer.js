@@ -4,7 +4,8 @@
 /*
  * Paces the bookkeeping of a manager's jobs. Locks share the event loop, the connection and the server with it, and would wait behind a burst.
  *
- * A task takes a slot before its first request. The number of slots follows the distance of the server, which is the fastest read of the present burst. Slower reads change nothing.
+ * A task takes a slot before its first request. The number of slots follows the distance of the server, which is the fastest read of the present burst.
+ * Slower reads change nothing.
  */
 
 const aborts = require("../core/aborts.js")
