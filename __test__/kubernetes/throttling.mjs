@@ -43,8 +43,8 @@ async function expectParallel ({ front, locks }, prefix) {
 export function throttling (server) {
     test("a server with three seats serves a burst, and refuses fewer requests than it serves", async (t) => {
         const { front, locks } = await (await namespaceOf(t, server)).relayed(), counts = limitSeats(front, 3, 20)
-        assert.ok((await tryMany(locks, 100)).every(Boolean))
-        assert.ok(counts.refused < 100, `${counts.refused} refusals`)
+        assert.ok((await tryMany(locks, 400)).every(Boolean))
+        assert.ok(counts.refused < 400, `${counts.refused} refusals`)
     })
 
     test("requests are parallel before an overload, and again after it", async (t) => {

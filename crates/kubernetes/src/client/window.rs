@@ -12,6 +12,8 @@ use tokio::sync::{Mutex, Notify};
 
 /// The window doubles after each such time in which it was not halved.
 const STEP: Duration = Duration::from_secs(2);
+/// From this long after a halving, each answer adds a slot while the server refuses little. Doubling alone would take ten seconds.
+const HOLD: Duration = Duration::from_secs(1);
 /// Fewer requests in flight do not cause an overload, unless they fill the window.
 const FEW: usize = 4;
 /// The window of a process that gets no answers. It has no seats to give up, and needs its slots for the backlog when the server recovers.
@@ -68,8 +70,15 @@ impl Window {
 
 impl Slot<'_> {
     pub fn answered(self) {
+        let (window, now) = (self.window, clock::now());
         if self.is_in_overload {
-            self.window.answered.set(Some(clock::now()));
+            window.answered.set(Some(now));
+        }
+        if let Some((at, slots)) = window.halved.get()
+            && now.since(at) >= HOLD
+            && window.excess.get() == 0
+        {
+            window.halved.set(Some((at, POOL_SIZE.min(slots + 1))));
         }
     }
 
@@ -134,6 +143,17 @@ mod tests {
             free_slots(&window).into_iter().for_each(Slot::refused);
         }
         assert_eq!(free_slots(&window).len(), 16);
+    }
+
+    #[test]
+    fn answers_restore_the_window_a_second_after_it_has_shrunk() {
+        let (window, start) = (Window::default(), clock::now());
+        window.halved.set(Some((start, 1)));
+        for (since, slots) in [(HOLD / 2, 1), (HOLD, 2), (HOLD, 4), (HOLD, 8), (HOLD, 16), (HOLD, 32)] {
+            clock::stop_at(start + since);
+            free_slots(&window).into_iter().for_each(Slot::answered);
+            assert_eq!(window.slots(), slots);
+        }
     }
 
     #[test]
