@@ -5,7 +5,7 @@ mod zoned;
 use croner::parser::{CronParser, FixedTimeRule, Year};
 use croner::{Cron, CronError};
 pub use zoned::Offsets;
-use zoned::Zoned;
+use zoned::{Zone, Zoned};
 
 /// `croner` knows only the first three letters of these.
 const NAMES: &str = "JANUARY FEBRUARY MARCH APRIL JUNE JULY AUGUST SEPTEMBER OCTOBER NOVEMBER DECEMBER \
@@ -36,13 +36,15 @@ impl Pattern {
 
     /// The first planned time after `instant`.
     pub fn next(&self, instant: i64, offsets: Offsets) -> Option<i64> {
-        let found = self.0.find_next_occurrence(&Zoned::at(instant, offsets)?, false);
+        let zone = Zone::new(offsets);
+        let found = self.0.find_next_occurrence(&Zoned::at(instant, &zone)?, false);
         Some(found.ok()?.instant)
     }
 
     /// The last planned time at or before `instant`.
     pub fn latest(&self, instant: i64, offsets: Offsets) -> Option<i64> {
-        let found = self.0.find_previous_occurrence(&Zoned::at(instant, offsets)?, true);
+        let zone = Zone::new(offsets);
+        let found = self.0.find_previous_occurrence(&Zoned::at(instant, &zone)?, true);
         Some(found.ok()?.instant)
     }
 }

@@ -1,6 +1,7 @@
 //! An instant on the clock of a time zone, as `croner` needs it. The caller supplies the offsets, so the addon has no database of zones.
 
 use croner::{CivilDateTime, CronDateTime, CronError, Resolution, Weekday};
+use std::cell::Cell;
 use std::cmp::Ordering;
 use time::{Date, Month, OffsetDateTime};
 
@@ -11,17 +12,52 @@ const HORIZON_YEARS: u32 = 41;
 /// Gives the seconds by which a zone's clock is ahead of UTC at an instant.
 pub type Offsets<'a> = &'a dyn Fn(i64) -> Option<i64>;
 
+/// The time zone of one search.
+pub struct Zone<'a> {
+    offsets: Offsets<'a>,
+    /// The start and the end of the skipped wall times that the search met last. `croner` tries each second of them, and an offset is slow to get.
+    gap: Cell<(i64, i64)>,
+}
+
+impl<'a> Zone<'a> {
+    pub fn new(offsets: Offsets<'a>) -> Self {
+        Self {
+            offsets,
+            gap: Cell::default(),
+        }
+    }
+
+    fn is_in_known_gap(&self, wall: i64) -> bool {
+        let (start, end) = self.gap.get();
+        (start..end).contains(&wall)
+    }
+
+    /// Finds the change of the clock between two instants, and remembers the wall times that it skips.
+    fn note_gap(&self, mut low: i64, mut high: i64) -> Option<()> {
+        let earlier = (self.offsets)(low)?;
+        while high - low > 1 {
+            let middle = low.midpoint(high);
+            match (self.offsets)(middle)? == earlier {
+                true => low = middle,
+                false => high = middle,
+            }
+        }
+        self.gap.set((high + earlier, high + (self.offsets)(high)?));
+        Some(())
+    }
+}
+
 #[derive(Clone)]
 pub struct Zoned<'a> {
     pub instant: i64,
     civil: CivilDateTime,
     weekday: Weekday,
-    offsets: Offsets<'a>,
+    zone: &'a Zone<'a>,
 }
 
 impl<'a> Zoned<'a> {
-    pub fn at(instant: i64, offsets: Offsets<'a>) -> Option<Self> {
-        let wall = OffsetDateTime::from_unix_timestamp(instant.checked_add(offsets(instant)?)?).ok()?;
+    pub fn at(instant: i64, zone: &'a Zone<'a>) -> Option<Self> {
+        let wall = OffsetDateTime::from_unix_timestamp(instant.checked_add((zone.offsets)(instant)?)?).ok()?;
         let [month, day, hour, minute, second] = [
             wall.month().into(),
             wall.day(),
@@ -34,7 +70,7 @@ impl<'a> Zoned<'a> {
             instant,
             civil: CivilDateTime::from_ymd_hms_opt(wall.year(), month, day, hour, minute, second)?,
             weekday: Weekday::from_days_from_sunday(wall.weekday().number_days_from_sunday().into()),
-            offsets,
+            zone,
         })
     }
 
@@ -44,14 +80,20 @@ impl<'a> Zoned<'a> {
         let date = Date::from_calendar_date(civil.year(), month, civil.day() as u8).ok()?;
         let midnight = date.midnight().assume_utc().unix_timestamp();
         let wall = midnight + i64::from(3600 * civil.hour() + 60 * civil.minute() + civil.second());
-        let by_offset_at = |instant| Self::at(wall - (self.offsets)(instant)?, self.offsets);
+        if self.zone.is_in_known_gap(wall) {
+            return Some(Resolution::Gap);
+        }
+        let by_offset_at = |instant| Self::at(wall - (self.zone.offsets)(instant)?, self.zone);
         // These differ if the clock is changed near that day.
         let (before, after) = (by_offset_at(midnight - DAY)?, by_offset_at(midnight + 2 * DAY)?);
         Some(match (before.civil == civil, after.civil == civil) {
             (true, true) if before.instant != after.instant => Resolution::Ambiguous(before, after),
             (true, _) => Resolution::Single(before),
             (false, true) => Resolution::Single(after),
-            (false, false) => Resolution::Gap,
+            (false, false) => {
+                self.zone.note_gap(after.instant, before.instant)?;
+                Resolution::Gap
+            }
         })
     }
 }
@@ -73,7 +115,7 @@ impl CronDateTime for Zoned<'_> {
     }
 
     fn checked_add_seconds(&self, seconds: i64) -> Option<Self> {
-        Self::at(self.instant.checked_add(seconds)?, self.offsets)
+        Self::at(self.instant.checked_add(seconds)?, self.zone)
     }
 
     fn cmp_instant(&self, other: &Self) -> Ordering {
