@@ -1,5 +1,7 @@
 // Requests that Consul, or a proxy before it, refuses: for a moment, or for good.
 import assert from "node:assert/strict"
+import { once } from "node:events"
+import { connect, createServer } from "node:net"
 import { test } from "node:test"
 import { Mutex } from "../../index.mjs"
 import { opened } from "../support/contenders.mjs"
@@ -9,6 +11,23 @@ import { waitFor } from "../support/waiting.mjs"
 import { startFront } from "./front.mjs"
 
 watchLeaks()
+
+/** Lets one connection through, and answers the others as an agent at `http_max_conns_per_client` does. */
+async function startFullAgent (t, server) {
+    const text = "Your IP is issuing too many concurrent connections, please rate limit your calls\n", sockets = []
+    const listener = createServer((client) => {
+        if (sockets.push(client.on("error", () => {})) > 1)
+            return client.once("data", () => client.end(`HTTP/1.1 429 Too Many Requests\r\nContent-Length: ${text.length}\r\nConnection: close\r\n\r\n${text}`))
+        const onward = connect(server.port, "127.0.0.1").on("error", () => client.destroy())
+        client.on("close", () => onward.destroy()).pipe(onward).pipe(client)
+    })
+    await once(listener.listen(0, "127.0.0.1"), "listening")
+    t.after(() => {
+        listener.close()
+        sockets.forEach((socket) => socket.destroy())
+    })
+    return { port: listener.address().port, refusals: () => sockets.length - 1 }
+}
 
 test("refused requests", async (t) => {
     const server = await consul(t, { config: { limits: { kv_max_value_size: 1500, txn_max_req_len: 1500 } }, params: { ttl: 300, connect_timeout: 30 } })
@@ -24,6 +43,12 @@ test("refused requests", async (t) => {
             assert.deepEqual(refusals, [])
         })
 
+    await t.test("a rate limit that outlasts connect_timeout fails a try, and does not exhaust the stack", async (t) => {
+        const mutex = await opened(t, server.url("long", {}, port))
+        refuse = () => ({ status: 429, body: "rate limit exceeded" })
+        await assert.rejects(mutex.tryLock().finally(() => { refuse = undefined }), { code: "ERR_CONNECT" })
+    })
+
     await t.test("a try outlasts the leader's limit on writes, but any other 503 is an outage", async (t) => {
         const mutex = await opened(t, server.url("writes", {}, port))
         const refusals = Array(4).fill({ status: 503, body: "rate limit exceeded for operation that can only be performed by the leader" })
@@ -33,6 +58,17 @@ test("refused requests", async (t) => {
         refuse = () => ({ status: 503, body: "no healthy upstream" })
         const tried = mutex.tryLock().finally(() => { refuse = undefined })
         await assert.rejects(tried, { code: "ERR_CONNECT", message: /is not available \(status 503\)/ })
+    })
+
+    const agent = await startFullAgent(t, server)
+    await t.test("at an agent without a free connection, calls use the one that is open", async (t) => {
+        const mutexes = []
+        for (const id of [ "a", "b", "c", "d" ])
+            mutexes.push(await opened(t, server.url(id, {}, agent.port)))
+        const before = agent.refusals()
+        for (let round = 0; round < 3 || agent.refusals() === before; round++)
+            await Promise.all(mutexes.map(async (mutex) => (await mutex.tryLock()).release()))
+        assert.equal(await mutexes[0].tryAcquire(), true)
     })
 
     for (const status of [ 400, 413, 414, 431 ])

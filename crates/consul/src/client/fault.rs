@@ -77,7 +77,9 @@ fn says(reply: &Reply, words: &str) -> bool {
 /// Whether a rate limit has stopped the request before it had any effect.
 pub fn is_rate_limited(reply: &Reply) -> bool {
     match reply.status {
-        // Consul sends no text up to version 1.14. Too many connections have the same status, with another text.
+        // The refusal of a connection has the same status, and its text ends with "please rate limit your calls".
+        StatusCode::TOO_MANY_REQUESTS if says(reply, "concurrent connections") => false,
+        // Consul sends no text up to version 1.14.
         StatusCode::TOO_MANY_REQUESTS => reply.body.is_empty() || says(reply, "rate limit"),
         // The leader's limit on writes (`limits.request_limits`).
         StatusCode::SERVICE_UNAVAILABLE => says(reply, "rate limit exceeded"),

@@ -266,9 +266,10 @@ impl Link {
         self.token.with_token(limit, send).await
     }
 
-    async fn exchange_as(
+    /// Sends a request once, and notes whether the agent is of use.
+    async fn send_once(
         &self,
-        token: Option<Secret>,
+        token: Option<&Secret>,
         way: &Way,
         method: Method,
         path: &str,
@@ -276,10 +277,10 @@ impl Link {
         limit: Duration,
     ) -> Result<Reply, Fault> {
         let begun = Instant::now();
-        let request = http::request(method.clone(), &format!("{}{path}", self.base));
+        let request = http::request(method, &format!("{}{path}", self.base));
         let mut request = request.map_err(|error| self.peer.failure(error, limit))?;
         *request.body_mut() = Some(asked.to_vec().into());
-        if let Some(token) = &token {
+        if let Some(token) = token {
             request.headers_mut().insert("x-consul-token", token::header(token)?);
         }
         let (reply, from) = way.send(request, limit).await.map_err(|error| {
@@ -291,7 +292,6 @@ impl Link {
             self.peer.failure(error, limit)
         })?;
         way.connections.answered(from);
-        let (status, body) = (reply.status, &reply.body);
         match fault::is_of_use(&reply) {
             true => self.endpoints.succeeded(&self.server.addresses[0], from),
             false => self.leave_agent(from, begun),
@@ -299,6 +299,31 @@ impl Link {
         if let Some(why) = fault::foreign(&reply) {
             return Err(self.peer.nonsense(why));
         }
+        Ok(reply)
+    }
+
+    async fn exchange_as(
+        &self,
+        token: Option<Secret>,
+        way: &Way,
+        method: Method,
+        path: &str,
+        asked: &[u8],
+        mut limit: Duration,
+    ) -> Result<Reply, Fault> {
+        let reply = loop {
+            let begun = Instant::now();
+            let reply = self
+                .send_once(token.as_ref(), way, method.clone(), path, asked, limit)
+                .await?;
+            // Consul lets only so many requests pass in a second. What a renewal has done so far must not be in vain.
+            if !fault::is_rate_limited(&reply) || begun.elapsed() + LIMITED >= limit {
+                break reply;
+            }
+            clock::sleep(LIMITED).await;
+            limit = limit.saturating_sub(begun.elapsed());
+        };
+        let (status, body) = (reply.status, &reply.body);
         match status {
             StatusCode::OK | StatusCode::NOT_FOUND | StatusCode::CONFLICT => {
                 self.answered.set(Some(clock::now()));
@@ -314,12 +339,6 @@ impl Link {
                     });
                 }
                 Ok(reply)
-            }
-            // Consul lets only so many requests pass in a second. What a renewal has done so far must not be in vain.
-            _ if fault::is_rate_limited(&reply) && begun.elapsed() + LIMITED < limit => {
-                clock::sleep(LIMITED).await;
-                let limit = limit.saturating_sub(begun.elapsed());
-                Box::pin(self.exchange_as(token, way, method, path, asked, limit)).await
             }
             _ => {
                 if status == StatusCode::TOO_MANY_REQUESTS || fault::is_rate_limited(&reply) {
