@@ -93,6 +93,22 @@ export function throttling (server) {
         assert.equal(count, 11)
     })
 
+    test("a request that repeats before its Retry-After keeps its slot meanwhile", async (t) => {
+        // The pause is a quarter of connect_timeout, which is several renewals.
+        const { front, locks } = await (await namespaceOf(t, server)).relayed({ connect_timeout: 59, ttl: 12 })
+        await locks.lock("held")
+        front.requests.length = 0
+        front.intercept = (request, response) => isNewLock(request) && refuse(response, 60)
+        const calls = tryMany(locks, 100), sent = () => front.requests.filter(isNewLock).length
+        await waitFor(() => sent() >= 16)
+        const beats = front.requests.filter(isBeat).length
+        await waitFor(() => front.requests.filter(isBeat).length >= beats + 2, { timeout: 60_000, what: "two renewals" })
+        const refused = sent()
+        front.intercept = () => {}
+        assert.ok((await calls).every(Boolean))
+        assert.ok(refused <= 64, `${refused} refused requests`)
+    })
+
     test("a try rejects if the server refuses everything", async (t) => {
         const { front, locks } = await (await namespaceOf(t, server)).relayed({ connect_timeout: 3 })
         await waitFor(() => locks.lock("first"))

@@ -2,7 +2,7 @@
 
 use super::client::reply::Reply;
 use super::client::window::Window;
-use super::client::{Client, POOL_SIZE, Pool, Verb};
+use super::client::{Client, POOL_SIZE, Pool, Verb, throttled};
 use super::lease;
 use super::watch::Watch;
 use async_trait::async_trait;
@@ -35,7 +35,7 @@ pub struct Leases {
     work: Pool,
     renewal: Pool,
     watch: Watch,
-    window: Window,
+    window: Rc<Window>,
 }
 
 impl Leases {
@@ -44,7 +44,7 @@ impl Leases {
             watch: Watch::new(client.clone()),
             work: Pool::default(),
             renewal: Pool::for_renewals(client.config.server.options.ttl),
-            window: Window::default(),
+            window: Rc::default(),
             client,
         }
     }
@@ -72,7 +72,20 @@ impl Leases {
         if outcome.is_ok() && self.window.is_limited() {
             self.client.tell_busy();
         }
-        outcome
+        outcome.map_err(|error| self.shorten_pause(error))
+    }
+
+    /// A request that repeats before its `Retry-After` keeps its slot meanwhile, so the window limits such early requests.
+    fn shorten_pause(&self, error: Error) -> Error {
+        let Some(Condition::Throttled { pause_ms }) = error.condition else {
+            return error;
+        };
+        let asked = Duration::from_millis(pause_ms.into());
+        let pause = self.client.pause(&self.work, asked);
+        if pause < asked {
+            self.window.clone().keep_slot(pause);
+        }
+        throttled(error, pause)
     }
 
     async fn read(&self, channel: Channel, key: &Key) -> Result<Seen> {

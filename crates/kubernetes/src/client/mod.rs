@@ -93,6 +93,19 @@ fn request(verb: Verb, url: &str, login: &Login, body: Option<&Value>) -> Result
     Ok(request)
 }
 
+/// The pause that a 429 asks for, with jitter.
+fn retry_after(refusal: Response) -> Duration {
+    let header = refusal.headers().get("retry-after");
+    let seconds = header.and_then(|value| value.to_str().ok()?.parse().ok());
+    Duration::from_secs(seconds.unwrap_or(1).clamp(1, LONGEST_RETRY_AFTER)) + clock::part_of(JITTER)
+}
+
+/// Tells the caller to repeat its request after `pause`.
+pub fn throttled(error: Error, pause: Duration) -> Error {
+    let pause_ms = pause.as_millis().try_into().unwrap_or(u16::MAX);
+    error.with_condition(Condition::Throttled { pause_ms })
+}
+
 #[derive(Clone, Copy)]
 struct Deadline {
     end: Instant,
@@ -191,7 +204,7 @@ impl Client {
             .await
     }
 
-    /// As [`Client::call`], but a 429 fails at once with [`Condition::Throttled`]. Lets one starved renewal go first.
+    /// As [`Client::call`], but a 429 fails at once with [`Condition::Throttled`] and the server's pause. Lets one starved renewal go first.
     pub async fn call_once(&self, pool: &Pool, verb: Verb, tail: &str, body: Option<&Value>) -> Result<Reply> {
         if Instant::now() < self.yields_until.get() {
             sleep_until(self.yields_until.get()).await;
@@ -274,12 +287,12 @@ impl Client {
             connections.answered(http::peer(&response));
             match response.status() {
                 StatusCode::TOO_MANY_REQUESTS => {
-                    let pause = self.pause(pool, response);
+                    let asked = retry_after(response);
                     let error = self.config.error(Kind::Connect, "has too many requests (status 429)");
                     if !deadline.may_pause {
-                        let pause_ms = pause.as_millis().try_into().unwrap_or(u16::MAX);
-                        return Err(error.with_condition(Condition::Throttled { pause_ms }));
+                        return Err(throttled(error, asked));
                     }
+                    let pause = self.pause(pool, asked);
                     if Instant::now() + pause >= deadline.end {
                         return Err(error);
                     }
@@ -307,10 +320,7 @@ impl Client {
     }
 
     /// The pause after a 429. The server may ask for more than a lease or a call lasts, even long after an overload.
-    fn pause(&self, pool: &Pool, refusal: Response) -> Duration {
-        let header = refusal.headers().get("retry-after");
-        let seconds = header.and_then(|value| value.to_str().ok()?.parse().ok());
-        let asked = Duration::from_secs(seconds.unwrap_or(1).clamp(1, LONGEST_RETRY_AFTER)) + clock::part_of(JITTER);
+    pub fn pause(&self, pool: &Pool, asked: Duration) -> Duration {
         match pool.lease {
             Some(ttl) => asked.min(ttl / 10),
             None if asked < self.patience() => asked,

@@ -7,8 +7,10 @@ use super::{POOL_SIZE, RECENT};
 use ipc_mutex_core::clock;
 use ipc_mutex_core::time::Moment;
 use std::cell::Cell;
+use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::{Mutex, Notify};
+use tokio::task::spawn_local;
 
 /// The window doubles after each such time in which it was not halved.
 const STEP: Duration = Duration::from_secs(2);
@@ -56,6 +58,20 @@ impl Window {
         }
     }
 
+    /// Takes back the slot that a refused request has just freed, for the length of `pause`.
+    pub fn keep_slot(self: Rc<Self>, pause: Duration) {
+        self.in_flight.update(|count| count + 1);
+        spawn_local(async move {
+            clock::sleep(pause).await;
+            self.free_slot();
+        });
+    }
+
+    fn free_slot(&self) {
+        self.in_flight.update(|count| count - 1);
+        self.freed.notify_one();
+    }
+
     pub fn is_limited(&self) -> bool {
         self.slots() < POOL_SIZE
     }
@@ -100,8 +116,7 @@ impl Slot<'_> {
 
 impl Drop for Slot<'_> {
     fn drop(&mut self) {
-        self.window.in_flight.update(|count| count - 1);
-        self.window.freed.notify_one();
+        self.window.free_slot();
     }
 }
 
