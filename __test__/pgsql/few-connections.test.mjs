@@ -94,6 +94,16 @@ test("at a full server, a mark leaves reservations their connection", async (t) 
     assert.equal(await reservation.release(), true)
 })
 
+test("at a full server, each attempt of once() tries one login", async (t) => {
+    const locks = await limitedTo(t, 10)
+    await locks.open()
+    await setLimit(0)
+    const before = refusals()
+    await assert.rejects(locks.once("refused", { at: new Date(1000), timeout: 0 }, () => {}), { code: "ERR_TIMEOUT" })
+    await waitFor(() => refusals() > before)
+    assert.equal(refusals() - before, 1)
+})
+
 /** Without these functions, the package calls the addon as a copy before 2.8.0 does. */
 function callAsEarlierCopy (t) {
     const { remoteJobRequest, remoteMakeRoom } = native

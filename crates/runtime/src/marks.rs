@@ -1,17 +1,19 @@
 //! Reads and writes what outlives a process: the marks of `once()`, and the records of reservations and runs.
 
 use super::commands::{Call, Notice};
-use super::query::{repeat_if_cut, still_open};
+use super::query::{repeat_if, repeat_if_cut, still_open};
 use super::server::{RemoteServer, no_answer};
 use ipc_mutex_backend::survey::Scope;
 use ipc_mutex_backend::{Receipt, catch_panic};
-use ipc_mutex_core::error::{Error, Kind, Result};
+use ipc_mutex_core::error::{Condition, Error, Kind, Result};
 use ipc_mutex_core::reservation::{Operation, Space};
 use std::sync::Arc;
 use tokio::time::Instant;
 
+/// A job retries at a full server, so a repeat here would double its refused logins.
 pub async fn read(server: &RemoteServer, id: Arc<str>) -> Result<Notice> {
-    let read = repeat_if_cut(server, || server.backend.read_mark(id.clone()));
+    let is_cut = |error: &Error| error.kind == Kind::Connect && error.condition != Some(Condition::ServerFull);
+    let read = repeat_if(server, is_cut, || server.backend.read_mark(id.clone()));
     bounded(server, read).await.map(Notice::Mark)
 }
 

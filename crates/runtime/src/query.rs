@@ -68,10 +68,18 @@ pub async fn repeat_if_cut<T, F>(server: &RemoteServer, read: impl Fn() -> F) ->
 where
     F: Future<Output = Result<T>>,
 {
+    repeat_if(server, |error| error.kind == Kind::Connect, read).await
+}
+
+/// As [`repeat_if_cut`], for the failures that `is_cut` accepts.
+pub async fn repeat_if<T, F>(server: &RemoteServer, is_cut: fn(&Error) -> bool, read: impl Fn() -> F) -> Result<T>
+where
+    F: Future<Output = Result<T>>,
+{
     let begun = Instant::now();
     let may_repeat = || begun.elapsed() < server.timeout() / 4 && !server.health.is_closed();
     match catch_panic(read()).await {
-        Err(error) if error.kind == Kind::Connect && may_repeat() => catch_panic(read()).await,
+        Err(error) if is_cut(&error) && may_repeat() => catch_panic(read()).await,
         answer => answer,
     }
 }
