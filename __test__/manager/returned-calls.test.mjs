@@ -42,6 +42,14 @@ for (const [ title, holder ] of Object.entries({
         await assert.rejects(Promise.race([ locks.request("cart", () => holder(locks)), judged() ]), { code: "ERR_DEADLOCK" })
     })
 
+test("a function that receives its lock and awaits a helper that awaits the call gets ERR_DEADLOCK", { skip }, async (t) => {
+    const locks = await open(t)
+    for (const name of [ "cart", [ "cart", "stock" ] ]) {
+        const helper = async () => await locks.withLock(name, () => "added")
+        await assert.rejects(Promise.race([ locks.withLock("cart", (_lock) => helper()), judged() ]), { code: "ERR_DEADLOCK" })
+    }
+})
+
 /** Each waits for an event that the detector cannot see, like the reply on an open connection. */
 const QUERIES = {
     "a new promise": (server) => new Promise((resolve) => server.once("reply", resolve)),
