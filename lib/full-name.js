@@ -7,8 +7,8 @@
  */
 
 const errors = require("./errors.js")
-const { SEMAPHORE, nameOf } = require("./names.js")
-const { attach } = require("./settings.js")
+const { nameOf, splitId } = require("./names.js")
+const { attach } = require("./errors.js")
 
 /** @typedef {{ fullName: string, isSemaphore: boolean }} Subject the name has its prefix */
 
@@ -20,8 +20,8 @@ const completeCauses = new WeakSet()
  * @returns {Subject}
  */
 function subjectOf (id) {
-    const isSemaphore = id.startsWith(SEMAPHORE)
-    return { fullName: nameOf(isSemaphore ? id.slice(SEMAPHORE.length) : id), isSemaphore }
+    const { isSemaphore, nameId } = splitId(id)
+    return { fullName: nameOf(nameId), isSemaphore }
 }
 
 /**
@@ -59,7 +59,7 @@ function nameTimeout (error, shown, subject) {
 function nameLoss (error, { id, name }) {
     if (errors.codeOf(error) !== "ERR_LOCK_LOST")
         return
-    const subject = subjectOf(id), shown = subject.isSemaphore ? id.slice(SEMAPHORE.length) : id
+    const subject = subjectOf(id), shown = splitId(id).nameId
     const showsId = error.condition === "shows-id" || error.condition === "shows-name" && name === shown
     if (showsId && shown !== subject.fullName)
         addSubject(error, subject)

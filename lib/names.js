@@ -83,4 +83,13 @@ const partId = (id, part) => `\u0001pair:${part}/${id}`
 /** Undoes that. */
 const wholeId = (id) => id.startsWith("\u0001") ? id.slice(id.indexOf("/") + 1) : id
 
-module.exports = { SEMAPHORE, idOf, nameOf, partId, wholeId }
+/**
+ * @param {string} id of a lock or a semaphore
+ * @returns {{ isSemaphore: boolean, nameId: string }} `nameId` is the id of its name
+ */
+function splitId (id) {
+    const isSemaphore = id.startsWith(SEMAPHORE)
+    return { isSemaphore, nameId: isSemaphore ? id.slice(SEMAPHORE.length) : id }
+}
+
+module.exports = { SEMAPHORE, idOf, nameOf, partId, splitId, wholeId }

@@ -184,6 +184,32 @@ test("a returned call waits while the loss of an inner lock can end the holder",
     }
 })
 
+test("a step of one holder does not judge the other holders again", { skip }, async (t) => {
+    const locks = await open(t), { getOwnPropertyDescriptor } = Object
+    let stacksRead = 0
+    t.after(() => { Object.getOwnPropertyDescriptor = getOwnPropertyDescriptor })
+    // The detector asks for this property before it reads a stack.
+    Object.getOwnPropertyDescriptor = (object, key) => {
+        stacksRead += key === "prepareStackTrace"
+        return getOwnPropertyDescriptor(object, key)
+    }
+    async function stacksPerHolder (count) {
+        const replies = [], tasks = [], query = () => new Promise((resolve) => replies.push(resolve))
+        stacksRead = 0
+        const holders = Array.from({ length: count }, (_, index) => locks.withLock(`cart:${index}`, async () => {
+            tasks.push(add(locks, `cart:${index}`))
+            await query()
+            await query()
+        }))
+        for (await turn(); replies.length > 0; await turn())
+            replies.shift()()
+        await Promise.all([ ...holders, ...tasks ])
+        return stacksRead / count
+    }
+    const few = await stacksPerHolder(5), many = await stacksPerHolder(100)
+    assert.ok(few > 0 && many <= 2 * few, `${few} stacks for each of 5 holders, and ${many} for each of 100`)
+})
+
 test("a long hold stops capturing stack traces", { skip }, async (t) => {
     const locks = await open(t)
     await locks.withLock("cart", async () => {

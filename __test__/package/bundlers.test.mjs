@@ -106,8 +106,10 @@ test("detectDeadlocks works in a whole ES module of esbuild", () => {
     writeFileSync(join(path, "main.mjs"), `import { LockManager } from "ipc-mutex"
         const locks = new LockManager("spm:", { detectDeadlocks: true })
         await locks.open()
-        await locks.withLock("a", async () => { await locks.lock("a") }).catch(({ code }) => console.log(code))`)
-    assert.match(run(recipes.find((commands) => commands.startsWith("esbuild ") && commands.includes("--banner")), path), /^ERR_DEADLOCK$/m)
+        await locks.withLock("a", async () => { await locks.lock("a") }).catch(({ code }) => console.log("awaited", code))
+        await locks.withLock("a", async () => locks.lock("a")).catch(({ code }) => console.log("returned", code))`)
+    const printed = run(recipes.find((commands) => commands.startsWith("esbuild ") && commands.includes("--banner")), path)
+    assert.match(printed, /^awaited ERR_DEADLOCK\nreturned ERR_DEADLOCK$/m)
 })
 
 /** How to bundle the JavaScript of the package too, and how to run the result. */

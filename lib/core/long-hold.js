@@ -2,7 +2,8 @@
 "use strict"
 
 const notify = require("./notify.js")
-const { SEMAPHORE, nameOf } = require("../names.js")
+const { capture, ofCallers } = require("../messages/frames.js")
+const { nameOf, splitId } = require("../names.js")
 const { warn } = require("../messages.js")
 
 /** @typedef {import("./hold.js").Hold} Hold */
@@ -11,8 +12,6 @@ const { warn } = require("../messages.js")
 const FRAMES = 24
 /** As many of the caller's frames, for a stack that `LockManager.withLock()` takes itself. */
 const FRAMES_AT_ENTRY = 18
-/** Undefined in a bundle, whose frames are all in one file. An ES module of esbuild has no `__dirname`. */
-const OWN_FILES = /^(.*)core[\\/]long-hold\.js$/.exec(__filename)?.[1]
 
 /** The option `warnAfter` for one call. The call gives at most one warning, however many names it holds. */
 class LongHoldWarning {
@@ -29,12 +28,8 @@ class LongHoldWarning {
      * @param {number} [frames] how many to take
      */
     constructor (limit, frames = FRAMES) {
-        const { stackTraceLimit } = Error
         this.#limit = limit
-        // `Error` may be frozen.
-        Reflect.set(Error, "stackTraceLimit", frames)
-        Error.captureStackTrace(this.#call, LongHoldWarning)
-        Reflect.set(Error, "stackTraceLimit", stackTraceLimit)
+        capture(this.#call, frames, LongHoldWarning)
     }
 
     /** @param {Hold} hold was granted to the call */
@@ -71,11 +66,11 @@ class LongHoldWarning {
         if (this.#hasWarned)
             return
         this.#hasWarned = true
-        const isPermit = id.startsWith(SEMAPHORE), name = JSON.stringify(nameOf(isPermit ? id.slice(SEMAPHORE.length) : id))
+        const { isSemaphore, nameId } = splitId(id), name = JSON.stringify(nameOf(nameId))
         const frames = String(this.#call.stack).split("\n").slice(1)
-        const callers = frames.filter((frame) => OWN_FILES === undefined || !frame.includes(OWN_FILES))
+        const callers = ofCallers(frames)
         const stack = (callers.length > 0 ? callers : frames).join("\n")
-        warn(`${isPermit ? "a permit of" : "lock"} ${name} ${fact} (warnAfter); it was taken`, "IPC_MUTEX_LONG_HOLD", { stack })
+        warn(`${isSemaphore ? "a permit of" : "lock"} ${name} ${fact} (warnAfter); it was taken`, "IPC_MUTEX_LONG_HOLD", { stack })
     }
 }
 

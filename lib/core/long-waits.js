@@ -32,7 +32,7 @@ let lastRound = 0
 /** @type {NodeJS.Timeout | undefined} */
 let timer
 let nextVisit = Infinity
-/** The timer is of no caller: deadlock.js would take it for work that may release a lock. */
+/** The timer is of no caller: deadlock detection would take it for work that may release a lock. */
 const outside = new Context()
 
 // The last mutex is closed, and a timer would keep the modules of a test runner's realm in memory.

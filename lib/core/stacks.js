@@ -4,6 +4,7 @@
 /* A loss or a timeout is created in a timer or at a server's answer. Its stack is captured anew where a call passes it on: V8 then lists the callers. */
 
 const { codeOf } = require("../errors.js")
+const { capture } = require("../messages/frames.js")
 
 /** The most frames that the package itself puts above its caller. */
 const OWN_FRAMES = 15
@@ -21,13 +22,7 @@ function withCallers (error) {
     const limit = Error.stackTraceLimit, object = Object(error)
     if (codeOf(error) !== undefined && Object.isExtensible(object) && limit > 0) {
         captured.add(object)
-        Reflect.set(Error, "stackTraceLimit", limit + OWN_FRAMES)
-        try {
-            Error.captureStackTrace(object, withCallers)
-        }
-        finally {
-            Reflect.set(Error, "stackTraceLimit", limit)
-        }
+        capture(object, limit + OWN_FRAMES, withCallers)
     }
     return error
 }
