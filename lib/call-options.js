@@ -1,7 +1,10 @@
 // @ts-check
 "use strict"
 
-/* The options of a call for a lock or a permit: their shape, their defaults, and which methods and fast paths take them. settings.js checks their values. */
+/*
+ * The options of a call for a lock or a permit: their shape, their defaults, and which methods and fast paths take them.
+ * lock-options.js checks their values.
+ */
 
 /** @typedef {import("../index.js").LockOptions & Partial<import("../index.js").TokenOption> & { shared: boolean }} CallOptions as checked */
 
@@ -60,4 +63,8 @@ function accepting (accepted) {
         (refused.length === 0 || lacksOthers(given))
 }
 
-module.exports = { DEFAULTS, TRY, ACQUIRE, TRY_LOCK, LOCK, WITH_LOCK, TRY_PERMIT, PERMIT, WITH_PERMIT, accepting }
+/* The options of the constructors, which owner-options.js checks. */
+const BOTH = [ "label", "detectDeadlocks", "credentials", "warnAfter" ], MUTEX = [ ...BOTH, "name" ]
+const MANAGER = [ ...BOTH, "maxPending", "maxStall", "prefix", "table", "reentrant", "scheduleConcurrency" ]
+
+module.exports = { DEFAULTS, TRY, ACQUIRE, TRY_LOCK, LOCK, WITH_LOCK, TRY_PERMIT, PERMIT, WITH_PERMIT, accepting, MANAGER, MUTEX }

@@ -4,7 +4,7 @@
 /* How large the input of a call may be. Each check takes constant time, and comes before any other work. docs/url.md states the limits. */
 
 const { MutexError } = require("./errors.js")
-const { escaped } = require("./messages.js")
+const { outOfRange } = require("./messages/argument-errors.js")
 
 /** Bytes of a lock's URL with the percent-encoded name in it, as in crates/backend/src/url.rs. */
 const MAX_URL = 4096
@@ -14,9 +14,8 @@ const MAX_LABEL = 4096
 const MAX_NAMES = 100_000
 /** Permits of a semaphore, as in crates/core/src/mode.rs. On PostgreSQL, each permit that is held takes an entry of the server's lock table. */
 const MAX_PERMITS = 1000
-
-/** @param {string} message */
-const outOfRange = (message) => Object.assign(new RangeError(escaped(message)), { code: "ERR_OUT_OF_RANGE" })
+/** Milliseconds that a timer of Node.js can wait. With more, it fires at once. */
+const MAX_DELAY = 2 ** 31 - 1
 
 /** @param {string} text a name, or the URL that contains it */
 function checkName (text) {
@@ -36,4 +35,4 @@ function checkLabel (label) {
         throw outOfRange(`"options.label" is too long: it may have ${MAX_LABEL} bytes`)
 }
 
-module.exports = { MAX_PERMITS, MAX_URL, checkName, checkCount, checkLabel, outOfRange }
+module.exports = { MAX_DELAY, MAX_PERMITS, MAX_URL, checkName, checkCount, checkLabel }

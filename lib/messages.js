@@ -50,4 +50,20 @@ function debug (format, ...values) {
 }
 debug.enabled = log.enabled
 
-module.exports = { CONTROLS, debug, escaped, escapedStack, warn }
+/** The warnings given so far, by code. Bounded, because they quote names and keys, which may be data. */
+const warned = new Map()
+const MAX_WARNINGS = 100
+
+/**
+ * Emits a `MutexWarning`, unless this process has had the same one.
+ * @param {string} message
+ */
+function warnOnce (message, code = "IPC_MUTEX_UNKNOWN_OPTION") {
+    const messages = warned.get(code) ?? new Set()
+    if (messages.has(message) || messages.size >= MAX_WARNINGS)
+        return
+    warned.set(code, messages.add(message))
+    warn(message, code)
+}
+
+module.exports = { CONTROLS, debug, escaped, escapedStack, warn, warnOnce }

@@ -1,7 +1,8 @@
 // @ts-check
 "use strict"
 
-const { MAX_URL, checkName, outOfRange } = require("./limits.js")
+const { MAX_URL, checkName } = require("./limits.js")
+const { outOfRange } = require("./messages/argument-errors.js")
 const { clockOf } = require("./host/clock.js")
 const { readUrl } = require("./url.js")
 const { SEMAPHORE, idOf } = require("./names.js")

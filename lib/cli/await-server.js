@@ -3,11 +3,10 @@
 
 const { setTimeout: sleep } = require("node:timers/promises")
 const { verdict } = require("./exit.js")
+const { MAX_DELAY } = require("../limits.js")
 
 /** The pause between two attempts doubles from the first to the longest, in milliseconds. Each refused login costs PostgreSQL a process. */
 const FIRST_PAUSE = 250, LONGEST_PAUSE = 2000
-/** The longest time that a timer can count, in milliseconds. */
-const LONGEST_TIMER = 2 ** 31 - 1
 
 /** @param {any} error */
 const isOutage = (error) => error?.code === "ERR_CONNECT"
@@ -28,7 +27,7 @@ async function awaitServer (mutex, timeout, speaker) {
         return timeout
     if (isOutage(failure) && left() > 0)
         speaker.say(`waiting for the server: ${verdict(failure).message}`)
-    const timeIsOver = sleep(Math.min(left(), LONGEST_TIMER), true, { ref: false })
+    const timeIsOver = sleep(Math.min(left(), MAX_DELAY), true, { ref: false })
     for (let backoff = FIRST_PAUSE; isOutage(failure); backoff = Math.min(2 * backoff, LONGEST_PAUSE)) {
         // A distant server that comes back late needs time for the login.
         const pause = Math.max(FIRST_PAUSE, Math.min(backoff, left() / 2))

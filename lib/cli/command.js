@@ -3,6 +3,7 @@
 const fs = require("node:fs")
 const { EXIT, Exit, bySignal } = require("./exit.js")
 const { nameOf } = require("./words.js")
+const { MAX_DELAY } = require("../limits.js")
 // Now, not after the wait: the one who has the lock may replace this package meanwhile.
 const Command = process.platform === "win32" ? require("./command-windows.js") : require("./command-unix.js")
 
@@ -12,8 +13,6 @@ const AGAIN = 100
 const MOST = 10
 /** How long after the command's end the processes that it has left behind are worth a word, in milliseconds. */
 const PATIENCE = 10_000
-/** The longest time that a timer can wait. */
-const LONGEST = 2 ** 31 - 1
 
 /**
  * Runs a command while a lock is held, with this process's standard streams, and ends it when the lock is lost.
@@ -51,7 +50,7 @@ async function runCommand ({ command, ttl, lock, grace, close, signals, speaker 
     }
     const onlost = () => {
         child.end("SIGTERM")
-        timer = setTimeout(kill, Math.min(grace, LONGEST))
+        timer = setTimeout(kill, Math.min(grace, MAX_DELAY))
         speaker.say(`${signal.reason.message}; ending the command`)
     }
     signal.addEventListener("abort", onlost, { once: true })

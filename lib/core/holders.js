@@ -7,7 +7,7 @@
  */
 
 const errors = require("../errors.js")
-const { attach } = require("../settings.js")
+const { attach } = require("../errors.js")
 const { now } = require("../host/timing.js")
 const { SEMAPHORE, nameOf } = require("../names.js")
 const { span } = require("../span.js")

@@ -4,7 +4,7 @@
 /* Warns once of a call that waits for long behind a hold of its own manager or mutex. A nested `withLock()` would otherwise hang in silence. */
 
 const { nameOf } = require("../names.js")
-const { warnOnce } = require("../settings.js")
+const { warnOnce } = require("../messages.js")
 
 /** @typedef {import("./request.js").Request} Request */
 

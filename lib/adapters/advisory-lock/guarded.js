@@ -1,7 +1,6 @@
 "use strict"
 
-/** The longest time that a timer can wait. */
-const LONGEST = 2 ** 31 - 1
+const { MAX_DELAY } = require("../../limits.js")
 
 /**
  * Runs `fn` while a lock is held, and gives the lock back whatever happens. As every call that has not been answered, it
@@ -14,7 +13,7 @@ const LONGEST = 2 ** 31 - 1
  * @returns {Promise<T>} what `fn` resolves to; rejects with the loss as soon as the lock is lost, whatever `fn` still does
  */
 async function guarded (hold, release, fn) {
-    const alive = setInterval(() => {}, LONGEST)
+    const alive = setInterval(() => {}, MAX_DELAY)
     let result, onloss
     try {
         result = await new Promise((resolve, reject) => {

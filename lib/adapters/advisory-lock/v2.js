@@ -5,6 +5,7 @@ const { Pool } = require("./pool.js")
 const { guarded } = require("./guarded.js")
 const { strToKey } = require("./key.js")
 const { database } = require("./url.js")
+const { MAX_DELAY } = require("../../limits.js")
 
 /**
  * What the package advisory-lock does, in the shape of its version 2. See v2.d.ts.
@@ -24,9 +25,6 @@ function advisoryLock (connectionString) {
     }
 }
 
-/** The longest time that a timer can wait. */
-const LONGEST = 2 ** 31 - 1
-
 /** The functions of one mode; each hold is independent of all others. */
 function calls (pool, shared) {
     /** The unlock functions of what is held, oldest first. `withLock` has none: nobody else may release its hold. */
@@ -37,7 +35,7 @@ function calls (pool, shared) {
     function holding (hold) {
         let isReleased = false
         // A held lock keeps the process alive, as the connection behind it does in the original.
-        const alive = setInterval(() => {}, LONGEST)
+        const alive = setInterval(() => {}, MAX_DELAY)
         const over = () => clearInterval(alive)
         const unlock = async () => {
             if (isReleased)

@@ -13,6 +13,7 @@
 
 const nodeFs = require("node:fs")
 const { nextTry } = require("../../lock-file.js")
+const { MAX_DELAY } = require("../../limits.js")
 const { Held, find, machineOf } = require("./held.js")
 const { delays, tally } = require("./delays.js")
 const { enter, failure, give, locate, look, run, runSync } = require("./steps.js")
@@ -23,8 +24,6 @@ const STALE = 10000, SHORTEST_STALE = 2000, SHORTEST_UPDATE = 1000
  * abandoned in the same moment may both take it.
  */
 const LOOK = 1000
-/** A timer that is to wait longer does not wait at all. */
-const LONGEST = 2 ** 31 - 1
 
 /** What is no number counts as the default. */
 const staleOf = ({ stale }) => Math.max(stale || 0, SHORTEST_STALE) || STALE
@@ -79,7 +78,7 @@ async function lock (file, given) {
                         throw main
                     until = now + value
                 }
-                const ms = Math.min(until - now, LONGEST)
+                const ms = Math.min(until - now, MAX_DELAY)
                 if (error.code === "ELOCKED" && !held.hasMissed)
                     await pause(ms, held)
                 else {

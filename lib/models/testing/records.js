@@ -2,11 +2,9 @@
 "use strict"
 
 const { REAL_TIME } = require("../../host/clock.js")
+const { MAX_DELAY } = require("../../limits.js")
 
 /** @typedef {import("../model.js").StoredRecord} StoredRecord */
-
-/** The longest time that a timer of Node can wait. */
-const LONGEST = 2 ** 31 - 1
 
 /** The records of a test server's reservations or runs, on the clock of that server. */
 class Records {
@@ -50,7 +48,7 @@ class Records {
      * @param {number} life
      */
     #notice (life) {
-        if (this.#clock === REAL_TIME || life > LONGEST)
+        if (this.#clock === REAL_TIME || life > MAX_DELAY)
             return undefined
         const timer = this.#clock.setTimeout(() => {}, life)
         timer.unref()
