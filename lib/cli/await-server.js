@@ -3,7 +3,7 @@
 
 const { setTimeout: sleep } = require("node:timers/promises")
 const { verdict } = require("./exit.js")
-const { MAX_DELAY } = require("../limits.js")
+const { MAX_DELAY } = require("../input/limits.js")
 
 /** The pause between two attempts doubles from the first to the longest, in milliseconds. Each refused login costs PostgreSQL a process. */
 const FIRST_PAUSE = 250, LONGEST_PAUSE = 2000

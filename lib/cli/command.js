@@ -3,7 +3,7 @@
 const fs = require("node:fs")
 const { EXIT, Exit, bySignal } = require("./exit.js")
 const { nameOf } = require("./words.js")
-const { MAX_DELAY } = require("../limits.js")
+const { MAX_DELAY } = require("../input/limits.js")
 // Now, not after the wait: the one who has the lock may replace this package meanwhile.
 const Command = process.platform === "win32" ? require("./command-windows.js") : require("./command-unix.js")
 

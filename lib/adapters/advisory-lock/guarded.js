@@ -1,6 +1,6 @@
 "use strict"
 
-const { MAX_DELAY } = require("../../limits.js")
+const { MAX_DELAY } = require("../../input/limits.js")
 
 /**
  * Runs `fn` while a lock is held, and gives the lock back whatever happens. As every call that has not been answered, it

@@ -5,7 +5,7 @@ const { Pool } = require("./pool.js")
 const { guarded } = require("./guarded.js")
 const { strToKey } = require("./key.js")
 const { database } = require("./url.js")
-const { MAX_DELAY } = require("../../limits.js")
+const { MAX_DELAY } = require("../../input/limits.js")
 
 /**
  * What the package advisory-lock does, in the shape of its version 2. See v2.d.ts.

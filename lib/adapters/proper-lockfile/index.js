@@ -13,7 +13,7 @@
 
 const nodeFs = require("node:fs")
 const { nextTry } = require("../../lock-file.js")
-const { MAX_DELAY } = require("../../limits.js")
+const { MAX_DELAY } = require("../../input/limits.js")
 const { Held, find, machineOf } = require("./held.js")
 const { delays, tally } = require("./delays.js")
 const { enter, failure, give, locate, look, run, runSync } = require("./steps.js")

@@ -2,7 +2,7 @@
 "use strict"
 
 const { REAL_TIME } = require("../../host/clock.js")
-const { MAX_DELAY } = require("../../limits.js")
+const { MAX_DELAY } = require("../../input/limits.js")
 
 /** @typedef {import("../model.js").StoredRecord} StoredRecord */
 
