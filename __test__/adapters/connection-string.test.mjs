@@ -7,7 +7,7 @@ import advisoryLock, { mutexUrl, strToKey } from "ipc-mutex/advisory-lock"
 import Mutex from "ipc-mutex"
 import { watchLeaks } from "../support/leaks.mjs"
 import { tlsFiles } from "../support/servers.mjs"
-import { assertSooner } from "../servers/fewest.mjs"
+import { assertSooner } from "../support/fewest.mjs"
 import { noLeftovers, postgres, took } from "../pgsql/patient.mjs"
 import { conString, session } from "./databases.mjs"
 

@@ -1,7 +1,7 @@
 // status, release and reset with a URL of PostgreSQL that does not reach the application's lock.
 import { after, test } from "node:test"
 import assert from "node:assert/strict"
-import { manager } from "../manager/world.mjs"
+import { manager } from "../support/manager/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { postgres } from "../support/servers.mjs"
 import { PREFIX_HINT, run, start } from "./programs.mjs"

@@ -2,7 +2,7 @@
 import { test } from "node:test"
 import assert from "node:assert/strict"
 import { readdirSync } from "node:fs"
-import { manager } from "../manager/world.mjs"
+import { manager } from "../support/manager/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { lockFolder } from "../support/lock-folder.mjs"
 import { startProxy } from "../support/proxy.mjs"

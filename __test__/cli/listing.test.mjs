@@ -1,7 +1,7 @@
 // A listing may take longer than `connect_timeout`, as long as the server goes on answering.
 import { describe, test } from "node:test"
 import assert from "node:assert/strict"
-import { managerOf } from "../conformance/world.mjs"
+import { managerOf } from "../support/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { consul, redis } from "../support/servers.mjs"

@@ -1,7 +1,7 @@
 // What status --name, release and reset do on any store.
 import assert from "node:assert/strict"
 import { LockManager } from "ipc-mutex"
-import { aborted } from "../manager/world.mjs"
+import { aborted } from "../support/manager/world.mjs"
 import { atEnd } from "../support/ending.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { PREFIX_HINT, READ_MARK_FIRST, RESET_ADVICE, run } from "./programs.mjs"

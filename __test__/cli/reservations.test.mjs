@@ -1,7 +1,7 @@
 // `status` shows reservations, and `release` ends one only when asked to.
 import { after, describe, test } from "node:test"
 import assert from "node:assert/strict"
-import { manager } from "../manager/world.mjs"
+import { manager } from "../support/manager/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { legacyNumber } from "../support/legacy.mjs"
 import { lockFolder } from "../support/lock-folder.mjs"

@@ -1,7 +1,7 @@
 // Timeouts and signals: a waiter that gave up is gone everywhere and never gets the lock.
 import { test } from "node:test"
 import assert from "node:assert/strict"
-import { freshId, idle, opened, rejection, takeOver, two, waiting, watch } from "./world.mjs"
+import { freshId, idle, opened, rejection, takeOver, two, waiting, watch } from "../support/world.mjs"
 
 export function cancel (world) {
     test("a timeout rejects with ERR_TIMEOUT, and the waiter is gone", async (t) => {

@@ -3,7 +3,7 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import diagnostics from "node:diagnostics_channel"
 import { runtime } from "../support/runtime.mjs"
-import { Mutex, freshId, idle, opened, rejection, takeOver, waiting } from "./world.mjs"
+import { Mutex, freshId, idle, opened, rejection, takeOver, waiting } from "../support/world.mjs"
 
 /** Every way to get the lock: what it resolves to says whether the caller believes in it. */
 const ENTRIES = {

@@ -5,7 +5,7 @@ import { Worker } from "node:worker_threads"
 import { startChild } from "../support/children.mjs"
 import { check, History } from "../support/history.mjs"
 import { scaled } from "../support/scale.mjs"
-import { ended, freshId, main, opened } from "./world.mjs"
+import { ended, freshId, main, opened } from "../support/world.mjs"
 
 const script = new URL("./contender.mjs", import.meta.url)
 

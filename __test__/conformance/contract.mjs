@@ -1,7 +1,7 @@
 // The contract of 1.x: five calls, their order, and the messages that programs match on.
 import { test } from "node:test"
 import assert from "node:assert/strict"
-import { Mutex, MutexError, freshId, opened, rejection, takeOver, two, waiting, watch } from "./world.mjs"
+import { Mutex, MutexError, freshId, opened, rejection, takeOver, two, waiting, watch } from "../support/world.mjs"
 
 export function contract (world) {
     test("open, acquire, release and close resolve to nothing", async () => {

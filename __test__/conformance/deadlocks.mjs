@@ -3,7 +3,7 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import { EventEmitter, once } from "node:events"
 import { runtime } from "../support/runtime.mjs"
-import { freshId, opened, rejection, waiting, watch } from "./world.mjs"
+import { freshId, opened, rejection, waiting, watch } from "../support/world.mjs"
 
 export function deadlocks (world) {
     // Bun and Deno refuse the option, which examples/runtimes.test.mjs checks.

@@ -2,7 +2,7 @@
 import { test } from "node:test"
 import assert from "node:assert/strict"
 import { AsyncLocalStorage } from "node:async_hooks"
-import { Mutex, freshId, idle, opened, rejection, watch } from "./world.mjs"
+import { Mutex, freshId, idle, opened, rejection, watch } from "../support/world.mjs"
 
 /** A mutex whose open() has been called. */
 function opening (t, world) {

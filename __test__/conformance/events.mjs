@@ -2,7 +2,7 @@
 import { test } from "node:test"
 import assert from "node:assert/strict"
 import diagnostics from "node:diagnostics_channel"
-import { freshId, opened, rejection, two } from "./world.mjs"
+import { freshId, opened, rejection, two } from "../support/world.mjs"
 
 const PARTS = [ "start", "end", "asyncStart", "asyncEnd", "error" ]
 

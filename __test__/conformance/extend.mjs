@@ -6,7 +6,7 @@ import { join } from "node:path"
 import { startChild } from "../support/children.mjs"
 import { lockFolder } from "../support/lock-folder.mjs"
 import { waitFor } from "../support/waiting.mjs"
-import { freshId, main, managerOf } from "./world.mjs"
+import { freshId, main, managerOf } from "../support/world.mjs"
 
 const EXPIRED = { code: "ERR_LOCK_LOST", message: /maxHold/ }, LONG = 600_000
 
@@ -27,7 +27,7 @@ const STUCK = `
     await locks.close()
     process.disconnect()`
 
-/** @param {import("./world.mjs").World} world */
+/** @param {import("../support/world.mjs").World} world */
 export function extend (world) {
     const kinds = {
         "a lock": (locks, name) => (options) => locks.lock(name, options),

@@ -2,7 +2,7 @@
 import { test } from "node:test"
 import assert from "node:assert/strict"
 import { inspect } from "node:util"
-import { Mutex, freshId, opened, referenceOnly, rejection, two, waiting, watch } from "./world.mjs"
+import { Mutex, freshId, opened, referenceOnly, rejection, two, waiting, watch } from "../support/world.mjs"
 
 const asyncDispose = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose")
 

@@ -4,7 +4,7 @@ import assert from "node:assert/strict"
 import { startChild, waitFor } from "../support/children.mjs"
 import { now } from "../support/runtime.mjs"
 import { retryAfterStall } from "../support/stalls.mjs"
-import { ended, freshId, main, opened, waiting } from "./world.mjs"
+import { ended, freshId, main, opened, waiting } from "../support/world.mjs"
 
 /** A program that opens two mutexes; it says when it begins to end. */
 const program = (source) => new URL(`data:text/javascript,${encodeURIComponent(`

@@ -4,7 +4,7 @@ import assert from "node:assert/strict"
 import { AsyncLocalStorage } from "node:async_hooks"
 import diagnostics from "node:diagnostics_channel"
 import { startChild } from "../support/children.mjs"
-import { freshId, idle, main, opened, rejection, takeOver, two, waiting } from "./world.mjs"
+import { freshId, idle, main, opened, rejection, takeOver, two, waiting } from "../support/world.mjs"
 
 /** Subscribes to parts of the tracing channels until the test ends: `start` of `acquire` is "acquire:start". */
 function subscribe (t, parts, listener) {

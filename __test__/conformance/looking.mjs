@@ -3,7 +3,7 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import { once } from "node:events"
 import { startChild } from "../support/children.mjs"
-import { freshId, main, managerOf, rejection } from "./world.mjs"
+import { freshId, main, managerOf, rejection } from "../support/world.mjs"
 
 const HOLDER = `
     import { createRequire } from "node:module"
@@ -13,7 +13,7 @@ const HOLDER = `
     process.once("message", () => locks.close().then(() => process.disconnect()))
     process.send("held")`
 
-/** @param {import("./world.mjs").World} world */
+/** @param {import("../support/world.mjs").World} world */
 export function looking (world) {
     test("isLocked() sees holds of any mode and manager, but no permits", async (t) => {
         const [ locks, other ] = [ managerOf(t, world), managerOf(t, world) ], name = freshId()

@@ -4,7 +4,7 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import { once } from "node:events"
 import { standStill, waitFor } from "../support/waiting.mjs"
-import { freshId, idle, opened, rejection } from "./world.mjs"
+import { freshId, idle, opened, rejection } from "../support/world.mjs"
 
 /** How long a hold lasts in these tests, in milliseconds. A machine may stand still for longer than that at any moment. */
 const LIMIT = 1000

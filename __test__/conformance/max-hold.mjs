@@ -2,14 +2,14 @@
 import { test } from "node:test"
 import assert from "node:assert/strict"
 import { once } from "node:events"
-import { freshId, managerOf, two } from "./world.mjs"
+import { freshId, managerOf, two } from "../support/world.mjs"
 
 const BRIEF = { maxHold: 5 }
 
 const aborted = ({ signal }) => signal.aborted || once(signal, "abort")
 const block = (milliseconds) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, milliseconds)
 
-/** @param {import("./world.mjs").World} world */
+/** @param {import("../support/world.mjs").World} world */
 export function maxHold (world) {
     // On a server, a slow machine may reach the limit before a grant or a release has arrived, and find that out in several ways.
     const isRemote = world.model === "rpm"

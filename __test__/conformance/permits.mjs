@@ -7,7 +7,7 @@ import { startChild } from "../support/children.mjs"
 import { atEnd } from "../support/ending.mjs"
 import { check, History } from "../support/history.mjs"
 import { waitFor } from "../support/waiting.mjs"
-import { PATIENT, ended, freshId, idle, managerOf, rejection, waiting, watch } from "./world.mjs"
+import { PATIENT, ended, freshId, idle, managerOf, rejection, waiting, watch } from "../support/world.mjs"
 
 const script = new URL("./permit-user.mjs", import.meta.url)
 
@@ -36,7 +36,7 @@ function factories (world) {
     return { manager, clients }
 }
 
-/** @param {import("./world.mjs").World} world */
+/** @param {import("../support/world.mjs").World} world */
 export function permits (world) {
     const { manager, clients } = factories(world)
 
@@ -156,7 +156,7 @@ export function permits (world) {
     })
 }
 
-/** @param {import("./world.mjs").World} world */
+/** @param {import("../support/world.mjs").World} world */
 export function permitsUnderStress (world) {
     const { manager, clients } = factories(world)
 

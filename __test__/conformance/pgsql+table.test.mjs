@@ -3,7 +3,7 @@ import { after } from "node:test"
 import { watchLeaks } from "../support/leaks.mjs"
 import { noLeftovers, postgresTable } from "../support/servers.mjs"
 import { conformance } from "./suite.mjs"
-import { PATIENT } from "./world.mjs"
+import { PATIENT } from "../support/world.mjs"
 
 // What is left behind may be waited for after the last test.
 watchLeaks({ grace: 120_000 })

@@ -2,9 +2,9 @@
 import { test } from "node:test"
 import assert from "node:assert/strict"
 import { once } from "node:events"
-import { freshId, managerOf } from "./world.mjs"
+import { freshId, managerOf } from "../support/world.mjs"
 
-/** @param {import("./world.mjs").World} world */
+/** @param {import("../support/world.mjs").World} world */
 export function prefix (world) {
     /** Open managers, so that they use their fast paths: with the prefix `text`, with another one, and with none. */
     async function managers (t) {

@@ -3,7 +3,7 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import os from "node:os"
 import { waitFor } from "../support/waiting.mjs"
-import { freshId, managerOf, opened, waiting } from "./world.mjs"
+import { freshId, managerOf, opened, waiting } from "../support/world.mjs"
 
 export function query (world) {
     const knows = (name) => !(world.unknown ?? []).includes(name)

@@ -7,7 +7,7 @@ import { noLeftovers, redis } from "../support/servers.mjs"
 // Read when the package is loaded.
 process.env.IPC_MUTEX_LANE = "off"
 const { conformance } = await import("./suite.mjs")
-const { PATIENT } = await import("./world.mjs")
+const { PATIENT } = await import("../support/world.mjs")
 
 // What is left behind may be waited for after the last test.
 watchLeaks({ grace: 120_000 })

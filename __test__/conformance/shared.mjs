@@ -1,7 +1,7 @@
 // Shared locks: many readers or one writer, fair to both.
 import { test } from "node:test"
 import assert from "node:assert/strict"
-import { freshId, opened, two, waiting, watch } from "./world.mjs"
+import { freshId, opened, two, waiting, watch } from "../support/world.mjs"
 
 export function shared (world) {
     test("shared holds do not exclude each other, but exclude an exclusive one", async (t) => {

@@ -3,7 +3,7 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import * as events from "node:events"
 import { runtime } from "../support/runtime.mjs"
-import { MutexError, freshId, idle, opened, referenceOnly, rejection, takeOver, waiting, watch } from "./world.mjs"
+import { MutexError, freshId, idle, opened, referenceOnly, rejection, takeOver, waiting, watch } from "../support/world.mjs"
 
 const WAYS = {
     lock: (mutex, options) => mutex.lock(options),

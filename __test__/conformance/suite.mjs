@@ -21,7 +21,7 @@ import { prefix } from "./prefix.mjs"
 import { extend } from "./extend.mjs"
 import { looking } from "./looking.mjs"
 import { maxHold } from "./max-hold.mjs"
-import { patience } from "./world.mjs"
+import { patience } from "../support/world.mjs"
 
 const SUBJECTS = {
     contract, early, handles, cancel, signals, closing, shared, tokens, query, events, loss, lifecycle,
@@ -39,7 +39,7 @@ function isSelected (subject) {
 
 /**
  * Declares the tests of every subject for one model.
- * @param {import("./world.mjs").World} world
+ * @param {import("../support/world.mjs").World} world
  */
 export function conformance (world) {
     const clean = () => world.clean?.(patience())

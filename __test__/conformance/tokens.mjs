@@ -3,7 +3,7 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import { LockManager } from "../../index.mjs"
 import { atEnd } from "../support/ending.mjs"
-import { freshId, opened, two, waiting } from "./world.mjs"
+import { freshId, opened, two, waiting } from "../support/world.mjs"
 
 export function tokens (world) {
     test("tokens grow from grant to grant, over objects, modes, closings and quiet times", async (t) => {

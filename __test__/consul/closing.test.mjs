@@ -1,6 +1,6 @@
 // A waiter takes a process that has closed in good order for a dead one, and plans to free that process's locks after a `ttl`.
 import { test } from "node:test"
-import { PATIENT, managerOf } from "../conformance/world.mjs"
+import { PATIENT, managerOf } from "../support/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { consul, noLeftovers } from "../support/servers.mjs"

@@ -12,7 +12,7 @@ import { opened } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { returnPort, takePort } from "../support/ports.mjs"
 import { consul, noLeftovers, tlsFiles } from "../support/servers.mjs"
-import { assertSooner } from "../servers/fewest.mjs"
+import { assertSooner } from "../support/fewest.mjs"
 
 watchLeaks()
 

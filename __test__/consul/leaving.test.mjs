@@ -8,7 +8,7 @@ import { ended, freed, holder } from "../support/contenders.mjs"
 import { legacy } from "../support/legacy.mjs"
 import { consul, noLeftovers } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
-import { freshId, opened } from "../conformance/world.mjs"
+import { freshId, opened } from "../support/world.mjs"
 import { startFront } from "./front.mjs"
 
 watchLeaks()

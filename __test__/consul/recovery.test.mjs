@@ -1,7 +1,7 @@
 // What a waiter reads and unlocks after the crash of a holder.
 import assert from "node:assert/strict"
 import { test } from "node:test"
-import { managerOf } from "../conformance/world.mjs"
+import { managerOf } from "../support/world.mjs"
 import { holder, opened } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { consul } from "../support/servers.mjs"

@@ -1,7 +1,7 @@
 // Locks that are taken without a read, because the last one was unused.
 import assert from "node:assert/strict"
 import { test } from "node:test"
-import { LockManager } from "../manager/world.mjs"
+import { LockManager } from "../support/manager/world.mjs"
 import { opened, pending } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { consul } from "../support/servers.mjs"

@@ -10,7 +10,7 @@ import { startProxy } from "../support/proxy.mjs"
 import { etcd, noLeftovers } from "../support/servers.mjs"
 import { retryAfterStall } from "../support/stalls.mjs"
 import { waitFor } from "../support/waiting.mjs"
-import { assertSooner } from "../servers/fewest.mjs"
+import { assertSooner } from "../support/fewest.mjs"
 
 watchLeaks()
 

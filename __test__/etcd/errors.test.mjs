@@ -6,7 +6,7 @@ import { test } from "node:test"
 import { LockManager, Mutex } from "../../index.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { base64, etcd, redis, tlsFiles } from "../support/servers.mjs"
-import { assertSooner } from "../servers/fewest.mjs"
+import { assertSooner } from "../support/fewest.mjs"
 
 watchLeaks()
 

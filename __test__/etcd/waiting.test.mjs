@@ -9,7 +9,7 @@ import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { etcd, noLeftovers } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
-import { assertSooner } from "../servers/fewest.mjs"
+import { assertSooner } from "../support/fewest.mjs"
 import { startFront } from "./front.mjs"
 
 watchLeaks()

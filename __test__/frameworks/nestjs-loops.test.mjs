@@ -8,7 +8,7 @@ import { join } from "node:path"
 import { test } from "node:test"
 import { setImmediate as turn } from "node:timers/promises"
 import { pathToFileURL } from "node:url"
-import { deferred } from "../manager/world.mjs"
+import { deferred } from "../support/manager/world.mjs"
 import { projectWith } from "./project.mjs"
 
 const skip = !process.features.require_module && "needs Node.js 20.19 or 22.12"

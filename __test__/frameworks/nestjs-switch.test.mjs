@@ -1,7 +1,7 @@
 // The move from @Cron with @Once to @Scheduled within this release. `npm run test:upgrade` gives the old copies an earlier one.
 // time limit: 900 s
 import { test } from "node:test"
-import { main } from "../conformance/world.mjs"
+import { main } from "../support/world.mjs"
 import { standardUrl } from "../examples/urls.mjs"
 import { redis } from "../support/servers.mjs"
 import { movesToScheduled } from "../upgrade/nestjs.mjs"

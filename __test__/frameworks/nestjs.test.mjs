@@ -5,7 +5,7 @@ import { setImmediate as turn } from "node:timers/promises"
 import { createRequire } from "node:module"
 import { LockManager, MutexError } from "ipc-mutex"
 import { createServer } from "ipc-mutex/testing"
-import { aborted, deferred } from "../manager/world.mjs"
+import { aborted, deferred } from "../support/manager/world.mjs"
 import { waitFor } from "../support/waiting.mjs"
 
 const DAY = 86_400_000

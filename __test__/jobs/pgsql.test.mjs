@@ -1,7 +1,7 @@
 // time limit: 900 s
 import { after, describe, test } from "node:test"
 import assert from "node:assert/strict"
-import { manager } from "../manager/world.mjs"
+import { manager } from "../support/manager/world.mjs"
 import { firstRuns, schedules } from "../schedules/suite.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { pgbouncer, postgres } from "../support/servers.mjs"

@@ -3,7 +3,7 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import { randomBytes } from "node:crypto"
 import { Mutex } from "ipc-mutex"
-import { fresh, manager } from "../manager/world.mjs"
+import { fresh, manager } from "../support/manager/world.mjs"
 import { scaled } from "../support/scale.mjs"
 
 const PERIOD = { at: new Date(1000) }

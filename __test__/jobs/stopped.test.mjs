@@ -4,7 +4,7 @@ import { test } from "node:test"
 import { setImmediate as turn } from "node:timers/promises"
 import { inspect } from "node:util"
 import { LockManager } from "ipc-mutex"
-import { aborted, fresh } from "../manager/world.mjs"
+import { aborted, fresh } from "../support/manager/world.mjs"
 import { waitFor } from "../support/waiting.mjs"
 
 const RETRY = { at: new Date(1000), retry: true }

@@ -4,7 +4,7 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import { inspect } from "node:util"
 import { LockManager, Mutex } from "../../index.mjs"
-import { rejection } from "../conformance/world.mjs"
+import { rejection } from "../support/world.mjs"
 import { takePort } from "../support/ports.mjs"
 import { isolate, kubeconfig, managerAt } from "./world.mjs"
 

@@ -2,7 +2,7 @@
 import { test } from "node:test"
 import assert from "node:assert/strict"
 import { setTimeout as sleep } from "node:timers/promises"
-import { deferred } from "../manager/world.mjs"
+import { deferred } from "../support/manager/world.mjs"
 import { atEnd } from "../support/ending.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { namespaceOf } from "./world.mjs"

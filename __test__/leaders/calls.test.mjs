@@ -3,7 +3,7 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import { channel } from "node:diagnostics_channel"
 import { once } from "node:events"
-import { opened } from "../manager/world.mjs"
+import { opened } from "../support/manager/world.mjs"
 import { served } from "../testing/served.mjs"
 
 const TYPE = "ERR_INVALID_ARG_TYPE", RANGE = "ERR_OUT_OF_RANGE"

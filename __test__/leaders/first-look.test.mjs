@@ -1,7 +1,7 @@
 // leader() right after lead() does not tell whether this process leads. manager/leading.mjs tests what it does tell, on every store.
 import assert from "node:assert/strict"
 import { after, test } from "node:test"
-import { aborted, manager } from "../manager/world.mjs"
+import { aborted, manager } from "../support/manager/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { redis } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"

@@ -1,7 +1,7 @@
 // once(), as one process sees it.
 import { test } from "node:test"
 import assert from "node:assert/strict"
-import { fresh, manager } from "../manager/world.mjs"
+import { fresh, manager } from "../support/manager/world.mjs"
 
 const DONE = { ran: false, reason: "done" }, RUNNING = { ran: false, reason: "running" }
 const ran = (value) => ({ ran: true, value })

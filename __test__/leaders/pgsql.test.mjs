@@ -1,7 +1,7 @@
 // time limit: 600 s
 import { after, test } from "node:test"
 import assert from "node:assert/strict"
-import { manager } from "../manager/world.mjs"
+import { manager } from "../support/manager/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { draining } from "../manager/draining.mjs"
 import { leading } from "../manager/leading.mjs"

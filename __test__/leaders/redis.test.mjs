@@ -1,7 +1,7 @@
 // time limit: 600 s
 import { after, test } from "node:test"
 import assert from "node:assert/strict"
-import { deferred, manager } from "../manager/world.mjs"
+import { deferred, manager } from "../support/manager/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { redis, redisCluster, redisSentinel } from "../support/servers.mjs"
 import { suite, urlOf } from "./suite.mjs"

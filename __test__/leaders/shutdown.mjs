@@ -1,7 +1,7 @@
 // shutdown().
 import { test } from "node:test"
 import assert from "node:assert/strict"
-import { aborted, deferred, fresh, manager } from "../manager/world.mjs"
+import { aborted, deferred, fresh, manager } from "../support/manager/world.mjs"
 
 const LONG = { timeout: 600_000 }, PERIOD = { at: new Date(1000) }, CLOSING = { ran: false, reason: "closing" }
 

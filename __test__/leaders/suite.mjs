@@ -1,5 +1,5 @@
 import { describe } from "node:test"
-import { PATIENT } from "../conformance/world.mjs"
+import { PATIENT } from "../support/world.mjs"
 import { fleet } from "./fleet.mjs"
 import { periods } from "./periods.mjs"
 import { shutdown } from "./shutdown.mjs"

@@ -4,7 +4,7 @@ import { execFileSync, spawnSync } from "node:child_process"
 import { chmodSync, chownSync, existsSync, lchownSync, mkdirSync, statSync, symlinkSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { describe, test } from "node:test"
-import { main, opened, rejection } from "../conformance/world.mjs"
+import { main, opened, rejection } from "../support/world.mjs"
 import { lockFolder } from "../support/lock-folder.mjs"
 import { onUnix } from "../support/systems.mjs"
 

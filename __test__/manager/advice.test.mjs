@@ -4,7 +4,7 @@ import assert from "node:assert/strict"
 import { once } from "node:events"
 import { Mutex } from "../../index.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
-import { LockManager, fresh } from "./world.mjs"
+import { LockManager, fresh } from "../support/manager/world.mjs"
 
 watchLeaks()
 

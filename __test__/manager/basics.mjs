@@ -3,7 +3,7 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import { inspect } from "node:util"
 import { ids } from "./special.mjs"
-import { LockManager, fresh, manager, opened, referenceOnly, rejection, watch } from "./world.mjs"
+import { LockManager, fresh, manager, opened, referenceOnly, rejection, watch } from "../support/manager/world.mjs"
 
 const asyncDispose = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose")
 

@@ -1,8 +1,8 @@
 // close({ drain }) of a manager and of a mutex.
 import { test } from "node:test"
 import assert from "node:assert/strict"
-import { waiting } from "../conformance/world.mjs"
-import { deferred, fresh, manager, opened, watch } from "./world.mjs"
+import { waiting } from "../support/world.mjs"
+import { deferred, fresh, manager, opened, watch } from "../support/manager/world.mjs"
 
 const CLOSED = { code: "ERR_CLOSED" }
 

@@ -2,7 +2,7 @@
 import { after } from "node:test"
 import { watchLeaks } from "../support/leaks.mjs"
 import { etcd } from "../support/servers.mjs"
-import { PATIENT } from "../conformance/world.mjs"
+import { PATIENT } from "../support/world.mjs"
 import { suite } from "./suite.mjs"
 
 watchLeaks({ grace: 120_000 })

@@ -6,9 +6,9 @@ import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { redis, servers } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
-import { managerOf } from "../conformance/world.mjs"
-import { fewest } from "../servers/fewest.mjs"
-import { LockManager } from "./world.mjs"
+import { managerOf } from "../support/world.mjs"
+import { fewest } from "../support/fewest.mjs"
+import { LockManager } from "../support/manager/world.mjs"
 import { Tries } from "../../lib/sets/several.js"
 
 watchLeaks({ grace: 120_000 })

@@ -6,7 +6,7 @@ import { join } from "node:path"
 import { lockFolder } from "../support/lock-folder.mjs"
 import { createServer } from "../../lib/testing/index.mjs"
 import { scripted, turn } from "./scripted.mjs"
-import { LockManager, fresh, manager, rejection, watch } from "./world.mjs"
+import { LockManager, fresh, manager, rejection, watch } from "../support/manager/world.mjs"
 
 const cluster = { url: () => "mpm:" }
 

@@ -5,7 +5,7 @@ import { inspect } from "node:util"
 import { asyncDispose } from "../../lib/lock.js"
 import native from "../../lib/addon/native.js"
 import { watchLeaks } from "../support/leaks.mjs"
-import { LockManager, fresh, manager, rejection } from "./world.mjs"
+import { LockManager, fresh, manager, rejection } from "../support/manager/world.mjs"
 
 watchLeaks()
 const spm = { url: () => "spm:" }

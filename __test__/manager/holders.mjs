@@ -2,7 +2,7 @@
 import assert from "node:assert/strict"
 import { hostname } from "node:os"
 import { test } from "node:test"
-import { fresh, manager, opened, referenceOnly, rejection } from "./world.mjs"
+import { fresh, manager, opened, referenceOnly, rejection } from "../support/manager/world.mjs"
 
 /**
  * The first timeout that has `holders`. A busy machine may answer a look too late, so each call waits longer than the one before.

@@ -2,8 +2,8 @@
 import { test } from "node:test"
 import assert from "node:assert/strict"
 import { setTimeout as sleep } from "node:timers/promises"
-import { waiting } from "../conformance/world.mjs"
-import { aborted, deferred, fresh, manager, opened, watch } from "./world.mjs"
+import { waiting } from "../support/world.mjs"
+import { aborted, deferred, fresh, manager, opened, watch } from "../support/manager/world.mjs"
 
 export function leading (world) {
     test("lead: settles like its function, and leader() names the holder meanwhile", async (t) => {

@@ -5,7 +5,7 @@ import { subscribe, unsubscribe } from "node:diagnostics_channel"
 import { test } from "node:test"
 import { startChild } from "../support/children.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
-import { fresh, manager } from "./world.mjs"
+import { fresh, manager } from "../support/manager/world.mjs"
 
 watchLeaks()
 

@@ -5,7 +5,7 @@ import { startChild } from "../support/children.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { scaled } from "../support/scale.mjs"
 import { ids } from "./special.mjs"
-import { fresh, manager, opened } from "./world.mjs"
+import { fresh, manager, opened } from "../support/manager/world.mjs"
 
 /** How many names there are where there are many: more than a page of any server has. */
 const MANY = scaled(1200, 5000)

@@ -10,7 +10,7 @@ import { onUnix } from "../support/systems.mjs"
 import { standStill } from "../support/waiting.mjs"
 import { suite } from "./suite.mjs"
 import { ids } from "./special.mjs"
-import { LockManager, manager } from "./world.mjs"
+import { LockManager, manager } from "../support/manager/world.mjs"
 
 watchLeaks()
 const folder = lockFolder()

@@ -1,7 +1,7 @@
 // Calls of one step of the program take effect in their order, also where each is a message of its own.
 import { test } from "node:test"
 import assert from "node:assert/strict"
-import { fresh, manager, opened, rejection } from "./world.mjs"
+import { fresh, manager, opened, rejection } from "../support/manager/world.mjs"
 import { scaled } from "../support/scale.mjs"
 
 export function order (world) {

@@ -5,7 +5,7 @@ import { after, test } from "node:test"
 import { LockManager } from "../../index.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { redis } from "../support/servers.mjs"
-import { PATIENT } from "../conformance/world.mjs"
+import { PATIENT } from "../support/world.mjs"
 import { suite } from "./suite.mjs"
 
 watchLeaks({ grace: 120_000 })

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict"
 import { it } from "node:test"
 import { setImmediate as turn } from "node:timers/promises"
-import { aborted, deferred, fresh, manager } from "./world.mjs"
+import { aborted, deferred, fresh, manager } from "../support/manager/world.mjs"
 
 const never = () => assert.fail("the function ran")
 

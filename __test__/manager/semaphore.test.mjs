@@ -1,7 +1,7 @@
 // What a semaphore checks, and what it takes from its manager. conformance/permits.mjs has the rest.
 import { test } from "node:test"
 import assert from "node:assert/strict"
-import { fresh, manager, watch } from "./world.mjs"
+import { fresh, manager, watch } from "../support/manager/world.mjs"
 
 const world = { url: () => "spm:" }
 

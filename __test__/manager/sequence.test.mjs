@@ -3,7 +3,7 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import { createHook } from "node:async_hooks"
 import { scripted, turn } from "./scripted.mjs"
-import { manager, rejection, watch } from "./world.mjs"
+import { manager, rejection, watch } from "../support/manager/world.mjs"
 
 /** Makes a request for each letter. @returns {string[]} what becomes of them */
 function request (locks, names, options = {}, seen = []) {

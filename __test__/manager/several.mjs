@@ -5,7 +5,7 @@ import { channel } from "node:diagnostics_channel"
 import { getEventListeners } from "node:events"
 import { waitFor } from "../support/waiting.mjs"
 import { startChild } from "../support/children.mjs"
-import { aborted, fresh, manager, opened, referenceOnly, rejection, watch } from "./world.mjs"
+import { aborted, fresh, manager, opened, referenceOnly, rejection, watch } from "../support/manager/world.mjs"
 
 /** Names whose order as text, as ids and as given are three different ones. */
 const names = () => {

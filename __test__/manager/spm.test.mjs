@@ -1,9 +1,9 @@
 import { test } from "node:test"
 import assert from "node:assert/strict"
 import { watchLeaks } from "../support/leaks.mjs"
-import { fewest } from "../servers/fewest.mjs"
+import { fewest } from "../support/fewest.mjs"
 import { suite } from "./suite.mjs"
-import { LockManager, aborted } from "./world.mjs"
+import { LockManager, aborted } from "../support/manager/world.mjs"
 
 watchLeaks()
 suite({ name: "spm", isReference: true, url: (id) => `spm:${id}` })

@@ -1,11 +1,11 @@
 // A manager's first call, while its server is not there yet.
 import { after, test } from "node:test"
 import assert from "node:assert/strict"
-import { PATIENT } from "../conformance/world.mjs"
+import { PATIENT } from "../support/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { redis } from "../support/servers.mjs"
-import { LockManager, fresh } from "./world.mjs"
+import { LockManager, fresh } from "../support/manager/world.mjs"
 
 watchLeaks()
 const server = await redis(after, { password: true }), LONG = { timeout: 600_000 }, REFUSED = { code: "ERR_CONNECT" }

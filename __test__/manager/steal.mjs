@@ -5,7 +5,7 @@ import { setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
 import { waitFor } from "../support/waiting.mjs"
 import { scaled } from "../support/scale.mjs"
-import { aborted, fresh, manager, opened, referenceOnly, rejection, watch } from "./world.mjs"
+import { aborted, fresh, manager, opened, referenceOnly, rejection, watch } from "../support/manager/world.mjs"
 
 const isAbort = (error) => error instanceof DOMException && error.name === "AbortError"
 

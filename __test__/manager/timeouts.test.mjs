@@ -4,7 +4,7 @@ import assert from "node:assert/strict"
 import { test } from "node:test"
 import { watchLeaks } from "../support/leaks.mjs"
 import { standStill, waitFor } from "../support/waiting.mjs"
-import { fresh, manager } from "./world.mjs"
+import { fresh, manager } from "../support/manager/world.mjs"
 
 restore()
 watchLeaks()

@@ -3,10 +3,10 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import { createServer } from "node:net"
 import { once } from "node:events"
-import { main } from "../conformance/world.mjs"
+import { main } from "../support/world.mjs"
 import { startChild } from "../support/children.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
-import { LockManager, rejection } from "./world.mjs"
+import { LockManager, rejection } from "../support/manager/world.mjs"
 
 watchLeaks()
 

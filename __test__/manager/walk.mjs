@@ -6,7 +6,7 @@ import { legacyNumber as pgsqlKey } from "../support/legacy.mjs"
 import { randomness } from "../model/reference.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { scaled } from "../support/scale.mjs"
-import { fresh, manager } from "./world.mjs"
+import { fresh, manager } from "../support/manager/world.mjs"
 
 const NAMES = 4, CLIENTS = 6
 

@@ -7,7 +7,7 @@ import { atEnd } from "../support/ending.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { lockFolder } from "../support/lock-folder.mjs"
 import { standStill, waitFor } from "../support/waiting.mjs"
-import { aborted, fresh, opened, rejection } from "./world.mjs"
+import { aborted, fresh, opened, rejection } from "../support/manager/world.mjs"
 
 watchLeaks()
 

@@ -5,7 +5,7 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import { startChild } from "../support/children.mjs"
 import { ids } from "./special.mjs"
-import { aborted, fresh, manager, opened, referenceOnly, rejection, watch } from "./world.mjs"
+import { aborted, fresh, manager, opened, referenceOnly, rejection, watch } from "../support/manager/world.mjs"
 
 const lateCallback = new URL(`data:text/javascript,${encodeURIComponent(`
     import { LockManager } from ${JSON.stringify(new URL("../../index.mjs", import.meta.url).href)}

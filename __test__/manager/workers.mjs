@@ -3,7 +3,7 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import { Worker } from "node:worker_threads"
 import { waitFor } from "../support/waiting.mjs"
-import { fresh, manager } from "./world.mjs"
+import { fresh, manager } from "../support/manager/world.mjs"
 
 const program = new URL("./thread.mjs", import.meta.url)
 

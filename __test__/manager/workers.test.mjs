@@ -8,7 +8,7 @@ import { lockFolder } from "../support/lock-folder.mjs"
 import { onLinux } from "../support/systems.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { thread } from "./workers.mjs"
-import { LockManager, fresh, manager, opened, rejection, watch } from "./world.mjs"
+import { LockManager, fresh, manager, opened, rejection, watch } from "../support/manager/world.mjs"
 
 watchLeaks()
 

@@ -3,12 +3,12 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import { setImmediate as turn } from "node:timers/promises"
 import { Mutex } from "../../index.mjs"
-import { main } from "../conformance/world.mjs"
+import { main } from "../support/world.mjs"
 import { startChild } from "../support/children.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { warningsOf } from "../support/warnings.mjs"
 import { served } from "../testing/served.mjs"
-import { LockManager, fresh } from "./world.mjs"
+import { LockManager, fresh } from "../support/manager/world.mjs"
 
 watchLeaks()
 

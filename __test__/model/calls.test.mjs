@@ -8,7 +8,7 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { watchLeaks } from "../support/leaks.mjs"
 import { scaled } from "../support/scale.mjs"
-import { Mutex } from "../conformance/world.mjs"
+import { Mutex } from "../support/world.mjs"
 import { Calls } from "./calls.mjs"
 
 watchLeaks()

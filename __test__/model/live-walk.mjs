@@ -10,7 +10,7 @@ import { History, check } from "../support/history.mjs"
 import { RemoteCalls } from "./remote-calls.mjs"
 
 const { LiveServer } = await import("./live-server.mjs")
-const { Mutex } = await import("../conformance/world.mjs")
+const { Mutex } = await import("../support/world.mjs")
 restore()
 
 const LENGTH = 1000

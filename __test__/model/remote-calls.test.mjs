@@ -8,7 +8,7 @@ import { RemoteCalls } from "./remote-calls.mjs"
 import { scaled } from "../support/scale.mjs"
 
 const server = new FakeServer()
-const { Mutex } = await import("../conformance/world.mjs")
+const { Mutex } = await import("../support/world.mjs")
 restore()
 
 const steps = Number(process.env.IPC_MUTEX_TEST_STEPS ?? scaled(8000, 20_000))

@@ -1,6 +1,6 @@
 // Random walks: every operation by many owners over a few locks, compared with the reference after each step.
 import assert from "node:assert/strict"
-import { Mutex, freshId, rejection } from "../conformance/world.mjs"
+import { Mutex, freshId, rejection } from "../support/world.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { Reference, randomness } from "./reference.mjs"
 
@@ -9,7 +9,7 @@ const LOCKS = 3, OBJECTS = 4, CROWD = 12
 /**
  * Walks so many operations. A failure names the seed; `IPC_MUTEX_TEST_SEED` plays it again.
  *
- * @param {import("../conformance/world.mjs").World & { lose?: (ids: string[]) => Promise<void> }} world `lose` ends every hold
+ * @param {import("../support/world.mjs").World & { lose?: (ids: string[]) => Promise<void> }} world `lose` ends every hold
  *   at the server, behind the holders' backs
  * @param {number} operations
  */

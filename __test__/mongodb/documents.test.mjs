@@ -1,7 +1,7 @@
 // What a standalone MongoDB stores, and the commands that it takes.
 import assert from "node:assert/strict"
 import { after, test } from "node:test"
-import { fewest } from "../servers/fewest.mjs"
+import { fewest } from "../support/fewest.mjs"
 import { relayed } from "../servers/idle.mjs"
 import { checkReadsAfterResets } from "../servers/reset-reads.mjs"
 import { watchLeaks } from "../support/leaks.mjs"

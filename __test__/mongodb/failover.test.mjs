@@ -3,7 +3,7 @@
 // time limit of a test: 900 s
 import assert from "node:assert/strict"
 import { after, test } from "node:test"
-import { fresh } from "../manager/world.mjs"
+import { fresh } from "../support/manager/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { mongodb } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"

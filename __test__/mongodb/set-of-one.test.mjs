@@ -3,7 +3,7 @@
 import assert from "node:assert/strict"
 import { after, test } from "node:test"
 import { run } from "../cli/programs.mjs"
-import { fewest } from "../servers/fewest.mjs"
+import { fewest } from "../support/fewest.mjs"
 import { relayed } from "../servers/idle.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { mongodb } from "../support/servers.mjs"

@@ -2,8 +2,8 @@
 // time limit: 900 s
 import assert from "node:assert/strict"
 import { after, describe, test } from "node:test"
-import { fresh } from "../manager/world.mjs"
-import { fewest } from "../servers/fewest.mjs"
+import { fresh } from "../support/manager/world.mjs"
+import { fewest } from "../support/fewest.mjs"
 import { closed, relayed, testIdleTimeout } from "../servers/idle.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { mongodb } from "../support/servers.mjs"

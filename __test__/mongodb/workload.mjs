@@ -1,7 +1,7 @@
 // Managers that compete for one lock and one job while their server suffers a fault.
 import assert from "node:assert/strict"
 import { setTimeout as sleep } from "node:timers/promises"
-import { fresh } from "../manager/world.mjs"
+import { fresh } from "../support/manager/world.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { LONG } from "./managers.mjs"
 

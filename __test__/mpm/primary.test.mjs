@@ -9,7 +9,7 @@ import { watchLeaks } from "../support/leaks.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { freeze, signal } from "../support/processes.mjs"
 import { onUnix } from "../support/systems.mjs"
-import { assertSooner } from "../servers/fewest.mjs"
+import { assertSooner } from "../support/fewest.mjs"
 import { startPrimary } from "./stage.mjs"
 
 watchLeaks()

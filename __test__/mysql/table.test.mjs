@@ -3,7 +3,7 @@
 import assert from "node:assert/strict"
 import { after, test } from "node:test"
 import { PREFIX_HINT, run } from "../cli/programs.mjs"
-import { fewest } from "../servers/fewest.mjs"
+import { fewest } from "../support/fewest.mjs"
 import { opened } from "../support/contenders.mjs"
 import { atEnd } from "../support/ending.mjs"
 import { watchLeaks } from "../support/leaks.mjs"

@@ -1,6 +1,6 @@
 // Processes with a mutex each, for tests of what becomes of locks when processes, connections and servers fail.
 import { startChild } from "../support/children.mjs"
-import { main } from "../conformance/world.mjs"
+import { main } from "../support/world.mjs"
 
 const script = new URL("./actor.mjs", import.meta.url)
 let count = 0

@@ -2,7 +2,7 @@
 // time limit: 600 s
 import { after, test } from "node:test"
 import assert from "node:assert/strict"
-import { freshId } from "../conformance/world.mjs"
+import { freshId } from "../support/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { manager } from "./managers.mjs"

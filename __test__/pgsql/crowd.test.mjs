@@ -7,7 +7,7 @@ import { join } from "node:path"
 import { atEnd } from "../support/ending.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
-import { Mutex, freshId, opened } from "../conformance/world.mjs"
+import { Mutex, freshId, opened } from "../support/world.mjs"
 import { noLeftovers, postgres, waitFor } from "./patient.mjs"
 
 watchLeaks()

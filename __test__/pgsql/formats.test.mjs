@@ -4,7 +4,7 @@ import { after, test } from "node:test"
 import assert from "node:assert/strict"
 import { PgClient } from "../support/clients/pg.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
-import { opened } from "../conformance/world.mjs"
+import { opened } from "../support/world.mjs"
 import { postgres, waitFor } from "./patient.mjs"
 
 watchLeaks()

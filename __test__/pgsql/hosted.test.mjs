@@ -9,7 +9,7 @@ import { join } from "node:path"
 import { atEnd } from "../support/ending.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
-import { Mutex, opened } from "../conformance/world.mjs"
+import { Mutex, opened } from "../support/world.mjs"
 import { manager } from "./managers.mjs"
 import { postgres, waitFor } from "./patient.mjs"
 

@@ -4,7 +4,7 @@ import { after, test } from "node:test"
 import assert from "node:assert/strict"
 import { createRequire } from "node:module"
 import { watchLeaks } from "../support/leaks.mjs"
-import { Mutex, freshId, opened, rejection } from "../conformance/world.mjs"
+import { Mutex, freshId, opened, rejection } from "../support/world.mjs"
 import { manager } from "./managers.mjs"
 import { postgres, waitFor } from "./patient.mjs"
 

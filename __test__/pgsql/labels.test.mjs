@@ -1,7 +1,7 @@
 // One session has one name, and holds many locks.
 import { after, test } from "node:test"
 import assert from "node:assert/strict"
-import { freshId, opened } from "../conformance/world.mjs"
+import { freshId, opened } from "../support/world.mjs"
 import { manager } from "./managers.mjs"
 import { postgres, waitFor } from "./patient.mjs"
 

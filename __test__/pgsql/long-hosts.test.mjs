@@ -2,7 +2,7 @@
 import { after, test } from "node:test"
 import assert from "node:assert/strict"
 import os from "node:os"
-import { Mutex, freshId } from "../conformance/world.mjs"
+import { Mutex, freshId } from "../support/world.mjs"
 import { atEnd } from "../support/ending.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { waitFor } from "../support/waiting.mjs"

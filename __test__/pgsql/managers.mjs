@@ -1,6 +1,6 @@
 // Managers that behave like those of separate processes.
 import { atEnd } from "../support/ending.mjs"
-import { Mutex } from "../conformance/world.mjs"
+import { Mutex } from "../support/world.mjs"
 
 let count = 0
 

@@ -5,7 +5,7 @@ import assert from "node:assert/strict"
 import { createHash } from "node:crypto"
 import { atEnd } from "../support/ending.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
-import { Mutex, freshId } from "../conformance/world.mjs"
+import { Mutex, freshId } from "../support/world.mjs"
 import { manager } from "./managers.mjs"
 import { pgbouncer, postgres } from "./patient.mjs"
 

@@ -7,9 +7,9 @@ import { setTimeout as sleep } from "node:timers/promises"
 import assert from "node:assert/strict"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
-import { assertSooner } from "../servers/fewest.mjs"
+import { assertSooner } from "../support/fewest.mjs"
 import { LockManager } from "../../index.mjs"
-import { freshId, opened, rejection, watch } from "../conformance/world.mjs"
+import { freshId, opened, rejection, watch } from "../support/world.mjs"
 import { noLeftovers, pgbouncer, postgres, took, waitFor } from "./patient.mjs"
 
 watchLeaks()

@@ -4,7 +4,7 @@ import assert from "node:assert/strict"
 import { watchLeaks } from "../support/leaks.mjs"
 import { History, check } from "../support/history.mjs"
 import { legacy } from "../support/legacy.mjs"
-import { freshId, opened, watch } from "../conformance/world.mjs"
+import { freshId, opened, watch } from "../support/world.mjs"
 import { noLeftovers, postgres, waitFor } from "./patient.mjs"
 
 watchLeaks()

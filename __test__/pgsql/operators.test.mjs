@@ -5,7 +5,7 @@ import assert from "node:assert/strict"
 import { readFile } from "node:fs/promises"
 import { join } from "node:path"
 import { watchLeaks } from "../support/leaks.mjs"
-import { Mutex, freshId, opened } from "../conformance/world.mjs"
+import { Mutex, freshId, opened } from "../support/world.mjs"
 import { noLeftovers, postgres, waitFor } from "./patient.mjs"
 
 watchLeaks()

@@ -1,8 +1,8 @@
 // What only PostgreSQL's semaphores do. conformance/permits.mjs has the rest.
 import { after, test } from "node:test"
 import assert from "node:assert/strict"
-import { PATIENT, waiting } from "../conformance/world.mjs"
-import { aborted, fresh, manager } from "../manager/world.mjs"
+import { PATIENT, waiting } from "../support/world.mjs"
+import { aborted, fresh, manager } from "../support/manager/world.mjs"
 import { postgres } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
 

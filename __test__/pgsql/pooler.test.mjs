@@ -5,7 +5,7 @@ import assert from "node:assert/strict"
 import { PgClient } from "../support/clients/pg.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
-import { Mutex, freshId, opened, rejection, watch } from "../conformance/world.mjs"
+import { Mutex, freshId, opened, rejection, watch } from "../support/world.mjs"
 import { manager } from "./managers.mjs"
 import { pgbouncer, postgres, waitFor } from "./patient.mjs"
 

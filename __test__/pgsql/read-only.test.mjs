@@ -1,8 +1,8 @@
 // target_session_attrs=read-write: an old primary that is read-only by default grants nothing.
 import { after, test } from "node:test"
 import assert from "node:assert/strict"
-import { PATIENT } from "../conformance/world.mjs"
-import { LockManager, manager } from "../manager/world.mjs"
+import { PATIENT } from "../support/world.mjs"
+import { LockManager, manager } from "../support/manager/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { postgres } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"

@@ -6,7 +6,7 @@ import { after, test } from "node:test"
 import assert from "node:assert/strict"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
-import { opened, watch } from "../conformance/world.mjs"
+import { opened, watch } from "../support/world.mjs"
 import { noLeftovers, pgbouncer, postgres, waitFor } from "./patient.mjs"
 
 watchLeaks()

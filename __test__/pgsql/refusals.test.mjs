@@ -12,8 +12,8 @@ import { join } from "node:path"
 import { watchLeaks } from "../support/leaks.mjs"
 import { returnPort, takePort } from "../support/ports.mjs"
 import { startProxy } from "../support/proxy.mjs"
-import { assertSooner } from "../servers/fewest.mjs"
-import { Mutex, MutexError, freshId, opened, rejection } from "../conformance/world.mjs"
+import { assertSooner } from "../support/fewest.mjs"
+import { Mutex, MutexError, freshId, opened, rejection } from "../support/world.mjs"
 import { noLeftovers, pgbouncer, postgres, took, waitFor } from "./patient.mjs"
 
 watchLeaks()

@@ -4,7 +4,7 @@ import assert from "node:assert/strict"
 import { atEnd } from "../support/ending.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
-import { freshId } from "../conformance/world.mjs"
+import { freshId } from "../support/world.mjs"
 import { manager } from "./managers.mjs"
 import { pgbouncer, postgres, waitFor } from "./patient.mjs"
 

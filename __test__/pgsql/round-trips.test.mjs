@@ -5,7 +5,7 @@ import { once } from "node:events"
 import { connect, createServer } from "node:net"
 import { atEnd } from "../support/ending.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
-import { freshId } from "../conformance/world.mjs"
+import { freshId } from "../support/world.mjs"
 import { manager } from "./managers.mjs"
 import { pgbouncer, postgres, waitFor } from "./patient.mjs"
 

@@ -7,7 +7,7 @@ import { connect, createServer } from "node:net"
 import { atEnd } from "../support/ending.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
-import { Mutex, freshId, watch } from "../conformance/world.mjs"
+import { Mutex, freshId, watch } from "../support/world.mjs"
 import { manager } from "./managers.mjs"
 import { pgbouncer, postgres, waitFor } from "./patient.mjs"
 

@@ -6,7 +6,7 @@ import assert from "node:assert/strict"
 import { legacyNumber as pgsqlKey } from "../support/legacy.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
-import { freshId, opened, watch } from "../conformance/world.mjs"
+import { freshId, opened, watch } from "../support/world.mjs"
 import { actor } from "./actors.mjs"
 import { noLeftovers, postgres, waitFor } from "./patient.mjs"
 

@@ -4,7 +4,7 @@ import assert from "node:assert/strict"
 import { subscribe, unsubscribe } from "node:diagnostics_channel"
 import { atEnd } from "../support/ending.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
-import { Mutex, freshId } from "../conformance/world.mjs"
+import { Mutex, freshId } from "../support/world.mjs"
 import { manager } from "./managers.mjs"
 import { pgbouncer, postgres, waitFor } from "./patient.mjs"
 

@@ -1,7 +1,7 @@
 // Old processes (1.1.2) and new ones on one Redis lock.
 import assert from "node:assert/strict"
 import { test } from "node:test"
-import { fewest } from "../servers/fewest.mjs"
+import { fewest } from "../support/fewest.mjs"
 import { testLegacy, testLegacyCrowd } from "../servers/legacy.mjs"
 import { contender, freed, opened, pending } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"

@@ -1,8 +1,8 @@
 // The stack of a loss or a timeout shows the function of the application that awaits the call.
 import assert from "node:assert/strict"
 import { after, test } from "node:test"
-import { freshId, managerOf, rejection } from "../conformance/world.mjs"
-import { aborted } from "../manager/world.mjs"
+import { freshId, managerOf, rejection } from "../support/world.mjs"
+import { aborted } from "../support/manager/world.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { redis } from "../support/servers.mjs"
 

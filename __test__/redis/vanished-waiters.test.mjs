@@ -2,7 +2,7 @@
 import assert from "node:assert/strict"
 import { connect } from "node:net"
 import { after, test } from "node:test"
-import { freshId, managerOf } from "../conformance/world.mjs"
+import { freshId, managerOf } from "../support/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { redis } from "../support/servers.mjs"

@@ -2,7 +2,7 @@
 import { after, test } from "node:test"
 import assert from "node:assert/strict"
 import { worldOf } from "../jobs/world.mjs"
-import { manager } from "../manager/world.mjs"
+import { manager } from "../support/manager/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { etcd } from "../support/servers.mjs"
 import { network } from "./network.mjs"

@@ -4,7 +4,7 @@ import assert from "node:assert/strict"
 import { RpmModel } from "../../lib/models/server/rpm.js"
 import { cutOff, relayed } from "../jobs/world.mjs"
 import { LockManager, MutexError } from "../../index.mjs"
-import { fresh, manager, watch } from "../manager/world.mjs"
+import { fresh, manager, watch } from "../support/manager/world.mjs"
 import { HOUR } from "./suite.mjs"
 
 const lost = () => new MutexError("ERR_CONNECT", "the reply was lost")

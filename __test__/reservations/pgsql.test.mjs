@@ -3,7 +3,7 @@
 import { after, test } from "node:test"
 import assert from "node:assert/strict"
 import { worldOf } from "../jobs/world.mjs"
-import { fresh, manager } from "../manager/world.mjs"
+import { fresh, manager } from "../support/manager/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { noLeftovers, pgbouncer, postgres } from "../support/servers.mjs"
 import { HOUR, suite } from "./suite.mjs"

@@ -5,7 +5,7 @@ import { execFile } from "node:child_process"
 import diagnostics from "node:diagnostics_channel"
 import { fileURLToPath } from "node:url"
 import { inspect, promisify } from "node:util"
-import { LockManager, fresh, manager, watch } from "../manager/world.mjs"
+import { LockManager, fresh, manager, watch } from "../support/manager/world.mjs"
 import { waitFor } from "../support/waiting.mjs"
 
 /** No test lasts so long. */

@@ -1,7 +1,7 @@
 // What a process releases at its end, when it has worker threads.
 import assert from "node:assert/strict"
 import { test } from "node:test"
-import { main } from "../conformance/world.mjs"
+import { main } from "../support/world.mjs"
 import { startChild } from "../support/children.mjs"
 import { opened } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"

@@ -6,7 +6,7 @@ import { contender, ended, freed, holder, opened, pending } from "../support/con
 import { noLeftovers } from "../support/servers.mjs"
 import { retryAfterStall } from "../support/stalls.mjs"
 import { waitFor } from "../support/waiting.mjs"
-import { assertSooner } from "./fewest.mjs"
+import { assertSooner } from "../support/fewest.mjs"
 
 /**
  * What happens to holds under leases of `ttl` seconds: bodies of tests by their names, each for the URL of a lock of its

@@ -7,7 +7,7 @@ import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { consul, etcd } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
-import { fewest } from "./fewest.mjs"
+import { fewest } from "../support/fewest.mjs"
 
 watchLeaks({ grace: 120_000 })
 

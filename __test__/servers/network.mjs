@@ -6,7 +6,7 @@ import { opened, pending } from "../support/contenders.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { noLeftovers } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
-import { assertSooner } from "./fewest.mjs"
+import { assertSooner } from "../support/fewest.mjs"
 
 /** A server, a mutex that reaches it through a proxy, and one that does not; both have held the lock once. */
 export async function split (t, start, params = {}) {

@@ -7,7 +7,7 @@ import { opened, pending } from "../support/contenders.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { noLeftovers } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
-import { assertSooner } from "./fewest.mjs"
+import { assertSooner } from "../support/fewest.mjs"
 
 /** Long enough that nothing ends by itself, on a machine that stands still for seconds. */
 const LONG = 60

@@ -1,9 +1,9 @@
 // Very many holds and waiters at a time.
 import { test } from "node:test"
 import assert from "node:assert/strict"
-import { freshId, opened } from "../conformance/world.mjs"
+import { freshId, opened } from "../support/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
-import { fewest } from "../servers/fewest.mjs"
+import { fewest } from "../support/fewest.mjs"
 
 watchLeaks()
 

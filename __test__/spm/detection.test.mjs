@@ -3,7 +3,7 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import { execFile } from "node:child_process"
 import { promisify } from "node:util"
-import { main } from "../conformance/world.mjs"
+import { main } from "../support/world.mjs"
 
 /** Runs code in a process of its own, where `hooks()` tells how many hooks follow each promise; gives what it printed. */
 async function run (code) {

@@ -3,7 +3,7 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import { inspect } from "node:util"
 import { LockManager } from "../../index.mjs"
-import { Mutex, MutexError } from "../conformance/world.mjs"
+import { Mutex, MutexError } from "../support/world.mjs"
 
 const fails = (url) => {
     try {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict"
 import { once } from "node:events"
 import { Worker } from "node:worker_threads"
 import native from "../../lib/addon/native.js"
-import { Mutex, freshId, main, opened, rejection } from "../conformance/world.mjs"
+import { Mutex, freshId, main, opened, rejection } from "../support/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 
 watchLeaks()

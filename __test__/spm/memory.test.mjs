@@ -4,7 +4,7 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import { startChild } from "../support/children.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
-import { main } from "../conformance/world.mjs"
+import { main } from "../support/world.mjs"
 
 watchLeaks()
 

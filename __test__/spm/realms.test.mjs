@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { promisify } from "node:util"
-import { main } from "../conformance/world.mjs"
+import { main } from "../support/world.mjs"
 
 /** Before Node.js 20 it is not seen that a child process comes to be: the first copy listens for a cluster's workers, and stays. */
 const hasFirst = parseInt(process.versions.node) < 20

@@ -5,7 +5,7 @@ import { createHook } from "node:async_hooks"
 import { readdirSync, readFileSync } from "node:fs"
 import { startChild } from "../support/children.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
-import { Mutex, main } from "../conformance/world.mjs"
+import { Mutex, main } from "../support/world.mjs"
 
 watchLeaks()
 

@@ -2,7 +2,7 @@
 // time limit: 300 s
 import { after, test } from "node:test"
 import assert from "node:assert/strict"
-import { rejection } from "../conformance/world.mjs"
+import { rejection } from "../support/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { pgbouncer, postgres } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"

@@ -2,7 +2,7 @@
 // time limit: 300 s
 import test from "node:test"
 import assert from "node:assert/strict"
-import { main } from "../conformance/world.mjs"
+import { main } from "../support/world.mjs"
 import { network, onHosts } from "../support/hosts.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"

@@ -2,7 +2,7 @@
 // time limit: 300 s
 import { after, test } from "node:test"
 import assert from "node:assert/strict"
-import { fewest } from "../servers/fewest.mjs"
+import { fewest } from "../support/fewest.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { postgresTable } from "../support/servers.mjs"

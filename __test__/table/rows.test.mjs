@@ -3,7 +3,7 @@
 import { after, test } from "node:test"
 import assert from "node:assert/strict"
 import { randomBytes } from "node:crypto"
-import { rejection } from "../conformance/world.mjs"
+import { rejection } from "../support/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { pgbouncer, postgresTable } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"

@@ -1,5 +1,5 @@
-import { PATIENT } from "../conformance/world.mjs"
-import { LockManager } from "../manager/world.mjs"
+import { PATIENT } from "../support/world.mjs"
+import { LockManager } from "../support/manager/world.mjs"
 import { atEnd } from "../support/ending.mjs"
 
 let count = 0

@@ -5,7 +5,7 @@ import { createServer } from "ipc-mutex/testing"
 import { extend } from "../conformance/extend.mjs"
 import { maxHold } from "../conformance/max-hold.mjs"
 import { prefix } from "../conformance/prefix.mjs"
-import { managerOf } from "../conformance/world.mjs"
+import { managerOf } from "../support/world.mjs"
 import { served } from "./served.mjs"
 
 const common = createServer()

@@ -5,11 +5,11 @@ import { spawnSync } from "node:child_process"
 import { createRequire } from "node:module"
 import { setImmediate as turn } from "node:timers/promises"
 import { createServer } from "ipc-mutex/testing"
-import { main } from "../conformance/world.mjs"
+import { main } from "../support/world.mjs"
 import { periods } from "../leaders/periods.mjs"
 import { draining } from "../manager/draining.mjs"
 import { leading } from "../manager/leading.mjs"
-import { LockManager, opened, rejection, watch } from "../manager/world.mjs"
+import { LockManager, opened, rejection, watch } from "../support/manager/world.mjs"
 import { served } from "./served.mjs"
 
 const CONNECT = { code: "ERR_CONNECT" }

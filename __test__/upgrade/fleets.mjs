@@ -2,7 +2,7 @@
 import assert from "node:assert/strict"
 import { createRequire } from "node:module"
 import { test } from "node:test"
-import { PATIENT, freshId, waiting } from "../conformance/world.mjs"
+import { PATIENT, freshId, waiting } from "../support/world.mjs"
 import { startChild, waitFor } from "../support/children.mjs"
 import { History, check } from "../support/history.mjs"
 import { whyLeftOut } from "../support/install.mjs"

@@ -1,7 +1,7 @@
 // Two releases of the record engine pass one lock between them. Each scene runs twice, with the releases swapped.
 // `url(params)` names the same lock at each call.
 import assert from "node:assert/strict"
-import { waiting } from "../conformance/world.mjs"
+import { waiting } from "../support/world.mjs"
 import { waitFor } from "../support/children.mjs"
 import { mutexes } from "./releases.mjs"
 

@@ -1,6 +1,6 @@
 // Two releases call once() with the same name. Each scene runs twice, with the releases swapped.
 import assert from "node:assert/strict"
-import { freshId } from "../conformance/world.mjs"
+import { freshId } from "../support/world.mjs"
 import { managers } from "./releases.mjs"
 
 const day = (number, more) => ({ at: new Date(Date.UTC(2020, 0, number)), ...more })

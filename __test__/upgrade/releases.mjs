@@ -1,6 +1,6 @@
 // Starts processes of the two releases. The program's first argument is the folder of the earlier release.
 import { join } from "node:path"
-import { main } from "../conformance/world.mjs"
+import { main } from "../support/world.mjs"
 import { startChild } from "../support/children.mjs"
 
 export const RELEASES = { earlier: join(process.argv[2], "index.js"), current: main }

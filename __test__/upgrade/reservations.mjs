@@ -1,6 +1,6 @@
 // The current release makes reservations and ends. An earlier release then works on the same store, and must neither see nor change them.
 import assert from "node:assert/strict"
-import { freshId } from "../conformance/world.mjs"
+import { freshId } from "../support/world.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { managers, mutexes } from "./releases.mjs"
 

@@ -1,6 +1,6 @@
 // Instances of two releases share one schedule through an upgrade and a rollback.
 import assert from "node:assert/strict"
-import { freshId } from "../conformance/world.mjs"
+import { freshId } from "../support/world.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { startFleet } from "./releases.mjs"
 

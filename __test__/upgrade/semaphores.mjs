@@ -1,6 +1,6 @@
 // Two releases share a semaphore of five permits. Each scene runs twice, with the releases swapped.
 import assert from "node:assert/strict"
-import { freshId, waiting } from "../conformance/world.mjs"
+import { freshId, waiting } from "../support/world.mjs"
 import { startChild, waitFor } from "../support/children.mjs"
 import { History, check } from "../support/history.mjs"
 import { RELEASES, managers } from "./releases.mjs"

@@ -1,8 +1,8 @@
 // What the tests of LockManager do again and again.
-import { LockManager } from "../../index.mjs"
+import { LockManager } from "../../../index.mjs"
 
-export { LockManager } from "../../index.mjs"
-export { freshId as fresh, opened, referenceOnly, rejection, watch } from "../conformance/world.mjs"
+export { LockManager } from "../../../index.mjs"
+export { freshId as fresh, opened, referenceOnly, rejection, watch } from "../world.mjs"
 
 /** A manager that is closed with the test. */
 export function manager (t, world, options) {

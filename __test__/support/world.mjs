@@ -1,8 +1,8 @@
 // What the conformance suite needs to know of a model, and what its tests do again and again.
 import { createRequire } from "node:module"
 import { test } from "node:test"
-import { atEnd } from "../support/ending.mjs"
-import { waitFor } from "../support/waiting.mjs"
+import { atEnd } from "./ending.mjs"
+import { waitFor } from "./waiting.mjs"
 
 const require = createRequire(import.meta.url)
 const Package = require("../../index.js")
