@@ -123,19 +123,27 @@ impl Files<'_> {
     fn write(&self, path: &Path, id: &str, swap: Swap, now: u64) -> io::Result<Option<Record>> {
         let version = self.next_version(swap.expected_number().unwrap_or_default().max(now * 1000))?;
         let Some(body) = swap.body else {
-            return fs::remove_file(path)
-                .or_else(|_| self.folder.file(path)?.set_len(0))
-                .map(|()| None);
+            return self.delete(path).map(|()| None);
         };
         let line = format!("{id} {version} {}\n", Record::encode(now, &body));
-        let mut file = self.folder.file(path)?;
-        file.write_all(line.as_bytes())?;
-        file.set_len(line.len() as u64)?;
+        let (file, mut earlier) = (self.folder.file(path)?, Vec::new());
+        (&file).take(LONGEST).read_to_end(&mut earlier)?;
+        // A full disk may take a part of the line, which would read as a reservation without an end. The earlier text has its room already.
+        overwrite(&file, line.as_bytes()).inspect_err(|_| {
+            let _ = match earlier.is_empty() {
+                true => self.delete(path),
+                false => overwrite(&file, &earlier),
+            };
+        })?;
         Ok(Some(Record {
             version: version.into(),
             written_at: now,
             body,
         }))
+    }
+
+    fn delete(&self, path: &Path) -> io::Result<()> {
+        fs::remove_file(path).or_else(|_| self.folder.file(path)?.set_len(0))
     }
 
     /// A number above `least` and above all earlier ones.
@@ -163,4 +171,10 @@ impl Files<'_> {
         }
         Ok(answer)
     }
+}
+
+fn overwrite(mut file: &File, bytes: &[u8]) -> io::Result<()> {
+    file.rewind()?;
+    file.write_all(bytes)?;
+    file.set_len(bytes.len() as u64)
 }

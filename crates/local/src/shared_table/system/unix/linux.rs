@@ -52,7 +52,7 @@ pub(super) fn is_coherent(folder: &File) -> io::Result<bool> {
 /// The folder of this process's user: by the effective user alone, so that no difference of environments makes two tables.
 pub fn own_folder() -> io::Result<PathBuf> {
     let user = effective_user();
-    let home = if user >= 1000 { home_of(user)? } else { None };
+    let home = if user >= 1000 { certain_home_of(user)? } else { None };
     let in_home = home.and_then(|home| {
         let folder = home.join(".local/state/ipc-mutex");
         // Some images make `/.local` writable, and 2.0.0-beta.1 keeps its table there.
@@ -60,6 +60,40 @@ pub fn own_folder() -> io::Result<PathBuf> {
         (!is_homeless).then_some(folder)
     });
     Ok(in_home.unwrap_or_else(|| PathBuf::from(format!("/dev/shm/ipc-mutex-{user}"))))
+}
+
+/// How many descriptors the lookup of a user may need. An NSS module opens libraries, files and sockets.
+const LOOKUP_DESCRIPTORS: usize = 8;
+
+/// As [`home_of`], but a shortage never reads as "no such user", which would choose another table.
+///
+/// glibc gives up on an NSS module that it once failed to load, and then denies that module's users until the process ends.
+fn certain_home_of(user: u32) -> io::Result<Option<PathBuf>> {
+    static MAY_LACK_MODULE: AtomicBool = AtomicBool::new(false);
+    let check_descriptors = || {
+        (0..LOOKUP_DESCRIPTORS)
+            .map(|_| Event::new())
+            .collect::<io::Result<Vec<_>>>()
+            .map(drop)
+    };
+    check_descriptors()?;
+    // Another thread may take the descriptors meanwhile.
+    let found = home_of(user).and_then(|home| match home {
+        None => check_descriptors().map(|()| None),
+        home => Ok(home),
+    });
+    match &found {
+        Err(error) if matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE | libc::ENOMEM)) => {
+            MAY_LACK_MODULE.store(true, Ordering::Relaxed);
+        }
+        Ok(None) if MAY_LACK_MODULE.load(Ordering::Relaxed) => {
+            return Err(io::Error::other(
+                "an earlier lookup ran out of descriptors or memory: restart the process",
+            ));
+        }
+        _ => {}
+    }
+    found
 }
 
 /// What user databases name as the home of a user who has none.
