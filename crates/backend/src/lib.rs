@@ -25,6 +25,7 @@ pub mod options;
 mod request;
 pub mod schema;
 pub mod secret;
+pub mod shortage;
 pub mod survey;
 pub mod task;
 pub mod url;

@@ -1,5 +1,7 @@
 //! Reads YAML and JSON as people save them, in bounded memory. An error continues the sentence "the file …", and quotes no value.
 
+use ipc_mutex_backend::shortage::is_shortage;
+use ipc_mutex_core::error::{Error, Kind};
 use serde_json::{Map, Value};
 use std::collections::HashMap;
 use std::io::Read;
@@ -14,14 +16,20 @@ const MAX_DEPTH: usize = 32;
 const MAX_COST: usize = 4 * MAX_BYTES;
 const NODE_COST: usize = 128;
 
-/// UTF-8, or UTF-16 with a byte order mark, which `>` writes in Windows PowerShell.
-pub fn text(path: &Path) -> Result<String, String> {
+/// UTF-8, or UTF-16 with a byte order mark, which `>` writes in Windows PowerShell. `wrong` words the error, which is an outage in a shortage.
+pub fn text(path: &Path, wrong: impl Fn(String) -> Error) -> Result<String, Error> {
     let mut bytes = Vec::new();
     std::fs::File::open(path)
         .and_then(|file| file.take(MAX_BYTES as u64 + 1).read_to_end(&mut bytes))
-        .map_err(|error| format!("cannot be read: {error}"))?;
+        .map_err(|error| {
+            let unread = wrong(format!("cannot be read: {error}"));
+            match is_shortage(&error) {
+                true => Error::new(Kind::Connect, unread.message),
+                false => unread,
+            }
+        })?;
     if bytes.len() > MAX_BYTES {
-        return Err(format!("is larger than {} MiB", MAX_BYTES >> 20));
+        return Err(wrong(format!("is larger than {} MiB", MAX_BYTES >> 20)));
     }
     let wide = |unit: fn([u8; 2]) -> u16| {
         String::from_utf16_lossy(&Vec::from_iter(bytes.as_chunks().0.iter().copied().map(unit)))
@@ -32,7 +40,7 @@ pub fn text(path: &Path) -> Result<String, String> {
         _ => String::from_utf8_lossy(&bytes).into_owned(),
     };
     match text.contains('\0') {
-        true => Err("is not text: save it as UTF-8".to_owned()),
+        true => Err(wrong("is not text: save it as UTF-8".to_owned())),
         false => Ok(text.replace('\u{feff}', "")),
     }
 }

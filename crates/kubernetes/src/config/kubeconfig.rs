@@ -6,7 +6,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use ipc_mutex_backend::options::{RemoteOptions, Tls};
 use ipc_mutex_backend::secret::{Secret, pem};
 use ipc_mutex_backend::url::invalid;
-use ipc_mutex_core::error::{Error, Result};
+use ipc_mutex_core::error::{Error, Kind, Result};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -23,10 +23,7 @@ impl Kubeconfig {
             .filter(|path| path.try_exists().unwrap_or(true))
         {
             let wrong = |why| invalid(format!("the kubeconfig {} {why}", path.display()));
-            match document::text(path)
-                .and_then(|text| document::parse(&text))
-                .map_err(wrong)?
-            {
+            match document::parse(&document::text(path, wrong)?).map_err(wrong)? {
                 value @ (Value::Object(_) | Value::Null) => files.push((path.clone(), value)),
                 _ => return Err(wrong("is not a mapping (is it still in base64?)".to_owned())),
             }
@@ -205,12 +202,11 @@ fn command(user: &Entry, cluster: &Entry, options: &Options) -> Result<Command> 
     let mut info =
         json!({ "kind": "ExecCredential", "apiVersion": exec["apiVersion"], "spec": { "interactive": false } });
     if is_true(&exec["provideClusterInfo"]) {
-        let ca_file = || document::text(&cluster.beside(&cluster.text("certificate-authority")?)).ok();
         info["spec"]["cluster"] = json!({
             "server": cluster.text("server"),
             "tls-server-name": cluster.text("tls-server-name"),
             "insecure-skip-tls-verify": is_true(&cluster.fields["insecure-skip-tls-verify"]),
-            "certificate-authority-data": cluster.text("certificate-authority-data").or_else(|| Some(BASE64_STANDARD.encode(ca_file()?))),
+            "certificate-authority-data": ca_data(cluster)?,
             "config": named(&cluster.fields["extensions"], "client.authentication.k8s.io/exec").map(|item| &item["extension"]),
         });
     }
@@ -222,6 +218,20 @@ fn command(user: &Entry, cluster: &Entry, options: &Options) -> Result<Command> 
         .env("KUBERNETES_EXEC_INFO", info.to_string())
         .args(items(&exec["args"]).map(scalar));
     Ok(command)
+}
+
+/// The cluster's CA in base64. A file that cannot be used is left for the connection to report.
+fn ca_data(cluster: &Entry) -> Result<Option<String>> {
+    let data = cluster.text("certificate-authority-data");
+    let (None, Some(path)) = (&data, cluster.text("certificate-authority")) else {
+        return Ok(data);
+    };
+    match document::text(&cluster.beside(&path), |why| {
+        cluster.wrong(&format!("has a certificate-authority that {why}"))
+    }) {
+        Err(error) if error.kind == Kind::Connect => Err(error),
+        read => Ok(read.ok().map(|text| BASE64_STANDARD.encode(text))),
+    }
 }
 
 fn scalar(value: &Value) -> String {

@@ -89,7 +89,7 @@ pub struct Config {
 
 impl Config {
     /// # Errors
-    /// `InvalidUrl`, which names the file and what is wrong with it.
+    /// `InvalidUrl`, which names the file and what is wrong with it. `Connect` in a shortage.
     pub fn find(server: Server) -> Result<Self> {
         let own: &Options = server.options.own.get();
         let folder = own.service_account.clone().unwrap_or_else(|| SERVICE_ACCOUNT.into());
@@ -194,15 +194,18 @@ impl Config {
 
 fn word_in(path: &Path) -> Result<String> {
     let wrong = |why| invalid(format!("the file {} {why}", path.display()));
-    match document::text(path).map_err(wrong)?.trim() {
+    match document::text(path, wrong)?.trim() {
         "" => Err(wrong("is empty".to_owned())),
         word => Ok(word.to_owned()),
     }
 }
 
 fn token_in(path: &Path) -> Result<Secret> {
-    word_in(path).map(Secret::new).map_err(|error| Error {
-        kind: Kind::Auth,
-        ..error
+    word_in(path).map(Secret::new).map_err(|error| match error.kind {
+        Kind::Connect => error,
+        _ => Error {
+            kind: Kind::Auth,
+            ..error
+        },
     })
 }

@@ -3,9 +3,10 @@
 use super::Login;
 use super::document::MAX_BYTES;
 use ipc_mutex_backend::secret::{Secret, pem};
+use ipc_mutex_backend::shortage::is_shortage;
 use ipc_mutex_core::error::{Error, Kind, Result};
 use serde_json::Value;
-use std::io::Read;
+use std::io::{self, Read};
 use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
@@ -45,8 +46,21 @@ fn run(command: &mut Command, limit: Duration) -> Result<String> {
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn();
-    let mut child = started.map_err(|error| failure(command, Kind::Auth, &format!("cannot be started: {error}")))?;
-    let (output, complaint) = (child.stdout.take().map(drain), child.stderr.take().map(drain));
+    let unstarted = |error: io::Error| match is_shortage(&error) {
+        true => failure(command, Kind::Connect, "cannot be started").because(error),
+        false => failure(command, Kind::Auth, &format!("cannot be started: {error}")),
+    };
+    let mut child = started.map_err(unstarted)?;
+    let (output, complaint) = match (
+        child.stdout.take().map(drain).transpose(),
+        child.stderr.take().map(drain).transpose(),
+    ) {
+        (Ok(output), Ok(complaint)) => (output, complaint),
+        (Err(error), _) | (_, Err(error)) => {
+            let _ = child.kill().and_then(|()| child.wait());
+            return Err(unstarted(error));
+        }
+    };
     let text = |pipe: Option<Receiver<String>>| {
         pipe?
             .recv_timeout(deadline.saturating_duration_since(Instant::now()))
@@ -73,15 +87,14 @@ fn run(command: &mut Command, limit: Duration) -> Result<String> {
     }
 }
 
-fn drain(pipe: impl Read + Send + 'static) -> Receiver<String> {
+fn drain(pipe: impl Read + Send + 'static) -> io::Result<Receiver<String>> {
     let (sender, receiver) = channel();
-    // Without a thread, the receiver reports that there is no output.
-    let _ = thread::Builder::new().spawn(move || {
+    thread::Builder::new().spawn(move || {
         let mut bytes = Vec::new();
         let _ = pipe.take(MAX_BYTES as u64).read_to_end(&mut bytes);
         sender.send(String::from_utf8_lossy(&bytes).into_owned())
-    });
-    receiver
+    })?;
+    Ok(receiver)
 }
 
 fn failure(command: &Command, kind: Kind, what: &str) -> Error {

@@ -10,11 +10,14 @@ use ipc_mutex_backend::net::endpoints::Endpoints;
 use ipc_mutex_backend::net::tls;
 use ipc_mutex_backend::options::{Credentials, RemoteOptions, Tls};
 use ipc_mutex_backend::secret::Secret;
+use ipc_mutex_backend::shortage::is_shortage;
 use ipc_mutex_backend::url::{Address, Server};
 use ipc_mutex_core::error::{Error, Kind, Result};
 use ipc_mutex_core::lease::LeaseConfig;
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
+use std::fs::File;
+use std::io;
 use std::time::Duration;
 use tokio_postgres::Config;
 use tokio_postgres::config::{self, SslMode};
@@ -98,19 +101,10 @@ impl Login {
             config.password(password.reveal());
         }
         if config.get_user().is_none() {
-            // As the driver does, which would not tell what is wrong: in a container, the user of the process may have no name.
-            let nameless = || {
-                Error::new(
-                    Kind::Auth,
-                    "no user for PostgreSQL: the user of this process has no name; write one into the URL, or set PGUSER",
-                )
-            };
-            // It may come from a directory server, for which this thread must not wait.
-            let name = tokio::task::spawn_blocking(|| whoami::username().ok()).await;
-            config.user(name.ok().flatten().ok_or_else(nameless)?);
+            config.user(own_name().await?);
         }
         if config.get_password().is_none()
-            && let Some(lookup) = self.look_up(address, &config).await
+            && let Some(lookup) = self.look_up(address, &config).await.transpose()?
         {
             if let Some(password) = &lookup.password {
                 config.password(password);
@@ -120,7 +114,7 @@ impl Login {
         Ok(config)
     }
 
-    async fn look_up(&self, address: &Address, config: &Config) -> Option<Lookup> {
+    async fn look_up(&self, address: &Address, config: &Config) -> Option<Result<Lookup>> {
         let path = Options::of(&self.options).password_file.clone()?;
         let (database, user) = (config.get_dbname()?.to_owned(), config.get_user()?.to_owned());
         let address = address.clone();
@@ -128,7 +122,7 @@ impl Login {
         let reading = tokio::task::spawn_blocking(move || password_file::look_up(&path, &address, &database, &user));
         match tokio::time::timeout(self.options.connect_timeout / 2, reading).await {
             Ok(lookup) => lookup.ok(),
-            Err(_) => Some(Lookup::none("the password file could not be read in time")),
+            Err(_) => Some(Ok(Lookup::none("the password file could not be read in time"))),
         }
     }
 
@@ -165,5 +159,27 @@ impl Login {
             };
             from_file.mask(&text)
         })
+    }
+}
+
+/// The user of this process. The driver would look it up too, but not tell what is wrong: in a container, the user may have no name.
+async fn own_name() -> Result<String> {
+    // It may come from a directory server, for which this thread must not wait.
+    let found = tokio::task::spawn_blocking(|| {
+        // Without a descriptor, glibc would give up on its NSS modules until the process ends.
+        match File::open("/").map(drop) {
+            Err(error) if is_shortage(&error) => Err(error),
+            _ => whoami::username().map_err(io::Error::from),
+        }
+    });
+    match found.await {
+        Ok(Ok(name)) => Ok(name),
+        Ok(Err(error)) if is_shortage(&error) => {
+            Err(Error::new(Kind::Connect, "cannot look up the user of this process for PostgreSQL").because(error))
+        }
+        _ => Err(Error::new(
+            Kind::Auth,
+            "no user for PostgreSQL: the user of this process has no name; write one into the URL, or set PGUSER",
+        )),
     }
 }

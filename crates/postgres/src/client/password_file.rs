@@ -1,6 +1,8 @@
 //! The password file of libpq: lines of `host:port:database:user:password`, of which the first match counts.
 
+use ipc_mutex_backend::shortage::is_shortage;
 use ipc_mutex_backend::url::Address;
+use ipc_mutex_core::error::{Error, Kind, Result};
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::Path;
@@ -31,19 +33,25 @@ impl Lookup {
 }
 
 /// Reads the file, and blocks meanwhile. A file that cannot be used gives no password: the server may ask for none.
-pub fn look_up(path: &Path, address: &Address, database: &str, user: &str) -> Lookup {
+///
+/// # Errors
+/// `Connect` in a shortage, because a login without the password would be refused for good.
+pub fn look_up(path: &Path, address: &Address, database: &str, user: &str) -> Result<Lookup> {
     let file = format!("the password file {}", path.display());
     let text = match read(path) {
         Ok(bytes) => decoded(bytes),
+        Err(error) if is_shortage(&error) => {
+            return Err(Error::new(Kind::Connect, "PostgreSQL's password file cannot be read").because(error));
+        }
         // The path is not shown: `PGPASSFILE` may have been taken for the place of the password itself.
-        Err(_) if !path.exists() => return Lookup::none("no password file was found (PGPASSFILE, or its default)"),
-        Err(error) => return Lookup::none(format!("{file} is ignored: {error}")),
+        Err(_) if !path.exists() => return Ok(Lookup::none("no password file was found (PGPASSFILE, or its default)")),
+        Err(error) => return Ok(Lookup::none(format!("{file} is ignored: {error}"))),
     };
     let port = address.port.to_string();
     let found = names(&address.host)
         .into_iter()
         .find_map(|host| first_match(&text, [host, &port, database, user]));
-    match found {
+    Ok(match found {
         None => Lookup::none(format!("no line of {file} matches host, port, database and user")),
         Some((line, password)) if password.is_empty() => Lookup::none(format!("line {line} of {file} has no password")),
         Some((line, password)) if password.len() > MAX_PASSWORD => Lookup::none(format!(
@@ -60,7 +68,7 @@ pub fn look_up(path: &Path, address: &Address, database: &str, user: &str) -> Lo
                 note: format!("the password is from line {line} of {file}{space}"),
             }
         }
-    }
+    })
 }
 
 fn read(path: &Path) -> io::Result<Vec<u8>> {

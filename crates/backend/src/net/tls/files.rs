@@ -4,11 +4,11 @@
 
 use super::{CaAdvice, Loaded, load, provider, system};
 use crate::options::{RemoteOptions, Tls};
-use crate::secret;
+use crate::{secret, shortage};
 use ipc_mutex_core::error::{Error, Kind, Result};
 use parking_lot::Mutex;
 use rustls::RootCertStore;
-use rustls_native_certs::CertificateResult;
+use rustls_native_certs::{CertificateResult, ErrorKind};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use std::path::{Path, PathBuf};
@@ -104,7 +104,7 @@ pub fn roots(options: &RemoteOptions) -> Result<RootCertStore> {
         }
         return Ok(store);
     }
-    let found = default_authorities();
+    let found = default_authorities()?;
     // Some systems carry roots that no parser likes; the others are enough.
     store.add_parsable_certificates(found.certs);
     if store.is_empty() {
@@ -124,14 +124,26 @@ pub fn authorities(path: &Path, alias: Option<&'static str>) -> Result<Vec<Certi
     certificates(&read(Setting::Ca(alias), path)?, Setting::Ca(alias), path)
 }
 
-/// Those of the system and of `NODE_EXTRA_CA_CERTS`.
-pub fn default_authorities() -> CertificateResult {
+/// Those of the system and of `NODE_EXTRA_CA_CERTS`. Fails with `Connect` if a shortage hides a file, which may have the server's CA.
+pub fn default_authorities() -> Result<CertificateResult> {
+    let unread = || Error::new(Kind::Connect, "TLS: the system's CA certificates cannot be read");
+    let is_shortage = |kind: &ErrorKind| matches!(kind, ErrorKind::Io { inner, .. } if shortage::is_shortage(inner));
     let mut found = system::load();
-    if let Some(path) = &system::places().extra {
-        // As in Node.js, which warns at its start of a file that it cannot use.
-        found.certs.extend(authorities(path, None).unwrap_or_default());
+    if let Some(cause) = found.errors.iter().find(|error| is_shortage(&error.kind)) {
+        return Err(unread().because(cause));
     }
-    found
+    match system::places().extra.as_ref().map(|path| authorities(path, None)) {
+        Some(Ok(extra)) => found.certs.extend(extra),
+        Some(Err(error)) if error.kind == Kind::Connect => {
+            return Err(Error {
+                cause: error.cause,
+                ..unread()
+            });
+        }
+        // As in Node.js, which warns at its start of a file that it cannot use.
+        Some(Err(_)) | None => {}
+    }
+    Ok(found)
 }
 
 fn certificates(pem: &[u8], setting: Setting, path: &Path) -> Result<Vec<CertificateDer<'static>>> {
@@ -149,14 +161,9 @@ pub fn read(setting: Setting, path: &Path) -> Result<Vec<u8>> {
     if let Some(text) = secret::pem::find(path) {
         return Ok(without_marks(text.reveal().into()));
     }
-    std::fs::read(path).map(without_marks).map_err(|error| {
-        // That passes, and no socket could be had either.
-        let lacks_descriptors = cfg!(unix) && matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE));
-        let kind = if lacks_descriptors { Kind::Connect } else { Kind::Tls };
-        Error {
-            kind,
-            ..unusable(setting, path, "cannot be read").because(error)
-        }
+    std::fs::read(path).map(without_marks).map_err(|error| Error {
+        kind: shortage::kind_of(&error, Kind::Tls),
+        ..unusable(setting, path, "cannot be read").because(error)
     })
 }
 

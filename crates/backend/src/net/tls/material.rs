@@ -27,7 +27,7 @@ fn read(options: &RemoteOptions) -> Result<Material> {
     let mut roots = match (options.tls, &options.ca) {
         (Tls::Off | Tls::Prefer | Tls::Insecure, _) => Vec::new(),
         (_, Some(path)) => files::authorities(path, options.ca_alias)?,
-        (_, None) => files::default_authorities().certs,
+        (_, None) => files::default_authorities()?.certs,
     };
     roots.retain(|root| RootCertStore::empty().add(root.clone()).is_ok());
     // Such a client lets rustls parse the certificate. A version 1 is the only fault that `certified` lets pass.
