@@ -282,13 +282,9 @@ test("who may not subscribe in the lane waits elsewhere", async (t) => {
     await server.admin.command("ACL", "SETUSER", "lock", "on", ">lock-secret", "~*lock.IPC-Mutex-rpm*", "+@all")
     const { href } = new URL(server.url("foo", { user: "lock" }))
     const url = href.replace(server.password, "lock-secret")
-    // The name of the connections is known only when they are there; so all of the process's channel but not those of the lane.
+    // The channels of the runtime go on with a hexadecimal digit, and those of the lane with "ipc-mutex".
+    await server.admin.command("ACL", "SETUSER", "lock", "resetchannels", "&IPC-Mutex-rpm:[0-9a-f]*")
     const mutex = await opened(t, url)
-    await warm(mutex)
-    const [ { name } ] = await lines(server)
-    await server.admin.command("ACL", "SETUSER", "lock", "resetchannels", `&IPC-Mutex-rpm:${name.split(":")[1]}:*`)
-    await mutex.close()
-    await mutex.open()
     await warm(mutex)
     const near = await opened(t, server.url("foo"))
     await near.acquire()

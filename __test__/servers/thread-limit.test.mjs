@@ -5,6 +5,7 @@ import { createRequire } from "node:module"
 import { test } from "node:test"
 import { promisify } from "node:util"
 import { watchLeaks } from "../support/leaks.mjs"
+import { readableCopy } from "../support/readable-copy.mjs"
 import { servers } from "../support/servers.mjs"
 
 watchLeaks()
@@ -36,3 +37,15 @@ for (const name of Object.keys(servers))
         const unexpected = stderr.replace(/^.*\[IPC_MUTEX_TABLE_CREATED\].*\n.*--trace-warnings.*\n/, "")
         assert.deepEqual({ stdout, stderr: unexpected }, { stdout: "held\n", stderr: "" })
     })
+
+test("a first connection without a thread rejects with the system's reason, and prints nothing", { skip }, async (t) => {
+    const { folder, node, env } = readableCopy(t)
+    const program = `const { Mutex } = require("./index.js")
+        const mutex = new Mutex("rpm+redis://%2Fnowhere/foo")
+        require("node:child_process").execFileSync("prlimit", [ "--pid", process.pid, "--nproc=1:1" ])
+        process.setuid(65534)
+        mutex.open().catch((error) => console.log(error.code, error.message, error.cause?.message))`
+    const { stdout, stderr } = await promisify(execFile)(node, [ "-e", program ], { cwd: folder, env: { ...process.env, ...env } })
+    assert.match(stdout, /^ERR_CONNECT cannot start a thread .*\(os error 11\)\n$/)
+    assert.equal(stderr, "")
+})

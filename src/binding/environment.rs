@@ -82,19 +82,17 @@ pub fn host() -> &'static str {
     HOST.get().map_or("", String::as_str)
 }
 
-/// The remote runtime, started when it is first asked for; `None` if the operating system refuses its thread.
-pub fn runtime() -> Option<&'static Runtime> {
-    if RUNTIME.get().is_none() {
-        static STARTING: Mutex<()> = Mutex::new(());
-        let _guard = STARTING.lock();
-        if RUNTIME.get().is_none() {
-            let runtime = Runtime::start(host().to_owned(), Arc::new(Answers)).ok()?;
-            let _ = RUNTIME.set(runtime);
-            #[cfg(unix)]
-            at_exit(shut_down);
-        }
+/// The remote runtime, started when it is first asked for. Fails if the operating system refuses its thread.
+pub fn runtime() -> std::io::Result<&'static Runtime> {
+    static STARTING: Mutex<()> = Mutex::new(());
+    let _guard = STARTING.lock();
+    if let Some(runtime) = RUNTIME.get() {
+        return Ok(runtime);
     }
-    RUNTIME.get()
+    let started = Runtime::start(host().to_owned(), Arc::new(Answers))?;
+    #[cfg(unix)]
+    at_exit(shut_down);
+    Ok(RUNTIME.get_or_init(|| started))
 }
 
 /// The remote runtime, if it has been needed so far.

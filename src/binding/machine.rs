@@ -80,7 +80,7 @@ fn join_table(js: Js, environment: u32, text: &str, listener: Value, is_node: bo
     let thread = find(environment).map_or(0, |environment| environment.thread);
     let session = Session::join(member, thread, environment::host())?;
     let wakeup = Wakeup::new(js, &session, listener, is_node)
-        .ok_or_else(|| Error::new(Kind::Server, "cannot start a thread for lpm: locks"))?;
+        .map_err(|cause| Error::new(Kind::Server, "cannot start a thread for lpm: locks").because(cause))?;
     let mut sessions = SESSIONS.lock();
     sessions.last = sessions.last.wrapping_add(1);
     let number = sessions.last;

@@ -116,8 +116,11 @@ fn open(
     adjust(&mut remote.server.options);
     ipc_mutex_runtime::read_environment(&remote.server);
     remote.server.credentials.provider = questions::provider(env, provider);
-    let Some(runtime) = runtime() else {
-        return fail(Error::new(Kind::Connect, "cannot start a thread for locks on servers"));
+    let runtime = match runtime() {
+        Ok(runtime) => runtime,
+        Err(cause) => {
+            return fail(Error::new(Kind::Connect, "cannot start a thread for locks on servers").because(cause));
+        }
     };
     let mutex = runtime.new_mutex();
     let thread = find(env).map_or(0, |environment| environment.thread);

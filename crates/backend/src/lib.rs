@@ -194,22 +194,25 @@ pub struct Warning {
 pub struct Identity {
     pub host: String,
     pub pid: u32,
-    /// 32 random hexadecimal digits, new for each start of the process.
+    /// 32 random hexadecimal digits, new whenever a server is connected. Processes that were restored from one memory image share all earlier ones.
     pub instance: String,
 }
 
 impl Identity {
     /// Who this process is, on the machine that calls itself `host`, with a fresh random instance.
     pub fn of_this_process(host: String) -> Self {
-        // Without a source of randomness, process and time still tell instances of one machine apart.
-        let random =
-            || getrandom::u64().unwrap_or_else(|_| ipc_mutex_core::clock::now().0 ^ u64::from(std::process::id()));
         Self {
             host,
             pid: std::process::id(),
-            instance: format!("{:016x}{:016x}", random(), random()),
+            instance: format!("{:016x}{:016x}", random_word(), random_word()),
         }
     }
+}
+
+/// Comes from the kernel, because a generator inside the process would be part of a memory image.
+pub fn random_word() -> u64 {
+    // Without a source of randomness, process and time still tell instances of one machine apart.
+    getrandom::u64().unwrap_or_else(|_| ipc_mutex_core::clock::now().0 ^ u64::from(std::process::id()))
 }
 
 /// What the runtime lends to a backend.

@@ -126,7 +126,7 @@ impl Claim {
         }
         let ticket = self.ticket.insert(session.tickets.issue()).number;
         let info = Info::of(&self.request, &session.context.identity);
-        let entry = Entry::new(&session.id, self.number, ticket, session.terms.ttl, info);
+        let entry = Entry::new(&session.id(), self.number, ticket, session.terms.ttl, info);
         Some(Arrival {
             attempt: self.request.attempt,
             entry,

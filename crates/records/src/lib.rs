@@ -40,7 +40,7 @@ use async_trait::async_trait;
 use futures_util::future::{join, join_all};
 use ipc_mutex_backend::options::RemoteOptions;
 use ipc_mutex_backend::{
-    AcquireError, Backend, Context, Grant, Identity, LockRequest, Owner, Released, Snapshot, Snapshots,
+    AcquireError, Backend, Context, Grant, LockRequest, Owner, Released, Snapshot, Snapshots, random_word,
 };
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind, Result};
@@ -74,11 +74,8 @@ impl Engine {
     ) -> Result<Rc<dyn Backend>> {
         // The runtime bounds all of this by `connect_timeout`.
         let halfway = clock::now() + options.connect_timeout / 2;
-        let (store, random) = (
-            Rc::new(connecting.await?),
-            Identity::of_this_process(String::new()).instance,
-        );
-        let engine = Self::of(Session::new(random[..ID_DIGITS].into(), store, options, context));
+        let store = Rc::new(connecting.await?);
+        let engine = Self::of(Session::new(new_id(), store, options, context));
         chores::sweep_leftovers(&engine.session, halfway).await;
         Ok(engine)
     }
@@ -141,6 +138,10 @@ impl Backend for Engine {
     }
 
     fn expect_locks(&self) {
+        // Processes that were restored from one memory image have the same id, and each would remove the other's entries as its own leftovers.
+        if self.locks.borrow().values().all(|lock| lock.is_idle()) {
+            self.session.rename(new_id());
+        }
         self.session.store.expect_locks();
     }
 
@@ -267,6 +268,10 @@ impl Drop for Engine {
     fn drop(&mut self) {
         self.chores.abort();
     }
+}
+
+fn new_id() -> Arc<str> {
+    format!("{:0ID_DIGITS$x}", random_word()).into()
 }
 
 fn superseded() -> Error {

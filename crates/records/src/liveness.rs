@@ -32,7 +32,7 @@ struct Watched {
 
 pub struct Liveness {
     client: Client,
-    own_id: Arc<str>,
+    pub own_id: RefCell<Arc<str>>,
     slack: Duration,
     peers: RefCell<HashMap<String, Rc<Watched>>>,
 }
@@ -41,7 +41,7 @@ impl Liveness {
     pub fn new(client: Client, own_id: Arc<str>, slack: Duration) -> Self {
         Self {
             client,
-            own_id,
+            own_id: own_id.into(),
             slack,
             peers: RefCell::default(),
         }
@@ -86,7 +86,7 @@ impl Liveness {
 
     fn due<'a>(&self, record: &'a LockRecord, time: ServerTime, reach: Reach, now: Moment) -> Vec<&'a Entry> {
         let waiters = match reach {
-            Reach::Ahead => record.place_of(&self.own_id),
+            Reach::Ahead => record.place_of(&self.own_id.borrow()),
             Reach::Everybody => record.queue.len(),
         };
         let mut due = Vec::new();
@@ -134,7 +134,7 @@ impl Liveness {
     }
 
     fn is_other(&self, entry: &Entry) -> bool {
-        entry.process != *self.own_id
+        entry.process != **self.own_id.borrow()
     }
 
     fn watched(&self, entry: &Entry) -> Rc<Watched> {

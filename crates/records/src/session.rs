@@ -11,7 +11,7 @@ use super::tickets::Tickets;
 use ipc_mutex_backend::options::{IdleTimeout, RemoteOptions};
 use ipc_mutex_backend::{Background, Context, SingleFlight, catch_panic};
 use ipc_mutex_core::lease::LeaseConfig;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +21,7 @@ const LONGEST_RENEWAL_PAUSE: Duration = Duration::from_secs(30);
 
 pub struct Session {
     /// Names the entries and the heartbeat. A process that opens one store by two URLs has two sessions.
-    pub id: Arc<str>,
+    id: RefCell<Arc<str>>,
     pub store: Rc<dyn Store>,
     pub context: Context,
     pub terms: LeaseConfig,
@@ -62,13 +62,25 @@ impl Session {
             jobs: Jobs::default(),
             requests: Cell::new(0),
             clock,
-            id,
+            id: id.into(),
             store,
             context,
             terms,
             timeout,
             work,
             renewal,
+        }
+    }
+
+    pub fn id(&self) -> Arc<str> {
+        self.id.borrow().clone()
+    }
+
+    /// Goes on under another id, unless a ticket or a heartbeat has the present one.
+    pub fn rename(&self, id: Arc<str>) {
+        if self.tickets.move_to(Space::Beat.key(id.clone())) {
+            self.liveness.own_id.replace(id.clone());
+            self.id.replace(id);
         }
     }
 
@@ -91,7 +103,7 @@ impl Session {
     }
 
     pub fn owns(&self, entry: &Entry) -> bool {
-        entry.process == *self.id
+        entry.process == **self.id.borrow()
     }
 
     pub fn is_dead(&self, entry: &Entry) -> bool {

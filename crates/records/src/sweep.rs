@@ -29,7 +29,7 @@ async fn remove_dead(session: &Session, id: Arc<str>, stored: Record, time: Serv
     let before = LockRecord::decode(Some(&stored));
     session.liveness.check(&before, time, Reach::Everybody).await?;
     let limits = Limits {
-        process: &session.id,
+        process: &session.id(),
         missed: &[],
         max_bytes: 0,
         is_door_open: false,

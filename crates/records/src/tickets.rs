@@ -51,7 +51,8 @@ impl Tickets {
     pub fn new(client: Client, key: Key, terms: LeaseConfig) -> Self {
         let heartbeats = Heartbeats {
             client,
-            key,
+            key: key.into(),
+            may_be_stored: Cell::new(false),
             terms,
             issued: Cell::new(0),
             leases: Leases::default(),
@@ -77,6 +78,16 @@ impl Tickets {
         }
     }
 
+    /// Writes later heartbeats to `key`. Refuses while the present key is in use.
+    pub fn move_to(&self, key: Key) -> bool {
+        let heartbeats = &self.0.exchange;
+        let is_unused = heartbeats.leases.borrow().is_empty() && !heartbeats.may_be_stored.get();
+        if is_unused {
+            heartbeats.key.replace(key);
+        }
+        is_unused
+    }
+
     pub fn is_valid(&self, number: u64) -> bool {
         let leases = self.0.exchange.leases.borrow();
         leases.get(&number).is_some_and(|lease| lease.is_valid(clock::now()))
@@ -91,7 +102,9 @@ impl Tickets {
 
 struct Heartbeats {
     client: Client,
-    key: Key,
+    key: RefCell<Key>,
+    /// From the start of a write until the heartbeat is deleted.
+    may_be_stored: Cell<bool>,
     terms: LeaseConfig,
     issued: Cell<u64>,
     leases: Leases,
@@ -113,19 +126,22 @@ impl Exchange for Heartbeats {
 
 impl Heartbeats {
     async fn write(&self) -> Result<bool> {
+        let key = self.key.borrow().clone();
         for _ in 0..ATTEMPTS {
             let (numbers, leases) = self.valid();
             if numbers.is_empty() {
                 self.valid_until.set(None);
                 // If this fails, a sweep deletes the heartbeat.
                 if let Some(version) = self.version.take() {
-                    self.client.delete(self.key.clone(), version).await?;
+                    self.client.delete(key.clone(), version).await?;
                 }
+                self.may_be_stored.set(false);
                 return Ok(false);
             }
+            self.may_be_stored.set(true);
             let heartbeat = Heartbeat::new(self.terms.ttl, self.issued.get(), &numbers);
             let expect = self.version.borrow().clone();
-            let reply = self.client.put(self.key.clone(), expect, heartbeat.encode()).await?;
+            let reply = self.client.put(key.clone(), expect, heartbeat.encode()).await?;
             self.version.replace(reply.version());
             if reply.swapped {
                 let now = clock::now();

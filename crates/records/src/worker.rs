@@ -26,7 +26,7 @@ impl<'a> Worker<'a> {
     pub async fn run(lock: &'a Lock) {
         let (session, store) = (&lock.session, &lock.session.store);
         let waiting = Waiting::new(
-            session.id.clone(),
+            session.id(),
             session.terms.ttl,
             store.terms().has_watch,
             store.is_metered(),
@@ -64,6 +64,8 @@ impl<'a> Worker<'a> {
         }
         // This plan serves all calls so far.
         lock.called.notified().now_or_never();
+        // The session may have been renamed while this worker lingered.
+        self.waiting.process = session.id();
         self.waiting.observe(&view);
         let missed = match lock.has(Claim::is_acquiring) {
             true => self.waiting.missed(&view.record, clock::now()),

@@ -4,12 +4,13 @@ use super::renew;
 use super::server::{Process, RemoteServer, no_answer};
 use crate::stores;
 use ipc_mutex_backend::url::Server;
-use ipc_mutex_backend::{Context, Latch};
+use ipc_mutex_backend::{Context, Identity, Latch};
 use ipc_mutex_core::error::Result;
 use std::borrow::Cow;
 use std::cell::{OnceCell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
+use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio::task::spawn_local;
 use tokio::time::timeout;
@@ -67,14 +68,15 @@ impl Servers {
 
     async fn connect(self: Rc<Self>, url: Server, process: Rc<Process>, connection: Rc<Connection>) {
         let (events, received) = mpsc::unbounded_channel();
+        let identity = Arc::new(Identity::of_this_process(process.host.clone()));
         let context = Context {
-            identity: process.identity.clone(),
+            identity: identity.clone(),
             events,
         };
         let limit = url.options.connect_timeout + stores::capabilities(&url).login_time;
         let connected = timeout(limit, stores::connect(&url, context)).await;
         let outcome = connected.unwrap_or_else(|_| Err(no_answer(&url))).map(|backend| {
-            let server = Rc::new(RemoteServer::new(key(&url).into_owned(), backend, process));
+            let server = Rc::new(RemoteServer::new(key(&url).into_owned(), backend, identity, process));
             spawn_local(renew::run(server.clone(), received));
             server
         });

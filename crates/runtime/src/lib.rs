@@ -12,11 +12,12 @@
 //! - `registry` receives the commands; `connect` opens and closes servers.
 //! - `renew` keeps holds alive; `limits` moves their ends; `stall` ends those of a blocked thread; `query` shows them; `marks` serves `once()` and reservations.
 //! - `lifecycle` moves requests from state to state, on the answers that `acquire` and `release` get.
-//! - `server` has the state of one server: its `health`, a `lock_queue` for each lock, and each `request`.
+//! - `server` has the state of one server: its `health`, a `lock_queue` for each lock, and each `request`. `owners` names the requests.
 //! - `express` sends `commands`, of which one carries an `adoption`.
 
 mod acquire;
 mod adoption;
+mod aside;
 mod call;
 mod cleanups;
 mod commands;
@@ -28,6 +29,7 @@ mod limits;
 mod lists;
 mod lock_queue;
 mod marks;
+mod owners;
 mod query;
 mod registry;
 mod release;
@@ -40,17 +42,15 @@ pub mod stores;
 mod tests;
 
 pub use commands::{Ask, Call, Command, EnvId, MutexId, Notice, Sink, Wanted};
-use ipc_mutex_backend::Identity;
 use ipc_mutex_backend::net::tls;
 pub use ipc_mutex_backend::net::tls::system::complete as complete_roots;
 use ipc_mutex_backend::options::Tls;
 /// What the words of a call and its answer mean; whoever makes calls need not know the backends for that.
 pub use ipc_mutex_backend::survey;
 use ipc_mutex_backend::url::Server;
-pub use ipc_mutex_backend::{Attempt, Info, MaxHold, Snapshot, Snapshots, Warning};
+pub use ipc_mutex_backend::{Attempt, Info, MaxHold, Snapshot, Snapshots, Warning, random_word};
 
 use express::Express;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -75,8 +75,7 @@ impl Runtime {
     /// The operating system refuses a thread or an event queue.
     pub fn start(host: String, sink: Arc<dyn Sink>) -> std::io::Result<Self> {
         let (commands, inbox) = mpsc::unbounded_channel();
-        let identity = Arc::new(Identity::of_this_process(host));
-        let express = Arc::new(Express::new(commands.clone(), identity.clone()));
+        let express = Arc::new(Express::new(commands.clone()));
         // Weak, so that the thread ends with the last sender of commands.
         let lane = Arc::downgrade(&express);
         let tokio = tokio::runtime::Builder::new_current_thread()
@@ -85,12 +84,10 @@ impl Runtime {
             .max_blocking_threads(MOST_ASIDE)
             .thread_keep_alive(Duration::from_secs(u32::MAX.into()))
             .build()?;
-        // A new connection needs a second thread, for names and certificates, also when the system has none to give any more. Without any, tokio panics.
-        catch_unwind(AssertUnwindSafe(|| drop(tokio.spawn_blocking(|| ()))))
-            .map_err(|_| std::io::ErrorKind::WouldBlock)?;
+        aside::start(&tokio)?;
         std::thread::Builder::new().name("ipc-mutex".into()).spawn(move || {
             let tasks = tokio::task::LocalSet::new();
-            tokio.block_on(tasks.run_until(registry::run(inbox, identity, sink, lane)));
+            tokio.block_on(tasks.run_until(registry::run(inbox, host, sink, lane)));
         })?;
         Ok(Self {
             commands,

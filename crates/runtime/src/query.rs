@@ -96,5 +96,5 @@ fn waiting_inside<'a>(server: &'a RemoteServer, id: &str) -> impl Iterator<Item 
     let waiting = server.queues.of(id).waiters().into_iter();
     // A try that is about to be answered does not wait for the lock.
     let waiting = waiting.filter(|request| request.spec().attempt == Attempt::Wait);
-    waiting.map(|request| Info::of(request.spec(), &server.process.identity))
+    waiting.map(|request| Info::of(request.spec(), &server.identity))
 }

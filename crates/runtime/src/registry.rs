@@ -5,18 +5,18 @@ use super::commands::{Ask, Call, Command, EnvId, MutexId, Notice, Sink, Wanted};
 use super::connect::Servers;
 use super::express::{Express, Place};
 use super::health::Task;
+use super::owners::Owners;
 use super::request::{Caller, Phase, Request};
 use super::server::{Process, RemoteServer, no_answer};
 use super::{lifecycle, limits, marks, query, stall};
 use ipc_mutex_backend::url::Remote;
-use ipc_mutex_backend::{Background, Identity, LockRequest, Owner};
+use ipc_mutex_backend::{Background, LockRequest, Owner};
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind};
 use ipc_mutex_core::spread::BuildSpread;
 use ipc_mutex_core::time::Moment;
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
-use std::fmt::Write;
 use std::rc::Rc;
 use std::sync::{Arc, Weak};
 use std::task::{self, Waker};
@@ -32,6 +32,7 @@ pub struct Open {
     pub server: Rc<RemoteServer>,
     pub env: EnvId,
     pub id: Arc<str>,
+    pub owners: Owners,
     pub label: Option<Arc<str>>,
     pub thread: u32,
     pub closing: Cell<bool>,
@@ -53,22 +54,22 @@ pub struct Registry {
 /// Takes commands until the process ends.
 pub async fn run(
     mut inbox: mpsc::UnboundedReceiver<Command>,
-    identity: Arc<Identity>,
+    host: String,
     sink: Arc<dyn Sink>,
     express: Weak<Express>,
 ) {
-    let registry = Rc::new(Registry::new(identity, sink, express));
+    let registry = Rc::new(Registry::new(host, sink, express));
     while let Some(command) = inbox.recv().await {
         registry.take(command);
     }
 }
 
 impl Registry {
-    pub fn new(identity: Arc<Identity>, sink: Arc<dyn Sink>, express: Weak<Express>) -> Self {
+    pub fn new(host: String, sink: Arc<dyn Sink>, express: Weak<Express>) -> Self {
         Self {
             process: Rc::new(Process {
                 sink,
-                identity,
+                host,
                 express,
                 requests: RefCell::default(),
                 warned: RefCell::default(),
@@ -208,6 +209,7 @@ impl Registry {
             server: server.clone(),
             env: call.env,
             id: remote.id.into(),
+            owners: Owners::new(server.identity.clone()),
             label: label.map(Into::into),
             thread,
             closing: Cell::new(false),
@@ -235,21 +237,18 @@ impl Registry {
             && let Some(router) = open.server.backend.express_router()
         {
             let (server, terms) = (&open.server.url, open.server.terms);
-            let place = Place { server, terms, router };
+            let place = Place {
+                server,
+                terms,
+                router,
+                owners: open.owners.clone(),
+            };
             express.seat(mutex, place, &open.id, open.label.as_ref(), open.thread);
         }
     }
 
     fn new_serial(&self) -> u64 {
         self.next_serial.replace(self.next_serial.get() + 1)
-    }
-
-    fn owner_of(&self, serial: u64) -> Owner {
-        let instance = &self.process.identity.instance;
-        // `format!` would grow its text twice.
-        let mut text = String::with_capacity(instance.len() + 17);
-        let _ = write!(text, "{instance}-{serial:x}");
-        Owner(text.into())
     }
 
     fn mutexes_where(&self, wanted: impl Fn(&Open) -> bool) -> Vec<MutexId> {
@@ -269,7 +268,8 @@ impl Registry {
         };
         let serial = self.new_serial();
         let id = id.unwrap_or_else(|| open.id.clone());
-        let spec = LockRequest::new(id, self.owner_of(serial), ask.mode, ask.attempt, open.server.terms)
+        let owner = open.owners.numbered("", serial);
+        let spec = LockRequest::new(id, owner, ask.mode, ask.attempt, open.server.terms)
             .fenced(ask.fenced)
             .deferring_token(ask.defers_token)
             .for_job(ask.is_job)

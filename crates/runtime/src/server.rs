@@ -24,7 +24,8 @@ use tokio::time::{Instant, timeout, timeout_at};
 /// What all servers of the process share.
 pub struct Process {
     pub sink: Arc<dyn Sink>,
-    pub identity: Arc<Identity>,
+    /// What other processes see as this machine's name.
+    pub host: String,
     pub express: Weak<Express>,
     /// Every request that is not done, by the call that it serves.
     pub requests: RefCell<HashMap<Call, Rc<Request>, BuildSpread>>,
@@ -36,6 +37,7 @@ pub struct Process {
 pub struct RemoteServer {
     pub url: Server,
     pub backend: Rc<dyn Backend>,
+    pub identity: Arc<Identity>,
     pub terms: LeaseConfig,
     pub process: Rc<Process>,
     pub health: Health,
@@ -55,8 +57,9 @@ pub struct RemoteServer {
 }
 
 impl RemoteServer {
-    pub fn new(url: Server, backend: Rc<dyn Backend>, process: Rc<Process>) -> Self {
+    pub fn new(url: Server, backend: Rc<dyn Backend>, identity: Arc<Identity>, process: Rc<Process>) -> Self {
         Self {
+            identity,
             terms: backend.terms(),
             health: Health::new(backend.clone(), url.options.connect_timeout),
             url,

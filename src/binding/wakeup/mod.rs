@@ -8,6 +8,7 @@ use super::raw::{Js, Value};
 use ipc_mutex_local::shared_table::{Listener, Session};
 use napi::sys;
 use std::any::Any;
+use std::io;
 use std::ptr;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
@@ -23,17 +24,17 @@ unsafe impl Send for Wakeup {}
 unsafe impl Sync for Wakeup {}
 
 impl Wakeup {
-    /// Does not keep the process alive. `None` if the system refuses what that takes.
-    pub fn new(js: Js, session: &Session, listener: Value, is_node: bool) -> Option<Self> {
+    /// Does not keep the process alive. Fails if the system refuses what that takes.
+    pub fn new(js: Js, session: &Session, listener: Value, is_node: bool) -> io::Result<Self> {
         // Other runtimes may have the functions of libuv, but these end the process.
         if is_node {
             #[cfg(target_os = "linux")]
             if let Some(polled) = polled::Polled::new(js, session, listener) {
-                return Some(Self { _way: Box::new(polled) });
+                return Ok(Self { _way: Box::new(polled) });
             }
         }
-        let watched = Watched::new(js, session.listener().ok()?, listener)?;
-        Some(Self {
+        let watched = Watched::new(js, session.listener()?, listener)?;
+        Ok(Self {
             _way: Box::new(watched),
         })
     }
@@ -42,7 +43,7 @@ impl Wakeup {
 struct Watched(Arc<Listener>, Option<JoinHandle<()>>, sys::napi_threadsafe_function);
 
 impl Watched {
-    fn new(js: Js, watcher: Listener, listener: Value) -> Option<Self> {
+    fn new(js: Js, watcher: Listener, listener: Value) -> io::Result<Self> {
         let (watcher, mut function) = (Arc::new(watcher), ptr::null_mut());
         let none = ptr::null_mut();
         // SAFETY: handles of the running call, and a pointer to a local.
@@ -62,7 +63,7 @@ impl Watched {
                 &mut function,
             );
             if made != sys::Status::napi_ok {
-                return None;
+                return Err(io::Error::other(format!("Node-API has the status {made}")));
             }
             sys::napi_unref_threadsafe_function(js.env, function);
         }
@@ -78,8 +79,8 @@ impl Watched {
                 sys::napi_release_threadsafe_function(function, sys::ThreadsafeFunctionReleaseMode::release);
             }
         };
-        let thread = thread::Builder::new().name("ipc-mutex news".into()).spawn(watch).ok()?;
-        Some(Self(watcher, Some(thread), function))
+        let thread = thread::Builder::new().name("ipc-mutex news".into()).spawn(watch)?;
+        Ok(Self(watcher, Some(thread), function))
     }
 }
 

@@ -93,7 +93,7 @@ fn a_semaphore_keeps_half_of_its_pace_when_a_waiting_process_is_killed() {
         world.pass(secs(3)).unwrap();
         let (before, victim) = (world.history.grants().len(), world.start(NEAR));
         victim.spawn(async move |process| join_all((0..4).map(|_| work(process))).await);
-        while !world.history.waits(&victim.engine.session.id) {
+        while !world.history.waits(&victim.engine.session.id()) {
             world.pass(millis(1)).unwrap();
         }
         victim.link.machine.crash();
@@ -155,7 +155,7 @@ fn an_observer_forgets_a_seal_that_the_owner_has_overwritten() {
     let (world, owner, observer) = sealed_by_mistake(secs(4));
     // An owner of 2.0.0-beta.3 does this, and keeps its hold.
     let (key, renewed) = (
-        Space::Beat.key(owner.engine.session.id.clone()),
+        Space::Beat.key(owner.engine.session.id()),
         Heartbeat::new(NEAR.ttl, 1, &[1]),
     );
     world.server.set(&key, Some(renewed.encode()));

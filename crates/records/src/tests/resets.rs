@@ -15,10 +15,7 @@ fn used_before(world: &World) -> Rc<Process> {
         clock::sleep(secs(4)).await;
         process.release(&hold).await;
     });
-    assert_eq!(
-        world.server.keys(),
-        [Space::Beat.key(process.engine.session.id.clone())]
-    );
+    assert_eq!(world.server.keys(), [Space::Beat.key(process.engine.session.id())]);
     process
 }
 

@@ -155,7 +155,7 @@ impl Simulation {
         self.users.extend(tasks.map(|task| (process.clone(), task)));
         // The heartbeat of such a process never ends, and must not keep its abandoned entries alive.
         if chance.happens(0.5) {
-            process.spawn(async |process| process.lock(&format!("own-{}", process.engine.session.id)).await);
+            process.spawn(async |process| process.lock(&format!("own-{}", process.engine.session.id())).await);
         }
     }
 
@@ -190,7 +190,7 @@ impl Simulation {
                 .for_each(|each| each.link.faults.cut_until.set(now + span / 2)),
             _ if now < self.stepped_until => {}
             _ => {
-                let waits = |process: &&Rc<Process>| self.world.history.waits(&process.engine.session.id);
+                let waits = |process: &&Rc<Process>| self.world.history.waits(&process.engine.session.id());
                 let waiter = living.iter().find(waits).filter(|_| chance.happens(0.5));
                 waiter.map_or(&link, |waiter| &waiter.link).machine.crash();
                 self.users.retain(|(process, _)| !process.link.machine.has_crashed());

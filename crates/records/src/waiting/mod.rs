@@ -68,7 +68,7 @@ pub struct Wake {
 
 /// The timing of one lock in one process.
 pub struct Waiting {
-    process: Arc<str>,
+    pub process: Arc<str>,
     ttl: Duration,
     has_watch: bool,
     pub contention: Contention,

@@ -8,7 +8,7 @@ use crate::adoption::Stage;
 use crate::commands::{Ask, Call, Command, EnvId, MutexId, Wanted};
 use ipc_mutex_backend::express::{self, Answer, Name, News, Protocol, RouteId};
 use ipc_mutex_backend::url::Server;
-use ipc_mutex_backend::{Attempt, Grant, Identity, LockRequest, Owner};
+use ipc_mutex_backend::{Attempt, Grant, LockRequest, Owner};
 use ipc_mutex_core::clock;
 use ipc_mutex_core::mode::Mode;
 use ipc_mutex_core::time::Moment;
@@ -28,17 +28,15 @@ const UNCLEAR: Duration = Duration::from_millis(20);
 pub struct Express {
     pub(super) state: Mutex<State>,
     pub(super) commands: mpsc::UnboundedSender<Command>,
-    identity: Arc<Identity>,
 }
 
 /// JavaScript's calls: each goes by the lane if it can, else to the runtime, in the order in which they are made.
 impl Express {
     /// What is adopted goes to `commands`, together with everything else for the runtime.
-    pub fn new(commands: mpsc::UnboundedSender<Command>, identity: Arc<Identity>) -> Self {
+    pub fn new(commands: mpsc::UnboundedSender<Command>) -> Self {
         Self {
             state: Mutex::default(),
             commands,
-            identity,
         }
     }
 
@@ -81,7 +79,7 @@ impl Express {
                     let entered = state.table.enter(&key, call, now, can_wait, || {
                         *owner += 1;
                         // Not a number of the runtime's own requests, which are hexadecimal.
-                        let owner = Owner(format!("{}-x{owner:x}", self.identity.instance).into());
+                        let owner = seat.owners.numbered("x", *owner);
                         Load {
                             mutex,
                             line: number,
@@ -235,11 +233,17 @@ impl Express {
     /// A connection of this thread is there: its number, and the first bytes to write.
     pub fn connected(&self, env: EnvId, lane: u32, route: RouteId) -> Option<(u32, Vec<u8>)> {
         let mut state = self.state.lock();
-        let Lane { server, router, .. } = state.lanes.get(&lane)?;
-        let Protocol { mut wire, tls } = router.protocol(route, server, &self.identity)?;
+        let Lane {
+            server,
+            router,
+            identity,
+            ..
+        } = state.lanes.get(&lane)?;
+        let identity = identity.clone();
+        let Protocol { mut wire, tls } = router.protocol(route, server, &identity)?;
         let number = state.number();
         let name = Name {
-            text: format!("ipc-mutex:{}:{number}", self.identity.instance),
+            text: format!("ipc-mutex:{}:{number}", identity.instance),
             client: None,
         };
         let mut out = Vec::new();
@@ -458,7 +462,13 @@ impl Express {
 impl Express {
     /// A mutex is open, so its requests may come into the lane.
     pub fn seat(&self, mutex: MutexId, place: Place<'_>, id: &Arc<str>, label: Option<&Arc<str>>, thread: u32) {
-        let Place { server, terms, router } = place;
+        let Place {
+            server,
+            terms,
+            router,
+            owners,
+        } = place;
+        let identity = owners.identity.clone();
         let mut state = self.state.lock();
         let lane = match state.numbers.get(server) {
             Some(lane) => *lane,
@@ -470,7 +480,7 @@ impl Express {
         };
         match state.lanes.get_mut(&lane) {
             // The server may have been opened anew while an earlier mutex still closes.
-            Some(known) => (known.router, known.seats) = (router, known.seats + 1),
+            Some(known) => (known.router, known.identity, known.seats) = (router, identity, known.seats + 1),
             None => {
                 let server = server.clone();
                 state.lanes.insert(
@@ -479,6 +489,7 @@ impl Express {
                         server,
                         terms,
                         router,
+                        identity,
                         seats: 1,
                         next_look: clock::now() + terms.check_every(),
                     },
@@ -487,6 +498,7 @@ impl Express {
         }
         let seat = Seat {
             key: Key { lane, id: id.clone() },
+            owners,
             label: label.cloned(),
             thread,
         };

@@ -5,9 +5,10 @@ use super::line::{Asked, Line};
 use super::table::{Entry, Key, Table};
 use crate::adoption::{Adoption, Late, Presence, Stage};
 use crate::commands::{Call, Command, MutexId};
+use crate::owners::Owners;
 use ipc_mutex_backend::express::Router;
 use ipc_mutex_backend::url::Server;
-use ipc_mutex_backend::{Grant, LockRequest, Owner};
+use ipc_mutex_backend::{Grant, Identity, LockRequest, Owner};
 use ipc_mutex_core::lease::LeaseConfig;
 use ipc_mutex_core::spread::BuildSpread;
 use ipc_mutex_core::time::Moment;
@@ -19,6 +20,7 @@ use tokio::sync::mpsc::UnboundedSender;
 /// The lane's side of an open mutex.
 pub struct Seat {
     pub key: Key,
+    pub owners: Owners,
     pub label: Option<Arc<str>>,
     pub thread: u32,
 }
@@ -28,6 +30,7 @@ pub struct Lane {
     pub server: Server,
     pub terms: LeaseConfig,
     pub router: Box<dyn Router>,
+    pub identity: Arc<Identity>,
     pub seats: usize,
     /// The keeper looks by then.
     pub next_look: Moment,
@@ -67,6 +70,7 @@ pub struct Place<'a> {
     pub server: &'a Server,
     pub terms: LeaseConfig,
     pub router: Box<dyn Router>,
+    pub owners: Owners,
 }
 
 #[derive(Default)]

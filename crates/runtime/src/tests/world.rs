@@ -1,6 +1,7 @@
 //! The runtime with one server that says what a test tells it to say, on a clock that stands still until a test moves it.
 
 use crate::commands::{Ask, Call, Command, MutexId, Notice, Sink, Wanted};
+use crate::owners::Owners;
 use crate::registry::{Open, Registry};
 use crate::server::RemoteServer;
 use crate::stores;
@@ -215,10 +216,11 @@ impl World {
         });
         let heard = Arc::new(Heard::default());
         let identity = Arc::new(Identity::of_this_process("here".into()));
-        let registry = Rc::new(Registry::new(identity, heard.clone(), Weak::new()));
+        let registry = Rc::new(Registry::new(identity.host.clone(), heard.clone(), Weak::new()));
         let entry = Rc::new(RemoteServer::new(
             remote.server.clone(),
             server.clone(),
+            identity,
             registry.process.clone(),
         ));
         let (events, told) = mpsc::unbounded_channel();
@@ -241,6 +243,7 @@ impl World {
         let mutex = MutexId(MUTEX.0 + mutexes.len() as u32);
         self.entry.add_mutex(mutex, env);
         let open = Open {
+            owners: Owners::new(self.entry.identity.clone()),
             server: self.entry.clone(),
             env,
             id: "lock".into(),

@@ -7,6 +7,8 @@ use super::server::{end_of, words};
 use super::world::{Connection, Heard, World, id_of, server};
 use crate::commands::{Call, MutexId};
 use crate::express::{Departure, Place, Way};
+use crate::owners::Owners;
+use ipc_mutex_backend::Identity;
 use ipc_mutex_core::lease::LeaseConfig;
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -41,6 +43,7 @@ impl World {
                 renew_every: Duration::from_secs(1200),
             },
             router: Box::new(self.router.clone()),
+            owners: Owners::new(Identity::of_this_process("test".into()).into()),
         };
         self.express.seat(mutex, place, &id_of(id).into(), None, env);
         let lane = self.express.lane(mutex).unwrap();

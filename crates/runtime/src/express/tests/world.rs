@@ -7,11 +7,10 @@ use super::thread::{Open, Side};
 use crate::commands::{Call, Command};
 use crate::express::{Express, Told};
 use crate::stores;
+use ipc_mutex_backend::Attempt;
 use ipc_mutex_backend::url::{Server, Target};
-use ipc_mutex_backend::{Attempt, Identity};
 use ipc_mutex_core::mode::Mode;
 use std::collections::{HashMap, VecDeque};
-use std::sync::Arc;
 use tokio::sync::mpsc;
 
 pub const IDS: u8 = 2;
@@ -68,7 +67,7 @@ pub fn id_of(id: u8) -> String {
 impl World {
     pub fn new() -> Self {
         let (sender, commands) = mpsc::unbounded_channel();
-        let express = Express::new(sender, Arc::new(Identity::of_this_process("test".into())));
+        let express = Express::new(sender);
         let mut world = Self {
             express,
             commands,

@@ -1,0 +1,16 @@
+// One of the processes that restored-image.test.mjs starts. Arguments: the URL, and "closed" if the first manager ends before the snapshot.
+import { LockManager } from "../../index.mjs"
+
+const [ url, first ] = process.argv.slice(2)
+const early = new LockManager(url)
+await early.withLock("warm-up", () => {})
+if (first === "closed")
+    await early.close()
+
+let locks, lock
+const calls = {
+    lock: async () => (lock = await (locks ??= new LockManager(url)).tryLock("job")) !== null,
+    isHeld: async () => !lock.signal.aborted && (await locks.query()).held.length === 1
+}
+process.on("message", async (name) => process.send({ answer: await calls[name]() }))
+process.send("warm")
