@@ -4,7 +4,7 @@ import { execFileSync, spawnSync } from "node:child_process"
 import { chmodSync, existsSync, mkdirSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { test } from "node:test"
-import { main } from "../conformance/world.mjs"
+import { main } from "../support/world.mjs"
 import { sharedLibrary } from "../support/compile.mjs"
 import { lockFolder } from "../support/lock-folder.mjs"
 
