@@ -51,3 +51,8 @@ for (const name of Object.keys(servers))
             const [ one, other ] = await restoreTwice(t, server.url(""), first)
             assert.deepEqual([ await one("lock"), await other("lock"), await one("isHeld") ], [ true, false, true ])
         })
+
+test("the default owners of reservations differ after a restore", onLinux, async (t) => {
+    const [ one, other ] = await restoreTwice(t, `lpm:?dir=${encodeURIComponent(lockFolder(t))}`, "closed")
+    assert.deepEqual([ await one("reserve"), await other("reserve") ], [ true, false ])
+})

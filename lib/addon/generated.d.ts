@@ -293,6 +293,9 @@ export declare function parseUrl(text: string, role: 'lock' | 'namespace' | 'eit
 /** See `PROTOCOL` in `src/binding/copies.rs`. */
 export declare function protocol(): number
 
+/** A version 4 UUID of the kernel's random numbers. The generator of Node.js repeats itself in processes that were restored from one memory image. */
+export declare function randomUuid(): string
+
 /** Returns the name by which a URL refers to this certificate or key. */
 export declare function registerPem(text: string): string
 

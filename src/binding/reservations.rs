@@ -4,7 +4,7 @@ use super::environment;
 use super::guard;
 use ipc_mutex_core::reservation::{Answer, Operation, Record, Space, Swap, Version};
 use ipc_mutex_local::reservations::Reservations;
-use ipc_mutex_runtime::{Call, Command, MutexId};
+use ipc_mutex_runtime::{Call, Command, MutexId, random_word};
 use napi_derive::napi;
 use parking_lot::Mutex;
 use serde_json::Value;
@@ -14,6 +14,17 @@ static LOCAL: Mutex<Reservations> = Mutex::new(Reservations::new());
 static CLUSTER: Mutex<Reservations> = Mutex::new(Reservations::new());
 static LOCAL_RUNS: Mutex<Reservations> = Mutex::new(Reservations::new());
 static CLUSTER_RUNS: Mutex<Reservations> = Mutex::new(Reservations::new());
+
+/// A version 4 UUID of the kernel's random numbers. The generator of Node.js repeats itself in processes that were restored from one memory image.
+#[napi]
+pub fn random_uuid() -> guard::Result<String> {
+    guard::run(|| {
+        let bits = u128::from(random_word()) << 64 | u128::from(random_word());
+        uuid::Builder::from_random_bytes(bits.to_be_bytes())
+            .into_uuid()
+            .to_string()
+    })
+}
 
 /// A worker's frame may hold any text. One that is no JSON becomes `null`, an operation that only lists.
 fn parse(text: &str) -> Value {
