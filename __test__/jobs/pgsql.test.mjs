@@ -26,7 +26,7 @@ test("for a role with only the table of marks, a job with record runs and warns,
     t.after(allowTables)
     const locks = manager(t, world), warnings = warningsOf(t, "IPC_MUTEX_ONCE_RECORD")
     assert.deepEqual([ await locks.once("job", recorded(1), () => 1), await locks.lastRun("job") ], [ { ran: true, value: 1 }, null ])
-    assert.match(await waitFor(() => warnings.join("\n")), /^.*may not create the table.*$/)
+    assert.match(await waitFor(() => warnings.join("\n")), /^.*may not create the table.*\n +\[cause\]: .*permission denied.*$/)
 })
 
 test("lastRun() creates no table", async (t) => {

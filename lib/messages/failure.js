@@ -1,0 +1,193 @@
+// @ts-check
+"use strict"
+
+/*
+ * Describes an error that the package logs instead of throwing it. Unlike `util.inspect()`, this runs no custom inspector, and enters no
+ * object of an `Error` but its causes: the error of an HTTP client carries its request, with tokens.
+ */
+
+const { isDate, isNativeError } = require("node:util").types
+const { escaped, warn } = require("./index.js")
+
+/** In characters: of a line, of one value in it, and of all lines below the summary. */
+const MAX_LINE = 2000, MAX_VALUE = 300, MAX_DETAILS = 16_000
+const MAX_FRAMES = 30, MAX_FRAMES_OF_CAUSE = 4
+/** Of one description, and of one `AggregateError` in it. */
+const MAX_CAUSES = 20, MAX_MEMBERS = 5
+const MAX_FIELDS = 20
+/** How deep a thrown object is entered, if it is no `Error`. */
+const MAX_NESTING = 2
+
+const SECRET_WORDS = "passw|passphrase|pwd|secret|token|auth(?!or\\b)|cookie|credential|signature|jwt|session|(?:api|access|private)[-_]?key"
+/** Fields that have a secret, or a whole request. */
+const SECRET_FIELD = new RegExp(`${SECRET_WORDS}|header|^(?:pass|key|config|options|req|request)$`, "i")
+const SECRET_PARAMETER = new RegExp(`((?:${SECRET_WORDS})\\w{0,20}=|[?&](?:key|sig)=)[^\\s&"']+`, "gi")
+/** A password in a URL, or a token in the place of the user. Digits before a path are a port. */
+const LOGIN = /(:\/\/[^\s/:@]*:)(?!\d+[/?#"',])\S+(?=@)|(https?:\/\/)[^\s/:@]+(?=@)/g
+const BEARER = /\b(Bearer |Authorization: Basic )[\w.~+/=-]{12,}/g
+
+/**
+ * Anything can be thrown, also a revoked proxy or an object whose getters throw.
+ * @template T
+ * @param {() => T} read
+ */
+function attempt (read) {
+    try {
+        return read()
+    }
+    catch {
+        return undefined
+    }
+}
+
+/** @type {(text: string, length: number) => string} */
+const cut = (text, length) => text.length > length ? `${text.slice(0, length)}…` : text
+
+/**
+ * Foreign text as part of one line. The secrets are masked before the last cut, which could take the `@` from a login.
+ * @param {string} text
+ */
+function safe (text, length = MAX_LINE) {
+    const masked = cut(text, 2 * MAX_LINE).replace(LOGIN, "$1$2***").replace(SECRET_PARAMETER, "$1***").replace(BEARER, "$1***")
+    return cut(escaped(masked), length)
+}
+
+/** @type {(value: unknown) => boolean} */
+const isObject = (value) => Object(value) === value
+
+/** @type {(value: any) => boolean} also for an error of another realm, or a copy that has only its fields */
+const isError = (value) => isNativeError(value) || attempt(() => value instanceof Error || typeof value.stack === "string") === true
+
+/** @param {any} error may lack a message, as when all addresses of a host refuse a connection */
+const messageOf = (error) => attempt(() => String(error?.message ?? error) || String(error.code ?? "")) ?? "an error without a message"
+
+/**
+ * @param {any} value
+ * @param {number} nesting how many levels of plain objects and arrays to show
+ * @returns {string}
+ */
+function shownValue (value, nesting) {
+    if (!isObject(value))
+        return typeof value === "string" ? `"${safe(value, MAX_VALUE)}"` : safe(String(value), MAX_VALUE)
+    if (isDate(value))
+        return String(Date.prototype.toJSON.call(value))
+    if (nesting > 0 && isError(value))
+        return `[${safe(messageOf(value), MAX_VALUE)}]`
+    if (nesting > 0 && Array.isArray(value))
+        return `[ ${listed(value, MAX_MEMBERS, (member) => shownValue(member, nesting - 1))} ]`
+    const isPlain = nesting > 0 && Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype) === null
+    return isPlain ? fieldsOf(value, nesting - 1) ?? "{}" : Array.isArray(value) ? "[Array]" : "[Object]"
+}
+
+/** @type {(items: any[], most: number, show: (item: any) => string) => string} */
+const listed = (items, most, show) => [ ...items.slice(0, most).map(show), ...items.length > most ? [ "…" ] : [] ].join(", ")
+
+/**
+ * The enumerable fields of an object. Calls no getter.
+ * @param {object} object
+ * @param {number} nesting
+ * @param {string[]} [except]
+ */
+function fieldsOf (object, nesting, except = []) {
+    const names = ArrayBuffer.isView(object) ? [] : Object.keys(object).filter((name) => !except.includes(name))
+    const show = (/** @type {string} */ name) => {
+        const { get, value } = Object.getOwnPropertyDescriptor(object, name) ?? {}
+        const shown = get ? "[Getter]" : SECRET_FIELD.test(name) ? "***" : attempt(() => shownValue(value, nesting)) ?? "[Object]"
+        return `${safe(name, MAX_VALUE)}: ${shown}`
+    }
+    return names.length === 0 ? undefined : `{ ${listed(names, MAX_FIELDS, show)} }`
+}
+
+/**
+ * Frames are looked for only behind the message, which may have lines that look like frames.
+ * @param {any} error
+ * @returns {{ title: string, frames: string[] }}
+ */
+function stackOf (error) {
+    const message = attempt(() => String(error.message ?? "")) ?? ""
+    /** @type {string} */
+    const stack = attempt(() => typeof error.stack === "string" && error.stack) || ""
+    const start = stack.indexOf(message), end = start < 0 ? 0 : start + message.length
+    const [ rest, ...frames ] = stack.slice(end, end + MAX_DETAILS).split(/\n(?= +at )/)
+    const title = start < 0 || stack === "" ? `${attempt(() => String(error.name ?? "Error")) ?? "Error"}: ${message}` : stack.slice(0, end) + rest
+    return { title: safe(title), frames: frames.map((frame) => `    ${safe(frame.trimStart())}`) }
+}
+
+/**
+ * @param {any} error
+ * @returns {Array<[ label: string, cause: unknown ]>}
+ */
+function causesOf (error) {
+    const { name, cause, errors } = error
+    /** @type {Array<[ string, unknown ]>} */
+    const causes = name === "SuppressedError" ? [ [ "error", error.error ], [ "suppressed", error.suppressed ] ] : [ [ "cause", cause ] ]
+    // A subclass may have another name. The `errors` of a validator are enumerable, and are the user's data.
+    if (Array.isArray(errors) && (name === "AggregateError" || !Object.prototype.propertyIsEnumerable.call(error, "errors")))
+        errors.slice(0, MAX_MEMBERS).forEach((member, index) => causes.push([ `error ${index + 1} of ${errors.length}`, member ]))
+    return causes.filter(([ , each ]) => each !== undefined)
+}
+
+/**
+ * @param {unknown} value
+ * @param {number} most frames
+ * @returns {string[]} a title, then the frames and the fields of an error
+ */
+function ownLines (value, most, nesting = 0) {
+    if (!isObject(value))
+        return [ shownValue(value, 0) ]
+    const object = /** @type {object} */ (value)
+    if (!isError(value))
+        return [ cut(attempt(() => Array.isArray(value) ? shownValue(value, nesting) : fieldsOf(object, nesting, [ "cause" ])) ?? "{}", MAX_LINE) ]
+    const { title, frames } = stackOf(value), fields = attempt(() => fieldsOf(object, 0, [ "name", "message", "stack", "cause" ]))
+    return [ title, ...frames.slice(0, most), ...fields === undefined ? [] : [ `    ${cut(fields, MAX_LINE)}` ] ]
+}
+
+/**
+ * @param {unknown} error
+ * @param {unknown[]} seen the errors that the description has so far
+ * @returns {string[]}
+ */
+function causeLines (error, seen, indent = "  ") {
+    const lines = []
+    for (const [ label, cause ] of attempt(() => causesOf(error)) ?? []) {
+        if (seen.length > MAX_CAUSES)
+            return [ ...lines, `${indent}…` ]
+        const isRepeat = isObject(cause) && seen.includes(cause)
+        seen.push(cause)
+        const [ title, ...rest ] = isRepeat ? [ "as above" ] : ownLines(cause, MAX_FRAMES_OF_CAUSE)
+        lines.push(`${indent}[${label}]: ${title}`, ...rest.map((line) => indent + line), ...isRepeat ? [] : causeLines(cause, seen, `${indent}  `))
+    }
+    return lines
+}
+
+/**
+ * Describes whatever was thrown. Never throws. The text is bounded and escaped, and well-known forms of secrets are masked.
+ * @param {unknown} error
+ * @param {{ brief?: boolean }} [options] `brief` leaves out the stack and the fields of `error` itself, for an error of the package
+ * @returns {{ summary: string, details?: string }} the message in one line, and the lines for below it: the stack, the fields and the causes
+ */
+function describeFailure (error, { brief = false } = {}) {
+    const details = attempt(() => {
+        const [ title = "{}", ...rest ] = brief || !isObject(error) ? [] : ownLines(error, MAX_FRAMES, MAX_NESTING)
+        // Only the name of a class may begin a line.
+        const own = title === "{}" ? [] : [ /^\w+( \[\w+\])?(:|$)/.test(title) ? title : `  ${title}`, ...rest ]
+        // A long stack must leave room for the causes.
+        const parts = [ own, causeLines(error, [ error ]) ].filter((lines) => lines.length > 0)
+        return parts.map((lines) => cut(lines.join("\n"), MAX_DETAILS / 2)).join("\n")
+    })
+    return { summary: safe(messageOf(error)), details: details || undefined }
+}
+
+/**
+ * Emits a `MutexWarning` whose first line is `<what>: <message of the error>`.
+ * @param {string} what
+ * @param {unknown} error
+ * @param {string} code
+ * @param {{ brief?: boolean }} [options] as for `describeFailure()`
+ */
+function warnOfFailure (what, error, code, options) {
+    const { summary, details } = describeFailure(error, options)
+    warn(`${what}: ${summary}`, code, { details })
+}
+
+module.exports = { describeFailure, warnOfFailure }
