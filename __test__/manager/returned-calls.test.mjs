@@ -31,6 +31,7 @@ for (const [ title, holder ] of Object.entries({
     "returns such a method": addLater,
     "returns it from then()": (locks) => turn().then(() => add(locks)).finally(() => {}),
     "awaits several": (locks) => Promise.all([ add(locks), add(locks) ]),
+    "returns a thenable that only forwards to it": (locks) => { const call = add(locks); return { then: call.then.bind(call) } },
     "returns lock()": async (locks) => locks.lock("cart"),
     "returns a call for several names": (locks) => add(locks, [ "cart", "stock" ]),
     "returns it under another lock": async (locks) => locks.withLock("user", () => add(locks))
@@ -65,6 +66,10 @@ for (const [ title, holder ] of Object.entries({
     "starts a query, and then a task": async (start, query) => { const reply = query(); start().catch(() => {}); await reply },
     "returns a query beside a task": async (start, query) => { const reply = query(); start(); return reply },
     "races a task against a query": (start, query) => Promise.race([ query(), start() ]),
+    "races them in a subclass of Promise": (start, query) => class extends Promise {
+        static [Symbol.species] = Promise
+        then (...callbacks) { return Promise.race([ super.then(), query() ]).then(...callbacks) }
+    }.resolve(start()),
     "races them in a thenable": async (start, query) => {
         const task = start()
         return { then (resolve) { task.then(resolve); query().then(resolve) } }
@@ -208,6 +213,13 @@ test("a step of one holder does not judge the other holders again", { skip }, as
     }
     const few = await stacksPerHolder(5), many = await stacksPerHolder(100)
     assert.ok(few > 0 && many <= 2 * few, `${few} stacks for each of 5 holders, and ${many} for each of 100`)
+})
+
+test("the error names both places under a formatter that reads the message", { skip }, async (t) => {
+    const locks = await open(t), { prepareStackTrace } = Error
+    t.after(() => { Error.prepareStackTrace = prepareStackTrace })
+    Error.prepareStackTrace = (error, frames) => [ error.message.trim(), ...frames ].join("\n    at ")
+    await assert.rejects(locks.withLock("cart", () => add(locks)), /returned-calls\.test\.mjs.*again at .*returned-calls\.test\.mjs/)
 })
 
 test("a long hold stops capturing stack traces", { skip }, async (t) => {

@@ -112,6 +112,14 @@ test("detectDeadlocks works in a whole ES module of esbuild", () => {
     assert.match(printed, /^awaited ERR_DEADLOCK\nreturned ERR_DEADLOCK$/m)
 })
 
+test("ERR_DEADLOCK names the callers of a bundle that has only the package", () => {
+    const path = project("npm")
+    writeFileSync(join(path, "vendor.cjs"), "module.exports = require('ipc-mutex')")
+    writeFileSync(join(path, "caller.cjs"), `const locks = new (require("./dist/vendor.js").LockManager)("spm:", { detectDeadlocks: true })
+        locks.open().then(() => locks.withLock("a", async () => { await locks.lock("a") })).catch(({ message }) => console.log(message))`)
+    assert.match(run("esbuild vendor.cjs --bundle --platform=node --outfile=dist/vendor.js && node caller.cjs", path), /caller\.cjs.*again at .*caller\.cjs/)
+})
+
 /** How to bundle the JavaScript of the package too, and how to run the result. */
 const WHOLE = {
     esbuild: [ "main.cjs --bundle --platform=node --outfile=dist/whole.js", "node" ],
