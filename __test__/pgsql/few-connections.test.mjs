@@ -146,6 +146,32 @@ for (const query of [ "lastRun", "nextRun", "jobStatus" ])
         assert.equal((await run(locks, 2000)).ran, true)
     })
 
+test("a refused query leaves its connections to once() of another manager with the same URL", async (t) => {
+    await limitedTo(t, 10)
+    const [ monitor, worker ] = [ 1, 2 ].map(() => manager(t, server, { connect_timeout: 30, idle_timeout: 3600 })), other = manager(t, server)
+    const run = (runner, at) => runner.once("shared", { at: new Date(at) }, () => {})
+    await run(other, 1000)
+    await other.close()
+    assert.equal((await run(worker, 1000)).reason, "done")
+    await loseRecords(monitor)
+    await assert.rejects(monitor.jobStatus("shared"), { code: "ERR_CONNECT" })
+    assert.equal((await run(worker, 2000)).ran, true)
+})
+
+for (const [ method, isAnswer ] of Object.entries({ jobStatus: (status) => status.cron === "@yearly", unschedule: (result) => result === undefined }))
+    test(`with one connection, ${method}() of a manager without once() is answered`, async (t) => {
+        await limitedTo(t, 10)
+        const owner = manager(t, server), call = owner.schedule("watched", { cron: "@yearly", timeZone: "UTC" }, () => {})
+        await owner.nextRun("watched")
+        await Promise.all([ owner.shutdown(), call ])
+        await waitFor(async () => await sessionCount() === 0, { timeout: 60_000 })
+        const monitor = manager(t, server, { idle_timeout: 3600 })
+        await setLimit(1)
+        await monitor.open()
+        // A login can be faster than the end of the session that has made room.
+        await waitFor(() => monitor[method]("watched").then(isAnswer, ({ code }) => assert.equal(code, "ERR_CONNECT")), { timeout: 60_000, what: "an answer" })
+    })
+
 test("a refused hourly read leaves once() its connections", async (t) => {
     const locks = await limitedTo(t, 10), clock = steerClock(t, "2030-03-01T12:30Z")
     const call = locks.schedule("sleeping", { cron: "0 3 * * *", timeZone: "UTC" }, () => {})

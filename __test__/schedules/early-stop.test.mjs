@@ -66,6 +66,17 @@ test("a signal leaves the plans stored, and unschedule() before or after it remo
     assert.equal(await countPlans(locks), names.length - 2)
 })
 
+test("unschedule() after a signal does not wait for the plans of other schedules", async (t) => {
+    const { url } = createServer(), { locks, stop, names } = start(t, { url: () => url }, "job", 1500)
+    await locks.runNow(names[0])
+    blockLastReads(t)
+    stop.abort()
+    let isRemoved = false
+    locks.unschedule(names.at(-1)).then(() => { isRemoved = true })
+    await waitFor(() => isRemoved, { what: "the removal" })
+    await locks.shutdown({ timeout: 0 })
+})
+
 test("the manager's end waits for the plans only after the store's first answer, and within its limits", async (t) => {
     const world = { url: () => createServer().url }, waits = holdWaits(t, LONGEST_WAIT)
     blockLastReads(t)

@@ -16,8 +16,10 @@ class RunStore {
     /**
      * @param {import("../manager/setup.js").Setup} setup
      * @param {import("../connection/connection.js").Connection} connection the manager's
+     * @param {import("./full-server.js").FullServer} fullServer
      */
-    constructor (setup, connection) {
+    constructor (setup, connection, fullServer) {
+        this.fullServer  = fullServer
         this.hashesNames = setup.place.target.hashesNames
         /** Says where the records are. */
         this.setup       = this.hashesNames ? runsSetup(setup) : setup
@@ -47,6 +49,11 @@ class RunStore {
             const answer = performOnRuns(model, operation)
             return "body" in operation ? answer : this.pacer.timed(answer)
         })
+    }
+
+    /** @returns {Pick<RunStore, "perform">} for a query or `unschedule()`, which has no retries of its own */
+    get makingRoom () {
+        return { perform: (operation) => this.fullServer.withRoom(() => this.perform(operation)) }
     }
 
     /** @param {number} timeLeft in milliseconds */
