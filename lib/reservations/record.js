@@ -34,6 +34,8 @@ function decode (body) {
         const { owner, ms, token } = JSON.parse(body)
         if (typeof owner !== "string" || ms !== null && !(Number.isInteger(ms) && ms > 0))
             return UNREADABLE
+        if (token !== undefined && !(typeof token === "string" && /^\d+$/.test(token)))
+            return UNREADABLE
         return { owner, ms: ms ?? Infinity, token: token === undefined ? undefined : BigInt(token) }
     }
     catch {

@@ -46,6 +46,8 @@ async fn call(locks: &Locks, space: Space, id: Arc<str>, arguments: &[&str]) -> 
     let record = value.map(|value| {
         let text = String::from_utf8_lossy(&value);
         let (version, rest) = split_number(&text).unwrap_or_default();
+        // The script must read the same version, or no swap would ever succeed.
+        let version = if text.starts_with(['0', '+']) { 0 } else { version };
         Record::decode(version, rest.as_bytes())
     });
     Ok(Answer::one(id, swapped, record, micros / 1000, TERMS))

@@ -1,13 +1,14 @@
 -- Reads or swaps the record of a reservation. It follows words.lua, whose tokens are its versions.
 --
--- KEYS[2]  the record: "<version> <ms of the server's clock> <body>". Any other value has the version 0
+-- KEYS[2]  the record: "<version> <ms of the server's clock> <body>". Any other value has the version 0, as has one from 2^53 on
 -- ARGV     none for a read. Otherwise the expected version or '', the new body or '', and the key's life in ms or ''
 -- returns  the time (microseconds), 1 if the swap took place, and the record
 
 local RECORD, expected, body, life = KEYS[2], ARGV[1], ARGV[2], ARGV[3]
 local value = call('GET', RECORD)
 read_clock()
-if expected ~= (value and (string.match(value, '^([1-9]%d*) ') or '0') or '') then
+local version = value and string.match(value, '^([1-9]%d*) ')
+if expected ~= (value and (version and tonumber(version) < 2 ^ 53 and version or '0') or '') then
     return { micros, 0, value }
 elseif body == '' then
     call('DEL', RECORD)
