@@ -38,6 +38,7 @@ struct Range {
     slots: RangeInclusive<usize>,
     primary: Address,
     replicas: Vec<Address>,
+    announcer: String,
 }
 
 pub struct Cluster {
@@ -128,10 +129,10 @@ impl Cluster {
         small.or_else(|| (0..SLOTS).filter(is_own).map(tag_of).min())
     }
 
-    fn node_at(&self, address: &Address) -> Rc<Node> {
+    fn node_at(&self, address: &Address, announcer: &str) -> Rc<Node> {
         let new = || {
             Node::new(
-                self.seed.peer.at(address.clone(), Role::Announced),
+                self.seed.peer.primary_at(address.clone(), announcer),
                 &self.context,
                 &self.pushes,
             )
@@ -146,20 +147,21 @@ impl Cluster {
     /// Learns from an error of `node`, if that is a redirection.
     pub fn redirect(self: &Rc<Self>, node: &Rc<Node>, error: &ServerError) -> Option<Redirect> {
         let details = error.details().unwrap_or_default();
+        let node_at = |address: &Address| self.node_at(address, &node.peer.as_announcer());
         match error.code() {
             "MOVED" => {
                 let (slot, address) = target(&node.peer, details)?;
-                if Rc::ptr_eq(&self.node_at(&address), node) {
+                if Rc::ptr_eq(&node_at(&address), node) {
                     // The URL's address stood in for this primary, and leads elsewhere now.
                     self.nodes.borrow_mut().remove(&address);
                 }
-                self.owners.borrow_mut()[slot] = Some(self.node_at(&address));
+                self.owners.borrow_mut()[slot] = Some(node_at(&address));
                 self.routing.invalidate();
                 self.sources.succeeded(&address, None);
                 drop(self.refresh(None));
                 Some(Redirect::Moved)
             }
-            "ASK" => Some(Redirect::Ask(self.node_at(&target(&node.peer, details)?.1))),
+            "ASK" => Some(Redirect::Ask(node_at(&target(&node.peer, details)?.1))),
             "TRYAGAIN" => Some(Redirect::TryAgain),
             // A script has used a key that it could not declare, before its first write.
             _ => details.contains("non local key").then_some(Redirect::TryAgain),
@@ -204,7 +206,7 @@ impl Cluster {
         let mut owners = vec![None; SLOTS];
         let mut members = HashSet::from_iter(self.seed.peer.server.addresses.iter().cloned());
         for range in ranges {
-            owners[range.slots.clone()].fill(Some(self.node_at(&range.primary)));
+            owners[range.slots.clone()].fill(Some(self.node_at(&range.primary, &range.announcer)));
             members.insert(range.primary.clone());
             members.extend(range.replicas.iter().cloned());
         }
@@ -278,6 +280,7 @@ fn range(peer: &Peer, row: &Value) -> Option<Range> {
         slots: first..=last,
         primary: address(primary)?,
         replicas: replicas.iter().filter_map(address).collect(),
+        announcer: peer.as_announcer(),
     })
 }
 

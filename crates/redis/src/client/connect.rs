@@ -141,7 +141,7 @@ async fn handshake(
     let mut driver = driver.boxed_local();
     let hello = tokio::select! {
         hello = introduce(&mut connection, introduction, peer.role) => hello.map_err(|error| peer.refused(&error))?,
-        () = &mut driver => return Err(peer.error(Kind::Connect, "the connection was cut").into()),
+        () = &mut driver => return Err(peer.cut().into()),
     };
     let hello = inspect(&hello, peer)?;
     peer.note_handshake();

@@ -100,6 +100,8 @@ pub struct Peer {
     pub endpoints: Rc<Endpoints>,
     /// The names of the hosts that have completed a handshake. Shared by all peers of the server.
     greeted: Rc<RefCell<HashSet<String>>>,
+    /// The Sentinel or the node that has named this host, in words. The user may never have seen the host's address.
+    announcer: Option<String>,
 }
 
 impl Peer {
@@ -113,6 +115,7 @@ impl Peer {
             server: Rc::new(server.clone()),
             endpoints: Rc::new(Endpoints::new(&server.addresses)),
             greeted: Rc::default(),
+            announcer: None,
         }
     }
 
@@ -123,9 +126,36 @@ impl Peer {
             endpoints: Rc::new(Endpoints::new(std::slice::from_ref(&host))),
             server: self.server.clone(),
             greeted: self.greeted.clone(),
+            announcer: None,
             host,
             role,
         }
+    }
+
+    /// A primary of this server. `announcer` is from [`Self::as_announcer`].
+    pub fn primary_at(&self, host: Address, announcer: &str) -> Self {
+        Self {
+            announcer: Some(announcer.to_owned()),
+            ..self.at(host, Role::Announced)
+        }
+    }
+
+    /// This peer in the errors of a host that it has announced.
+    pub fn as_announcer(&self) -> String {
+        match self.role {
+            Role::Sentinel => format!("Sentinel {}", self.name),
+            Role::Named | Role::Announced | Role::Member => format!("cluster node {}", self.name),
+        }
+    }
+
+    /// Adds who has announced this host, unless the address has worked before.
+    fn with_announcer(&self, mut error: Error) -> Error {
+        if let Some(announcer) = &self.announcer
+            && !self.greeted.borrow().contains(&self.name)
+        {
+            error.message = format!("{}; {announcer} announced that address", error.message);
+        }
+        error
     }
 
     /// The address of a node that this peer has announced. Without a host, the node is on the peer's own host.
@@ -162,15 +192,18 @@ impl Peer {
 
     /// Nobody answers there.
     pub fn unreachable(&self) -> Error {
-        Error::new(
-            Kind::Connect,
-            format!("{} at {} cannot be reached", self.title(), self.name),
-        )
+        let message = format!("{} at {} cannot be reached", self.title(), self.name);
+        self.with_announcer(Error::new(Kind::Connect, message))
     }
 
     /// The server did not answer within the time limit: whether it did what it was asked is unknown.
     pub fn silent(&self) -> Error {
-        self.error(Kind::Connect, "no answer in time")
+        self.with_announcer(self.error(Kind::Connect, "no answer in time"))
+    }
+
+    /// The connection has ended before the server said who it is.
+    pub fn cut(&self) -> Error {
+        self.with_announcer(self.error(Kind::Connect, "the connection was cut"))
     }
 
     /// Records that this host accepts the URL's TLS settings and `HELLO`.
@@ -182,7 +215,7 @@ impl Peer {
     /// A proxy accepts connections even while its server is down.
     pub fn unanswered_handshake(&self, what: &str) -> Error {
         let has_worked = self.greeted.borrow().contains(&self.name);
-        self.error(Kind::Connect, if has_worked { STOPPED } else { what })
+        self.with_announcer(self.error(Kind::Connect, if has_worked { STOPPED } else { what }))
     }
 
     pub fn moving(&self) -> Fault {

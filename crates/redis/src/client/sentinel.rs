@@ -37,6 +37,7 @@ struct Report {
     named_for: Duration,
     /// How many other Sentinels this one knows.
     others: u64,
+    announcer: String,
 }
 
 /// The last outcome of each Sentinel, by its position in the URL.
@@ -79,7 +80,12 @@ impl Sentinels {
             return Err(peer.worst(reports.into_values().filter_map(Result::err).collect()));
         };
         let tenure = Tenure::named(known.epoch, named_for(&reports, &known));
-        let node = Node::with_tenure(peer.at(known.primary.clone(), Role::Announced), tenure, context, pushes);
+        let node = Node::with_tenure(
+            peer.primary_at(known.primary.clone(), &known.announcer),
+            tenure,
+            context,
+            pushes,
+        );
         let primary = Rc::new(RefCell::new(node));
         let (current, context, pushes, routing) = (primary.clone(), context.clone(), pushes.clone(), routing.clone());
         tasks.spawn_local(async move {
@@ -89,7 +95,7 @@ impl Sentinels {
                 known = choose(&reports, &known, old.foreground.current().is_some()).clone();
                 // A higher epoch at the same address is a fail-back, of which this process has missed the first half.
                 if known.primary != old.peer.host || known.epoch > old_epoch {
-                    let peer = old.peer.at(known.primary.clone(), Role::Announced);
+                    let peer = old.peer.primary_at(known.primary.clone(), &known.announcer);
                     let next = Node::with_tenure(peer, Tenure::named(known.epoch, Duration::ZERO), &context, &pushes);
                     current.replace(next.clone());
                     routing.invalidate();
@@ -222,6 +228,7 @@ fn read_report(peer: &Peer, address: &Value, state: &Value) -> Option<Report> {
         primary: peer.announced(&host, port)?,
         named_for: Duration::from_millis(number("role-reported-time").filter(|_| is_settled).unwrap_or(0)),
         others: number("num-other-sentinels").unwrap_or(u64::MAX),
+        announcer: peer.as_announcer(),
     })
 }
 
@@ -237,6 +244,7 @@ mod tests {
             primary: Address { host: "h".into(), port },
             named_for: Duration::from_secs(seconds),
             others: 2,
+            announcer: String::new(),
         }
     }
 
