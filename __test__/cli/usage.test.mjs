@@ -64,6 +64,22 @@ test("--version names the program and its version", async (t) => {
         assert.deepEqual(await run(t, name, args), { code: 0, signal: null, stdout: `${name} ${version}\n`, stderr: "" })
 })
 
+test("-v is a usage error wherever the version would take the place of work", async (t) => {
+    for (const line of [ "ipc-mutex release -v", "ipc-mutex reset -v", "ipc-mutex release -v --name a lpm:", "ipc-mutex -v reset --name a",
+        "ipc-mutex status -v --json", "ipc-mutex schema -v postgres://db/app", "withlock -v -- true", "pgmutex -v true" ]) {
+        const [ name, ...args ] = line.split(" ")
+        refused(await run(t, name, args, { env: { IPC_MUTEX_URL: "lpm:job" } }), 64, /unknown option '-v'/)
+    }
+})
+
+test("a name in the place of the URL leads to --name", async (t) => {
+    const call = (line) => run(t, "ipc-mutex", line.split(" "), { env: { IPC_MUTEX_URL: "lpm:" } })
+    for (const line of [ "status shop:order:7", "release order", "reset redis:cache", "exec a/b -- true", "status lpm: order" ])
+        refused(await call(line), 64, /^(?!.*scheme).*--name/)
+    for (const line of [ "status amqp://db", "status --name a localhost:6379" ])
+        refused(await call(line), 64, /scheme in URL/)
+})
+
 test("a time is a number of seconds, or a number with one unit", () => {
     const times = { "5": 5000, "5.": 5000, ".5": 500, "500ms": 500, "30s": 30_000, "5m": 300_000, "1.5h": 5_400_000, "1d": 86_400_000 }
     for (const [ text, milliseconds ] of Object.entries(times))

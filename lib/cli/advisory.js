@@ -63,4 +63,4 @@ const pgmutex = {
 /** The command's path as it is written, with the separators of all other systems also on Windows. */
 const pathName = (file) => process.platform === "win32" ? file.replaceAll("\\", "/") : file
 
-module.exports = { withlock: (given) => main(withlock, given), pgmutex: (given) => main(pgmutex, given) }
+module.exports = { withlock: (given) => main(withlock, args.withVersionAlias(given)), pgmutex: (given) => main(pgmutex, args.withVersionAlias(given)) }

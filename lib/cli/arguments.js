@@ -3,7 +3,7 @@
 const util = require("node:util")
 const { usage } = require("./exit.js")
 
-/** Options of every command. `-v` is the version too, as with Node.js, unless a command uses it for something else. */
+/** Options of every command. */
 const EVERYWHERE = { help: { type: "boolean", short: "h" }, version: { type: "boolean", short: "V" } }
 
 /**
@@ -16,8 +16,6 @@ const EVERYWHERE = { help: { type: "boolean", short: "h" }, version: { type: "bo
 function parse (args, options) {
     if (util.parseArgs === undefined)
         throw usage("the commands need Node.js 18.3 or newer")
-    if (!Object.values(options).some(({ short }) => short === "v"))
-        args = args.map((arg) => arg === "-v" ? "-V" : arg)
     try {
         return util.parseArgs({ args, options: { ...EVERYWHERE, ...options }, allowPositionals: true, strict: true })
     }
@@ -30,6 +28,12 @@ function parse (args, options) {
         throw usage(`${sentence[0].toLowerCase()}${sentence.slice(1).replace(/:\/\/[^]*?(?='?$)/, "://***")} (see --help)`)
     }
 }
+
+/**
+ * A lone `-v` is the version, as with Node.js. Beside other arguments it is meant as `--verbose`, and the version would take the place of the work.
+ * @param {string[]} args all of a command
+ */
+const withVersionAlias = (args) => args.length === 1 && args[0] === "-v" ? [ "-V" ] : args
 
 /**
  * What stands before `--`, and behind it.
@@ -107,4 +111,4 @@ function timeZone (text, option) {
 /** Whether a URL with a password stands in the place of a lock's name. Names are told to everybody. */
 const hasPassword = (name) => /:\/\/[^/:]*:[^/]*@/.test(name)
 
-module.exports = { hasPassword, parse, atDashes, atCommand, seconds, exitCode, timeZone }
+module.exports = { hasPassword, parse, withVersionAlias, atDashes, atCommand, seconds, exitCode, timeZone }

@@ -98,11 +98,26 @@ function lockOf ({ name, prefix = "" }, positionals) {
     if (args.hasPassword(prefix))
         throw usage("--prefix is a URL with a password: write the prefix between the two (see --help)")
     if (positionals.length > 1)
-        throw usage("more than one argument before the command: expected the lock's URL alone (see --help)")
+        throw usage("more than one argument before the command: expected the lock's URL alone; a name follows --name (see --help)")
     const text = positionals[0] ?? process.env.IPC_MUTEX_URL
     if (!text)
         throw usage("no lock: give its URL, or set IPC_MUTEX_URL (see --help)")
+    if (name === undefined && positionals.length > 0 && process.env.IPC_MUTEX_URL && isName(text))
+        throw usage("the argument is no URL: for a lock at IPC_MUTEX_URL, write --name before its name (see --help)")
     return { url: text, name: name === undefined ? undefined : prefix + name }
+}
+
+/** Whether an argument is no URL, and does not try to be one. */
+function isName (text) {
+    if (/:\/\/|\?|^[slm]pm:/i.test(text))
+        return false
+    try {
+        require("../input/url.js").inspectUrl(text, "command either")
+        return false
+    }
+    catch (error) {
+        return error.code === "ERR_INVALID_URL"
+    }
 }
 
 /**

@@ -14,6 +14,9 @@ const COMMANDS = {
     schema: () => require("./schema.js").schema
 }
 
+/** With IPC_MUTEX_URL, the other commands act without any argument. So their lone `-v` must not end in the version and a code of 0. */
+const READ_ONLY = [ "status", "schema" ]
+
 /** Without a command: `--help`, `--version`, or a mistake. */
 const plain = {
     name: "ipc-mutex",
@@ -35,7 +38,9 @@ const plain = {
 /** The program `ipc-mutex`. @param {string[]} given what follows the program's name */
 function ipcMutex (given) {
     const [ name, ...rest ] = given[0] === "help" ? [ ...given.slice(1, 2), "--help" ] : given
-    return Object.hasOwn(COMMANDS, name ?? "") ? main(COMMANDS[name](), rest) : main(plain, [ ...name === undefined ? [] : [ name ], ...rest ])
+    if (!Object.hasOwn(COMMANDS, name ?? ""))
+        return main(plain, args.withVersionAlias([ ...name === undefined ? [] : [ name ], ...rest ]))
+    return main(COMMANDS[name](), READ_ONLY.includes(name) ? args.withVersionAlias(rest) : rest)
 }
 
 module.exports = { ipcMutex }
