@@ -36,12 +36,27 @@ test("each name has one row, the longest hold is first, and counts are of proces
     ])
 })
 
-test("a long host gives way to the names, and a name that is too long widens only its own row", () => {
+test("a long host gives way to the names, and a name that is too long gets a line of its own", () => {
     const held = [ info(4711, 1, { host: `checkout-${"0".repeat(50)}-x7k2p` }) ], names = [ "a", "b".repeat(30), "c".repeat(200) ]
     const lines = texts(lockTable(names.map((name) => entry(name, held)), 80))
-    assert.deepEqual(lines.map((line) => line.split(" ")[0]), [ "NAME", ...names ])
-    assert.deepEqual(lines.map((line) => line.length <= 80), [ true, true, true, false ])
+    assert.deepEqual(lines.map((line) => line.split(" ")[0]), [ "NAME", ...names, "" ])
+    assert.deepEqual(lines.map((line) => line.length <= 80), [ true, true, true, false, true ])
     assert.match(lines[1], / checkout-…0*-x7k2p, pid 4711$/)
+})
+
+test("with a UUID in a name, the columns stay aligned and the name stays whole", () => {
+    const name = "shop:tenant:42:order:0b9c7f0e-5a53-4c0e-9d0b-6f1f6c1f2a77", holder = info(4711, 1, { host: "checkout-7d9f8c6b54-x2k9p", label: "web" })
+    const run = { state: "succeeded", startedAt: holder.since, endedAt: holder.since, lastSuccess: holder.since, host: holder.host }
+    for (const columns of [ 80, 100 ])
+        for (const names of [ [ name ], [ name, "short" ] ])
+            for (const [ lines, heading, cell ] of [
+                [ lockTable(names.map((each) => entry(each, [ holder ], { pending: [ info(1) ] })), columns), "KIND", "lock" ],
+                [ jobTables(names.map((each) => ({ name: each, run })), columns), "STATE", "succeeded" ]
+            ]) {
+                const rows = texts(lines.filter(({ isRow }) => isRow))
+                assert.deepEqual(rows.map((row) => row.indexOf(cell)), names.map(() => lines[0].text.indexOf(heading)))
+                assert.ok(texts(lines).every((line) => line.length <= columns) && texts(lines).some((line) => line.split(" ")[0] === name))
+            }
 })
 
 test("a row that wraps takes several lines of the screen", () => {

@@ -5,7 +5,7 @@
 
 const { oneLine } = require("./say.js")
 
-/** @typedef {{ text: string, isRow?: boolean }} Line a heading or a note is no row */
+/** @typedef {{ text: string, isRow?: boolean }} Line a heading, a note or a name above its cells is no row */
 /** @typedef {{ columns: number, rows: number }} Size */
 
 const GAP = "  "
@@ -45,7 +45,7 @@ function shortened (text, width) {
  */
 
 /**
- * The first column has names, which are never cut. A name that is too long widens only its own row.
+ * The first column has names, which are never cut. A name that is too long gets a line of its own, above the other cells of its row.
  * @param {string[]} headings
  * @param {string[][]} rows
  * @param {Layout} layout
@@ -80,7 +80,7 @@ function aligned (all, { columns, least }) {
     const [ headings, ...rows ] = all, wanted = headings.map((_, column) => largest(all.map((cells) => widthOf(cells[column]))))
     const widths = wanted.map((width, column) => column === 0 ? 0 : Math.min(width, least[headings[column]] ?? width))
     const spare = () => Math.max(0, columns - widths.reduce((sum, width) => sum + GAP.length + width)), roomForNames = spare()
-    widths[0] = largest(rows.map(([ name ]) => widthOf(name)).filter((width) => width <= roomForNames)) || roomForNames
+    widths[0] = largest(rows.map(([ name ]) => widthOf(name)).filter((width) => width <= roomForNames))
     widths[0] = Math.max(widths[0], headings[0].length)
     const shrinking = Object.keys(least).map((heading) => headings.indexOf(heading)).filter((index) => index > 0)
     for (const column of shrinking)
@@ -90,7 +90,10 @@ function aligned (all, { columns, least }) {
         const text = headings[column] in least ? shortened(cell, widths[column]) : cell
         return text + " ".repeat(Math.max(0, widths[column] - widthOf(text)))
     }
-    const lines = all.map((cells, index) => ({ text: cells.map(padded).join(GAP).trimEnd(), isRow: index > 0 }))
+    const lineOf = (/** @type {string[]} */ cells, isRow = true) => ({ text: cells.map(padded).join(GAP).trimEnd(), isRow })
+    const linesOfRow = (/** @type {string[]} */ [ name, ...rest ]) =>
+        widthOf(name) > widths[0] ? [ { text: name }, lineOf([ "", ...rest ]) ] : [ lineOf([ name, ...rest ]) ]
+    const lines = [ lineOf(headings, false), ...rows.flatMap(linesOfRow) ]
     const cuts = shrinking.map((column) => rows.filter((cells) => widthOf(cells[column]) > widths[column]).length)
     return { lines, cuts, misfits: rows.filter(([ name ]) => widthOf(name) > roomForNames).length }
 }
