@@ -39,6 +39,7 @@ test("advice for a URL with TLS keeps TLS", () => {
         assertRefused(url, advice)
     assertRefused("rpm+rediss+sentinel://h/main/job", /with tls=true/, mutex)
     assertRefused("https://h/job", /add \?tls=true/, mutex)
+    assertRefused("https://h/job?ttl=5", /add &tls=true/, mutex)
 })
 
 test("the advice for a database in the place of an id keeps TLS", (t) => {
@@ -112,7 +113,7 @@ test("an option for TLS is told its place", (t) => {
 test("the error for an unknown CA says what helps, and what does not", async (t) => {
     const { host, port } = await redis(t, { tls: true })
     const url = `rediss://${host}:${port}?connect_timeout=60`
-    await assert.rejects(new LockManager(url).open(), { code: "ERR_TLS", message: /unknown CA: add \?ca=<file> to the URL$/ })
+    await assert.rejects(new LockManager(url).open(), { code: "ERR_TLS", message: /unknown CA: add \?ca=<file> to the URL \(&ca= if it has a \?\)$/ })
     process.env.NODE_TLS_REJECT_UNAUTHORIZED = "0"
     t.after(() => delete process.env.NODE_TLS_REJECT_UNAUTHORIZED)
     await assert.rejects(new LockManager(url).withLock("job", () => {}), { code: "ERR_TLS", message: /\?ca=<file>.*NODE_TLS_REJECT_UNAUTHORIZED=0 is not obeyed/ })

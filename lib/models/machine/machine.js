@@ -219,7 +219,8 @@ class MachineLock {
     /** The present table of the folder in which this lock was opened. */
     #rejoin () {
         if (this.#user !== process.geteuid?.() && !isPrivate(this.#place) && !/[?&]dir=/.test(this.#place))
-            throw new errors.MutexError("ERR_SERVER", "the lock table was deleted, and this process has changed its user since: restart it, or set ?dir=")
+            throw new errors.MutexError("ERR_SERVER",
+                "the lock table was deleted, and this process has changed its user since: restart it, or set ?dir= (&dir= after another parameter)")
         return join(this.#place)
     }
 

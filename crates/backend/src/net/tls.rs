@@ -169,7 +169,7 @@ impl CaAdvice {
 impl Display for CaAdvice {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Add => out.write_str("add ?ca=<file> to the URL"),
+            Self::Add => out.write_str("add ?ca=<file> to the URL (&ca= if it has a ?)"),
             Self::Mismatch => out.write_str("the given CA does not match it"),
             Self::Check(alias) => write!(out, "check {alias}"),
         }

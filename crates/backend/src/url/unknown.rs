@@ -22,13 +22,20 @@ pub(super) fn for_mutex(schemes: Schemes, text: &str) -> Error {
     }
     let hint = match meant(schemes, text) {
         Some((_, meant)) => format!("did you mean {meant}? "),
-        None if asks_for_tls(schemes, text) => "for TLS, add ?tls=true; ".to_owned(),
+        None if asks_for_tls(schemes, text) => format!("for TLS, {}; ", add_tls(text)),
         None => String::new(),
     };
     let (ours, standard) = (ours(schemes), standard(schemes));
     error.because(format!(
         "{hint}a URL begins with spm:, mpm:, lpm:, {ours}; for locks by name also with {standard}"
     ))
+}
+
+fn add_tls(text: &str) -> &'static str {
+    match text.contains('?') {
+        true => "add &tls=true",
+        false => "add ?tls=true",
+    }
 }
 
 /// For managers and commands. The message says what to write.
@@ -58,8 +65,8 @@ pub(super) fn with_advice(schemes: Schemes, text: &str) -> Error {
     }
     let fault = if text.contains("://") { "unknown" } else { "missing" };
     let examples = match asks_for_tls(schemes, text) {
-        true => "one such as rediss://, or with another and add ?tls=true",
-        false => "one such as redis://, postgres:// or lpm:",
+        true => format!("one such as rediss://, or with another and {}", add_tls(text)),
+        false => "one such as redis://, postgres:// or lpm:".to_owned(),
     };
     invalid(format!("{fault} scheme in URL \"{url}\": begin it with {examples}")).because(format!(
         "a URL begins with spm:, mpm:, lpm:, {}, or with {}",

@@ -49,7 +49,9 @@ impl Kubeconfig {
 
     pub fn current_context(&self) -> Result<String> {
         let found = self.0.iter().find_map(|(_, file)| text(&file["current-context"]));
-        found.ok_or_else(|| self.lacks("current-context: set one, or add ?context=<name> to the URL"))
+        found.ok_or_else(|| {
+            self.lacks("current-context: set one, or add ?context=<name> to the URL (&context= if it has a ?)")
+        })
     }
 
     pub fn namespace(&self, context: &str) -> Result<Option<String>> {

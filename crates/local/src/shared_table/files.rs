@@ -95,7 +95,7 @@ pub fn open(given: Option<&Path>) -> Result<Files> {
     };
     let refused = |what: &str| {
         let folder = folder.display();
-        let advice = "to use another folder, set ?dir=<folder> in all processes";
+        let advice = "to use another folder, set ?dir=<folder> in all processes, or &dir= after another parameter";
         Error::new(Kind::Server, format!("lock folder {folder} {what}; {advice}{examples}"))
     };
     let failed = |what: &str, error: io::Error| refused(what).because(error);
