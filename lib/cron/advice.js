@@ -3,12 +3,17 @@
 
 /* Words for a cron pattern that is wrong. The addon alone decides whether a pattern is valid. Fields are separated by single spaces. */
 
+const { isDate } = require("node:util").types
 const native = require("../addon/native.js")
 const { quoted } = require("../errors.js")
 const { FIELDS, fieldsOf, mayHaveQuartzWeekdays, withWeekdayNames } = require("./fields.js")
 const { intervalFor } = require("./interval.js")
 
 const FIRST_RUN_ADVICE = "immediately: true runs a new job at once, in one instance; for work at each start, call your function yourself"
+const INTERVAL_ADVICE = "for an interval, write cron: \"@every 10m\""
+const DATE_ADVICE = "a schedule repeats; for a single run, let a schedule check the date, and call once(name, { at: date }, fn) when it has come"
+/** 2001 in milliseconds. A smaller number is a length of time. */
+const LEAST_DATE = 1e12
 
 /**
  * The addon's messages name no field, so this asks about one field alone.
@@ -85,14 +90,26 @@ function faultOf (cron) {
 }
 
 /**
- * What to write in place of another scheduler's `@reboot` or `10 minutes`.
+ * What to write in place of another scheduler's `@reboot`, `10 minutes` or `2030-01-01T09:00`.
  * @param {string} cron is invalid
  */
 function adviceForHabit (cron) {
     if (/^@reboot$/i.test(cron))
         return FIRST_RUN_ADVICE
+    if (/\d{4}-\d\d-\d\d|\d{4} \d\d:\d\d/.test(cron))
+        return DATE_ADVICE
     const interval = intervalFor(cron.replace(/^every |^rate\(|\)$/gi, ""))
     return interval && `for an interval, write cron: "${interval}"`
+}
+
+/**
+ * What to write in place of a `cron` that is no string.
+ * @param {unknown} cron
+ */
+function adviceForValue (cron) {
+    if (typeof cron === "number")
+        return cron < LEAST_DATE ? INTERVAL_ADVICE : DATE_ADVICE
+    return isDate(cron) ? DATE_ADVICE : undefined
 }
 
 /**
@@ -103,4 +120,4 @@ function adviceForHabit (cron) {
 const withCause = (error, text) =>
     text === undefined ? error : Object.defineProperty(error, "cause", { value: quoted(text), writable: true, configurable: true })
 
-module.exports = { FIRST_RUN_ADVICE, adviceForHabit, faultOf, faultOfQuotes, withCause }
+module.exports = { DATE_ADVICE, FIRST_RUN_ADVICE, INTERVAL_ADVICE, adviceForHabit, adviceForValue, faultOf, faultOfQuotes, withCause }
