@@ -13,7 +13,7 @@ const require = createRequire(import.meta.url), START = Date.UTC(2030, 0, 1), DA
 
 /** Returns a check of options that has not warned yet, in a process with that zone. The check returns its warnings. */
 function freshCheck (t, zone = "UTC") {
-    for (const file of [ "settings", "schedules/options", "cron/warnings" ])
+    for (const file of [ "messages/index", "schedules/options", "cron/warnings" ])
         delete require.cache[require.resolve(`../../lib/${file}.js`)]
     const { scheduleOptions } = require("../../lib/schedules/options.js"), warnings = []
     process.env.TZ = zone
