@@ -35,6 +35,7 @@ export type Events = Mutex.Events
 export type Credentials = Mutex.Credentials
 export type AcquireMessage = Mutex.AcquireMessage
 export type HoldMessage = Mutex.HoldMessage
+export type WithFinished<T = unknown> = Mutex.WithFinished<T>
 export type WithReleaseError = Mutex.WithReleaseError
 export type CloseOptions = Mutex.CloseOptions
 export type ShutdownOptions = Mutex.ShutdownOptions

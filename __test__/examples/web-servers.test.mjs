@@ -24,13 +24,13 @@ const [ , PROGRAM ] = /^```js file=server\.mjs\n([^]*?)^```$/m.exec(PAGE)
 const server = await redis(after)
 
 /** Starts a copy of the service. Its time limits are longer than the page's, so that no machine is too slow. */
-async function startCopy (t, { timeout = 600_000, ttl = 30 } = {}) {
+async function startCopy (t, { timeout = 600_000, ttl = 30, edit = (program) => program } = {}) {
     const folder = lockFolder(t), file = join(folder, "server.mjs")
     mkdirSync(join(folder, "node_modules"))
     symlinkSync(root, join(folder, "node_modules/ipc-mutex"), "junction")
     for (const name of [ "express", "ioredis" ])
         symlinkSync(join(root, "node_modules", name), join(folder, "node_modules", name), "junction")
-    writeFileSync(file, PROGRAM.replace("20_000", timeout))
+    writeFileSync(file, edit(PROGRAM.replace("20_000", timeout)))
     copyFileSync(join(root, "examples/shutdown/shutdown.mjs"), join(folder, "shutdown.mjs"))
     const env = { REDIS_URL: standardUrl(server, { ttl }), HOST: "127.0.0.1", PORT: "0", SHUTDOWN_TIMEOUT: "600000" }
     const child = await startChild(t, file, [], { env })
@@ -129,6 +129,14 @@ test("a request that times out gets 503, and changes nothing", async (t) => {
     const copy = await startCopy(t, { timeout: 100 })
     await holdCart(t, "busy")
     assert.deepEqual([ await copy.add("busy", "book"), await itemsOf("busy") ], [ 503, null ])
+})
+
+test("a request whose release fails gets 200, and one whose lock was lost gets 500", async (t) => {
+    const edit = (program) => program.replace("return items", `const release = lock.release.bind(lock)
+        lock.release = () => release().then(() => Promise.reject(new MutexError(request.params.item, "a fault of the release")))
+        return items`)
+    const copy = await startCopy(t, { edit })
+    assert.deepEqual([ await copy.add("cut", "ERR_CONNECT"), await copy.add("cut", "ERR_LOCK_LOST") ], [ 200, 500 ])
 })
 
 const withFastify = { skip: Number.parseInt(process.versions.node) < 20 && "Fastify 5 needs Node.js 20" }

@@ -55,6 +55,19 @@ describe("ipc-mutex/nestjs", { skip }, async () => {
         assert.deepEqual([ before.name, inner.tokens.get("order:7"), after, currentLock() ], [ "order:7", before.token, before, undefined ])
     })
 
+    it("the error of a failed release has the method's result", async (t) => {
+        const Mail = decorate(class Mail {
+            async send (work) { return work() }
+            async digest (work) { return work() }
+        }, { send: [ Locked("send") ], digest: [ Once("digest", { every: DAY }) ] })
+        const { app, server } = await start(t, [ Mail ])
+        for (const method of [ "send", "digest" ]) {
+            const error = await app.get(Mail)[method](() => server.disconnect() ?? "sent").catch((reason) => reason)
+            server.reconnect()
+            assert.deepEqual([ error.code, error.finished ], [ "ERR_CONNECT", { value: "sent" } ])
+        }
+    })
+
     it("a read-only provider that uses locks shuts down at its turn", async (t) => {
         for (const protect of [ Object.freeze, (target) => new Proxy(target, { defineProperty: () => assert.fail("read-only") }) ]) {
             const onApplicationShutdown = t.mock.fn()

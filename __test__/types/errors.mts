@@ -1,6 +1,6 @@
 // What the manual tells readers to do with an error, and what programs for earlier typings do with it.
 import { MutexError } from "ipc-mutex"
-import type { WithReleaseError } from "ipc-mutex"
+import type { WithFinished, WithReleaseError } from "ipc-mutex"
 
 declare const caught: unknown
 
@@ -16,3 +16,18 @@ export class Wrapped extends MutexError {
     override cause: unknown
     override releaseError?: Error
 }
+
+export const result: unknown = caught instanceof MutexError && caught.finished ? caught.finished.value : undefined
+export const typed: number | undefined = (caught as WithFinished<number>).finished?.value, ofClass: WithFinished<number> = error
+// @ts-expect-error: the function may not have returned
+export const unchecked = (caught as WithFinished<number>).finished.value
+// @ts-expect-error: only the caller knows the type
+export const untyped: number | undefined = (caught as WithFinished).finished?.value
+
+export class WithFlag extends MutexError {
+    finished = false
+}
+export class WithGetter extends MutexError {
+    get finished () { return new Date() }
+}
+export const flagged: MutexError & { finished?: boolean } = Object.assign(error, { finished: true })

@@ -1,5 +1,6 @@
 "use strict"
 
+const { rejection } = require("../../core/finished.js")
 const { MAX_DELAY } = require("../../input/limits.js")
 
 /**
@@ -14,31 +15,36 @@ const { MAX_DELAY } = require("../../input/limits.js")
  */
 async function guarded (hold, release, fn) {
     const alive = setInterval(() => {}, MAX_DELAY)
-    let result, onloss
+    let result, onloss, hasReturned = false
+    const run = async () => {
+        throwIfLost(hold)
+        result = await fn?.()
+        hasReturned = true
+        throwIfLost(hold)
+    }
     try {
-        result = await new Promise((resolve, reject) => {
+        await new Promise((resolve, reject) => {
             hold.listeners.add(onloss = reject)
-            run(hold, fn).then(resolve, reject)
+            run().then(resolve, reject)
         })
     }
     catch (error) {
+        const finished = hasReturned ? { value: result } : undefined
         hold.told(error)
         // What `fn` threw, or the loss itself, says more than a failed release.
         await release().catch(() => {})
-        throw error
+        throw rejection(error, finished)
     }
     finally {
         hold.listeners.delete(onloss)
         clearInterval(alive)
     }
-    await release()
-    return result
-}
-
-async function run (hold, fn) {
-    throwIfLost(hold)
-    const result = await fn?.()
-    throwIfLost(hold)
+    try {
+        await release()
+    }
+    catch (error) {
+        throw rejection(error, { value: result })
+    }
     return result
 }
 

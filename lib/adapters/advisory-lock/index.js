@@ -11,6 +11,7 @@
  * - A running `withLock()` keeps the process alive. A hold of `lock()` does not.
  */
 
+const { rejection } = require("../../core/finished.js")
 const { Pool } = require("./pool.js")
 const { Stack } = require("./stack.js")
 const { guarded } = require("./guarded.js")
@@ -141,6 +142,19 @@ function createMutex (pool) {
         await Promise.all([ exclusive.end(reason), shared.end(reason) ])
     }
 
+    /** A call that never runs can reject with the loss that has ended another call. */
+    async function withHold (enter, fn) {
+        let hold
+        try {
+            begin()
+            hold = await enter()
+        }
+        catch (error) {
+            throw rejection(error)
+        }
+        return guarded(hold, () => leave(hold), fn)
+    }
+
     const functions = {
         async lock () {
             begin()
@@ -153,10 +167,8 @@ function createMutex (pool) {
         async unlock () {
             return unlock(locked)
         },
-        async withLock (fn) {
-            begin()
-            const hold = await exclusive.enter(true)
-            return guarded(hold, () => leave(hold), fn)
+        withLock (fn) {
+            return withHold(() => exclusive.enter(true), fn)
         },
         async lockShared () {
             begin()
@@ -169,10 +181,8 @@ function createMutex (pool) {
         async unlockShared () {
             return unlock(lockedShared)
         },
-        async withLockShared (fn) {
-            begin()
-            const hold = await enterShared(true)
-            return guarded(hold, () => leave(hold), fn)
+        withLockShared (fn) {
+            return withHold(() => enterShared(true), fn)
         }
     }
     const isIdle = () => exclusive.hold === null && shared.hold === null && loss === undefined && pool.isEmpty && locked.length + lockedShared.length === 0
