@@ -79,7 +79,8 @@ test("a terminal gets a table with whole names, or the same JSON", onLinux, asyn
         `a?      ${past}`,
         "b       2999-01-01T00:00:00Z  in the future",
         "c       cannot be read",
-        `${"x".repeat(100)}  ${past}`,
+        "x".repeat(100),
+        `        ${past}`,
         `夜夜夜  ${past}`,
         "", "without retry, a failed run leaves a mark too;", "with retry, only a run that has succeeded leaves one", ""
     ])
