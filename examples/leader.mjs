@@ -3,8 +3,8 @@
 //
 //     node examples/leader.mjs [the URL of any server] [seconds between two statistics]
 import { LockManager } from "ipc-mutex"
+import { onShutdown } from "ipc-mutex/shutdown"
 import { setTimeout as sleep } from "node:timers/promises"
-import { onShutdown } from "./shutdown/shutdown.mjs"
 
 const locks = new LockManager(process.argv[2] ?? process.env.IPC_MUTEX_URL ?? "redis://localhost")
 const period = Number(process.argv[3] ?? 30 * 60) // seconds

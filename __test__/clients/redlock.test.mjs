@@ -28,7 +28,7 @@ const KEYS = { redlock: [ OLD_KEY ], both: [ OLD_KEY, NEW_KEY ], new: [ NEW_KEY 
 /** So that no machine is too slow, and the files run in another folder. */
 const CHANGES = {
     "locks.mjs": [ [ "TIMEOUT = 10_000", "TIMEOUT = 600_000" ], [ "fromRedis(client)", `fromRedis(client, ${JSON.stringify(PATIENT)})` ] ],
-    "main.mjs": [ [ "\"../shutdown/shutdown.mjs\"", JSON.stringify(new URL("../../examples/shutdown/shutdown.mjs", import.meta.url)) ] ]
+    "main.mjs": []
 }
 
 /** Writes the files of the example into `folder`, with a lock of `duration` milliseconds. */

@@ -2,7 +2,7 @@
 import { once } from "node:events"
 import express from "express"
 import { LockManager } from "ipc-mutex"
-import { onShutdown, serverCloser } from "../../examples/shutdown/shutdown.mjs"
+import { onShutdown, serverCloser } from "ipc-mutex/shutdown"
 import { blocks } from "./blocks.mjs"
 
 const locks = new LockManager("spm:"), app = express()

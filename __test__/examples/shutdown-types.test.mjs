@@ -1,6 +1,6 @@
-// examples/shutdown/shutdown.ts is the tested recipe of shutdown.mjs, and a strict TypeScript project can build and run it.
+// A strict TypeScript project can build and run its copy of examples/shutdown/shutdown.ts.
 import assert from "node:assert/strict"
-import { copyFileSync, readFileSync, writeFileSync } from "node:fs"
+import { copyFileSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { test } from "node:test"
 import typescript from "typescript"
@@ -44,6 +44,8 @@ for (const type of [ "module", "commonjs" ])
         writeFileSync(join(cwd, "package.json"), JSON.stringify({ type }))
         writeFileSync(join(cwd, "tsconfig.json"), JSON.stringify({ compilerOptions }))
         writeFileSync(join(cwd, "main.ts"), MAIN)
+        mkdirSync(join(cwd, "node_modules"))
+        symlinkSync(root, join(cwd, "node_modules/ipc-mutex"), "junction")
         copyFileSync(recipe("ts"), join(cwd, "shutdown.ts"))
         const compiler = await startChild(t, join(root, "node_modules/typescript/bin/tsc"), [], { cwd })
         await compiler.success({ timeout: 120_000 })

@@ -1,6 +1,6 @@
 // A reader can paste each recipe of the README and the manual into a strict TypeScript project.
 import assert from "node:assert/strict"
-import { copyFileSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs"
+import { mkdirSync, symlinkSync, writeFileSync } from "node:fs"
 import { basename, dirname, join } from "node:path"
 import { test } from "node:test"
 import { startChild } from "../support/children.mjs"
@@ -62,7 +62,6 @@ test("the recipes compile under strict", async (t) => {
     for (const name of [ "token", "webhook" ])
         for (const extension of [ "mts", "cts" ])
             write(join(cwd, `typed/${name}.${extension}`), page(`examples/recipes/${name}.ts`))
-    copyFileSync(join(root, "examples/shutdown/shutdown.ts"), join(cwd, "web-servers/shutdown.mts"))
 
     const compiler = await startChild(t, join(root, "node_modules/typescript/bin/tsc"), [], { cwd })
     await compiler.success({ timeout: 240_000 }).catch((error) => assert.fail(compiler.stdout || error))

@@ -1,7 +1,7 @@
 // The Express service of docs/web-servers.md, run whole: under requests, through SIGTERM and through a kill.
 import assert from "node:assert/strict"
 import { once } from "node:events"
-import { copyFileSync, readFileSync, symlinkSync, mkdirSync, writeFileSync } from "node:fs"
+import { readFileSync, symlinkSync, mkdirSync, writeFileSync } from "node:fs"
 import { request } from "node:http"
 import { connect } from "node:net"
 import { join } from "node:path"
@@ -31,7 +31,6 @@ async function startCopy (t, { timeout = 600_000, ttl = 30, edit = (program) => 
     for (const name of [ "express", "ioredis" ])
         symlinkSync(join(root, "node_modules", name), join(folder, "node_modules", name), "junction")
     writeFileSync(file, edit(PROGRAM.replace("20_000", timeout)))
-    copyFileSync(join(root, "examples/shutdown/shutdown.mjs"), join(folder, "shutdown.mjs"))
     const env = { REDIS_URL: standardUrl(server, { ttl }), HOST: "127.0.0.1", PORT: "0", SHUTDOWN_TIMEOUT: "600000" }
     const child = await startChild(t, file, [], { env })
     const says = (pattern) => waitFor(() => pattern.exec(child.stdout), { ...LONG, what: () => `${pattern}: ${child.stderr}` })

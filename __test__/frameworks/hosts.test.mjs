@@ -31,7 +31,7 @@ const NITRO = { files: { "examples/nitro": "." }, build: [ "node_modules/.bin/ni
 const FRAMEWORKS = {
     "next-16": {
         skip: !isAtLeast(20, 9) && "Next.js 16 needs Node.js 20.9",
-        files: { "examples/nextjs": ".", "examples/shutdown/shutdown.mjs": "shutdown.mjs" },
+        files: { "examples/nextjs": "." },
         build: [ NEXT, "build" ],
         start: [ NEXT, "start", "--hostname", HOST ],
         env: { NEXT_MANUAL_SIG_HANDLE: "true" }

@@ -101,6 +101,29 @@ for (const tool of [ "esbuild", "webpack", "rollup", "vite", "bun" ])
         assert.match(run("cat dist/*js", path), /(from |require\()["']ipc-mutex\/testing["']/)
     })
 
+test("the entries for shutdown and metrics work in a bundle, whole or not, and from copies of their example files", () => {
+    const path = project("npm"), examples = "node_modules/ipc-mutex/examples"
+    symlinkSync(join(root, "node_modules/prom-client"), join(path, "node_modules/prom-client"))
+    const program = (imports, measure) => `import { LockManager } from "ipc-mutex"
+        import * as client from "prom-client"
+        ${imports}
+        const locks = new LockManager("spm:", { prefix: "shop:" })
+        ${measure}
+        onShutdown(async () => console.log(await client.register.getSingleMetricAsString("ipc_mutex_leader")))
+        setInterval(() => {}, 1000)
+        process.kill(process.pid, "SIGTERM")`
+    writeFileSync(join(path, "new.mjs"), program(`import { measureLocks } from "ipc-mutex/prometheus"; import { onShutdown } from "ipc-mutex/shutdown"`,
+        `measureLocks(client, { locks, leaders: [ "a" ] })`))
+    writeFileSync(join(path, "old.mjs"), program(`import { measureLocks } from "./metrics.mjs"; import { onShutdown } from "./shutdown.mjs"`,
+        `measureLocks({ locks, prefix: "shop:", leaders: [ "a" ] })`))
+    run(`cp ${examples}/shutdown/shutdown.mjs ${examples}/prometheus/metrics.mjs .`, path)
+    for (const file of [ "new.mjs", "old.mjs" ]) {
+        const bundled = (options) => `esbuild ${file} --bundle --platform=node --outfile=dist/entries.js ${options} && node dist/entries.js`
+        for (const commands of [ `node ${file}`, bundled("--minify"), bundled("--external:ipc-mutex") ])
+            assert.match(run(commands, path), /^ipc_mutex_leader\{id="shop:a"\} 0$/m, commands)
+    }
+})
+
 test("detectDeadlocks works in a whole ES module of esbuild", () => {
     const path = project("npm")
     writeFileSync(join(path, "main.mjs"), `import { LockManager } from "ipc-mutex"

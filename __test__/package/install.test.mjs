@@ -109,6 +109,17 @@ describe("both packages in an empty folder", () => {
         execFileSync(process.execPath, [ join(root, "node_modules/typescript/bin/tsc"), ...options, "old.ts" ], { cwd: user, stdio: "inherit" })
     })
 
+    it("have entries for shutdown and metrics that compile and run without esModuleInterop, prom-client and @types/node", () => {
+        writeFileSync(join(user, "entries.ts"), `import { measureLocks } from "ipc-mutex/prometheus"
+            import * as shutdown from "ipc-mutex/shutdown"
+            shutdown.onShutdown(shutdown.allServersCloser(), { timeout: 1000 })
+            console.log(typeof measureLocks)`)
+        const options = [ "--strict", "--target", "es2022", "--module", "commonjs", "--moduleResolution", "node10", "--esModuleInterop", "false",
+            "--ignoreDeprecations", "6.0", "--ignoreConfig", "--skipDefaultLibCheck" ]
+        execFileSync(process.execPath, [ join(root, "node_modules/typescript/bin/tsc"), ...options, "entries.ts" ], { cwd: user, stdio: "inherit" })
+        assert.equal(run(user, "entries.cjs", "require('./entries.js')"), "function")
+    })
+
     it("pass on why a runtime refuses the binary, as Deno does without --allow-ffi", () => {
         const refuse = "process.dlopen = () => { throw new Error(\"Requires ffi access\") }"
         assert.match(JSON.parse(run(user, "error.cjs", refuse + PRINT_ERROR)).message, /cannot be used: Requires ffi access$/)

@@ -53,6 +53,13 @@ test("ipc-mutex/nestjs exports its module and decorators to require and import",
     }
 })
 
+test("ipc-mutex/shutdown and ipc-mutex/prometheus export the same functions to require and import", async () => {
+    for (const [ entry, names ] of [ [ "ipc-mutex/shutdown", "onShutdown serverCloser allServersCloser" ], [ "ipc-mutex/prometheus", "measureLocks" ] ]) {
+        assertMethods(require(entry), words(names))
+        assertHas(await import(entry), require(entry))
+    }
+})
+
 test("the classes and adapters have their methods", () => {
     assertMethods(Mutex.prototype, [ ...words("open close acquire tryAcquire release lock tryLock withLock isHeld query"), DISPOSE ])
     assertMethods(LockManager.prototype, [ ...words("open close lock tryLock withLock request isHeld query semaphore lead leader once shutdown"), DISPOSE ])

@@ -3,6 +3,8 @@ import { LockManager, Mutex } from "ipc-mutex"
 import type * as main from "ipc-mutex"
 import type * as nestjs from "ipc-mutex/nestjs"
 import type * as lockfile from "ipc-mutex/proper-lockfile"
+import type * as prometheus from "ipc-mutex/prometheus"
+import type * as shutdown from "ipc-mutex/shutdown"
 import type * as testing from "ipc-mutex/testing"
 
 /** The optional properties of `T` that refuse an explicit `undefined`. */
@@ -14,7 +16,7 @@ type Options =
     | main.MutexOptions | main.FromClientOptions | main.Credentials | main.WithLockOptions | main.PermitOptions | main.RequestOptions
     | main.ReserveOptions | main.OnceOptions | main.LeadOptions | main.CloseOptions | main.ShutdownOptions
     | nestjs.LocksModuleOptions | nestjs.LocksModuleAsyncOptions | nestjs.OnceMethodOptions
-    | testing.TestServerOptions | testing.HeldPermits
+    | testing.TestServerOptions | testing.HeldPermits | prometheus.MeasureOptions | shutdown.OnShutdownOptions
     | Omit<lockfile.LockOptions, "realpath" | "stale" | "onCompromised"> | Omit<lockfile.RetryOptions, "retries" | "factor" | "minTimeout" | "maxTimeout">
 
 export const none = (refusing: Refusing<Options>): never => refusing

@@ -4,8 +4,8 @@
 //     export DATABASE_URL=postgres://localhost/app IPC_MUTEX_URL=postgres+table://localhost/app
 //     psql $DATABASE_URL -f schema.sql && node main.mjs
 import { LockManager } from "ipc-mutex"
+import { onShutdown } from "ipc-mutex/shutdown"
 import pg from "pg"
-import { onShutdown } from "../shutdown/shutdown.mjs"
 import { scheduleBilling } from "./billing.mjs"
 
 const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL }).on("error", console.error)

@@ -1,17 +1,16 @@
 // A Next.js server with a route, an hourly job and a leader. At SIGTERM, all three finish. instrumentation.js loads this file.
 //
 //     cp -r node_modules/ipc-mutex/examples/nextjs shop
-//     cp node_modules/ipc-mutex/examples/shutdown/shutdown.mjs shop
 //     cd shop      # and install ipc-mutex there: see docs/deploy.md#install
 //     npm install next react react-dom && npm run build
 //     NEXT_MANUAL_SIG_HANDLE=true REDIS_URL=redis://localhost node_modules/.bin/next start &
 //     curl -X POST localhost:3000/cart
 //
 // Without NEXT_MANUAL_SIG_HANDLE, Next.js exits at the signal, in the middle of the job.
+import { allServersCloser, onShutdown } from "ipc-mutex/shutdown"
 import { once } from "node:events"
 import { setTimeout as sleep } from "node:timers/promises"
 import { locks } from "./locks.js"
-import { allServersCloser, onShutdown } from "./shutdown.mjs"
 
 const { SCHEDULE = "0 * * * *" } = process.env
 

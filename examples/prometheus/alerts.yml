@@ -1,4 +1,4 @@
-# Rules for the metrics of metrics.mjs. List this file under `rule_files` in prometheus.yml.
+# Rules for the metrics of ipc-mutex/prometheus. List this file under `rule_files` in prometheus.yml.
 # A process whose event loop is blocked serves no metrics, so keep your alert on `up == 0`.
 groups:
   - name: ipc-mutex

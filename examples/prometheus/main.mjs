@@ -3,11 +3,11 @@
 //     npm install prom-client
 //     node main.mjs
 import { LockManager } from "ipc-mutex"
-import { register } from "prom-client"
-import { measureLocks } from "./metrics.mjs"
+import { measureLocks } from "ipc-mutex/prometheus"
+import * as client from "prom-client"
 
-const prefix = "shop:", locks = new LockManager("spm:", { prefix })
-measureLocks({ locks, prefix, leaders: [ "scheduler" ], schedules: [ "bill" ], jobs: { report: 26 * 3600, invoices: 26 * 3600 } })
+const { register } = client, locks = new LockManager("spm:", { prefix: "shop:" })
+measureLocks(client, { locks, leaders: [ "scheduler" ], schedules: [ "bill" ], jobs: { report: 26 * 3600, invoices: 26 * 3600 } })
 const print = async (pattern) => console.log((await register.metrics()).split("\n").filter((line) => /^ipc/.test(line) && pattern.test(line)).join("\n"))
 
 locks.schedule("bill", { cron: "0 3 1 * *", timeZone: "UTC" }, () => {})

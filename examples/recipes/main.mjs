@@ -11,10 +11,10 @@
 //     curl --json '{ "owner": "ada", "seats": [ "seat:1", "seat:2" ] }' localhost:3000/bookings
 import express from "express"
 import { LockManager } from "ipc-mutex"
+import { onShutdown, serverCloser } from "ipc-mutex/shutdown"
 import { createServer } from "node:http"
 import { addAbortSignal } from "node:stream"
 import { pipeline } from "node:stream/promises"
-import { onShutdown, serverCloser } from "../shutdown/shutdown.mjs"
 import { SEATS, append, database, handledEvents, journal, savedToken } from "./database.mjs"
 import { addHealthRoutes } from "./health.mjs"
 import { oncePerRelease } from "./release.mjs"

@@ -6,7 +6,7 @@
 // 1. Deploy STEP=both. 2. When no older process is left, deploy STEP=new.
 import { createServer } from "node:http"
 import Redis from "ioredis"
-import { onShutdown, serverCloser } from "../shutdown/shutdown.mjs"
+import { onShutdown, serverCloser } from "ipc-mutex/shutdown"
 import { createLocks } from "./locks.mjs"
 
 const client = new Redis(process.env.REDIS_URL)

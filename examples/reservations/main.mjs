@@ -6,8 +6,8 @@
 //     curl --json '{ "account": "ada" }' localhost:3000/exports      # 202, and 409 until the export is done
 import { Queue } from "bullmq"
 import express from "express"
+import { onShutdown, serverCloser } from "ipc-mutex/shutdown"
 import { once } from "node:events"
-import { onShutdown, serverCloser } from "../shutdown/shutdown.mjs"
 import { LONGEST, connection, locks, nameOf } from "./exports.mjs"
 
 const queue = new Queue("exports", { connection })

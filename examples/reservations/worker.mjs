@@ -1,6 +1,6 @@
 // Runs the exports that main.mjs has booked, and ends their reservations.
 import { Worker } from "bullmq"
-import { onShutdown } from "../shutdown/shutdown.mjs"
+import { onShutdown } from "ipc-mutex/shutdown"
 import { LONGEST, connection, locks, nameOf, runExport } from "./exports.mjs"
 
 const worker = new Worker("exports", async ({ data: { account, owner } }) => {

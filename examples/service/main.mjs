@@ -7,10 +7,10 @@
 //
 // Without a URL, the instances on one machine share their locks. On PostgreSQL, write postgres+table://.
 import { LockManager } from "ipc-mutex"
+import { onShutdown, serverCloser } from "ipc-mutex/shutdown"
 import { createServer } from "node:http"
 import { text } from "node:stream/consumers"
 import { setTimeout as sleep } from "node:timers/promises"
-import { onShutdown, serverCloser } from "../shutdown/shutdown.mjs"
 import { accounts, countInvoices, hasInvoice, readPayments, writeInvoice, writePayments } from "./invoices.mjs"
 
 const { IPC_MUTEX_URL = "lpm:", SCHEDULE = "0 3 * * *", PORT = 3000 } = process.env

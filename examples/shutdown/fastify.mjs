@@ -3,8 +3,8 @@
 //     npm install fastify ioredis
 //     REDIS_URL=redis://localhost node fastify.mjs
 import Fastify from "fastify"
+import { onShutdown, serverCloser } from "ipc-mutex/shutdown"
 import { database, lead, locks, pay } from "./bank.mjs"
-import { onShutdown, serverCloser } from "./shutdown.mjs"
 
 const app = Fastify()
 app.post("/payments/:account", ({ params, body }) => pay(params.account, body.amount))

@@ -4,9 +4,9 @@
 //     REDIS_URL=redis://localhost node main.mjs
 //     curl --json '{ "amount": 100 }' localhost:3000/payments/ada
 import express from "express"
+import { onShutdown, serverCloser } from "ipc-mutex/shutdown"
 import { once } from "node:events"
 import { database, lead, locks, pay } from "./bank.mjs"
-import { onShutdown, serverCloser } from "./shutdown.mjs"
 
 const app = express()
 app.post("/payments/:account", express.json(), async ({ params, body }, response) => response.json(await pay(params.account, body.amount)))

@@ -3,9 +3,9 @@
 //     STEP=advisory DATABASE_URL=postgres://app@localhost/app PORT=3000 node main.mjs
 //
 // 1. Deploy STEP=both. 2. When no older process is left, run copy-marks.sql. 3. Deploy STEP=table.
+import { onShutdown, serverCloser } from "ipc-mutex/shutdown"
 import { createServer } from "node:http"
 import { setTimeout as sleep } from "node:timers/promises"
-import { onShutdown, serverCloser } from "../shutdown/shutdown.mjs"
 import { createLocks } from "./locks.mjs"
 
 const { DATABASE_URL, STEP, PORT = 0, TICK = 60_000 } = process.env

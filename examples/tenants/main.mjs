@@ -8,8 +8,8 @@ import { once } from "node:events"
 import { setTimeout as sleep } from "node:timers/promises"
 import express from "express"
 import { LockManager } from "ipc-mutex"
+import { onShutdown, serverCloser } from "ipc-mutex/shutdown"
 import pg from "pg"
-import { onShutdown, serverCloser } from "../shutdown/shutdown.mjs"
 import { checkSchedule, scheduleSyncer } from "./schedules.mjs"
 
 const SYNC_INTERVAL = Number(process.env.SYNC_INTERVAL ?? 10_000)

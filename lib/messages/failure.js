@@ -190,4 +190,14 @@ function warnOfFailure (what, error, code, options) {
     warn(`${what}: ${summary}`, code, { details })
 }
 
-module.exports = { describeFailure, warnOfFailure }
+/**
+ * Writes `ipc-mutex: <what>: <message of the error>` and the details to stderr at once.
+ * @param {string} what
+ * @param {unknown} error
+ */
+function printFailure (what, error) {
+    const { summary, details } = describeFailure(error)
+    console.error(`ipc-mutex: ${escaped(what)}: ${summary}${details === undefined ? "" : `\n${details}`}`)
+}
+
+module.exports = { describeFailure, printFailure, warnOfFailure }

@@ -1,0 +1,114 @@
+// ipc-mutex/shutdown. examples/shutdown.test.mjs and frameworks/hosts.test.mjs run it in whole services.
+import assert from "node:assert/strict"
+import { execFile } from "node:child_process"
+import { once } from "node:events"
+import { createServer } from "node:http"
+import { connect } from "node:net"
+import { test } from "node:test"
+import { allServersCloser, onShutdown, serverCloser } from "ipc-mutex/shutdown"
+import { root } from "../../scripts/cargo.mjs"
+import { onUnix } from "../support/systems.mjs"
+
+/** `load()` gives a new copy of the entry, as a hot reload does. */
+const PRELUDE = `
+    const load = () => { for (const file in require.cache) delete require.cache[file]; return require("ipc-mutex/shutdown") }
+    const { onShutdown } = load(), never = () => new Promise(() => {})
+    const signal = () => { setInterval(() => {}, 1000); process.kill(process.pid, "SIGTERM") }
+    const afterReport = () => new Promise((resolve) => {
+        const { error } = console
+        console.error = (text) => { error(text); setImmediate(resolve) }
+    });`
+
+const run = (code, env = {}) => new Promise((resolve) => {
+    const options = { cwd: root, env: { ...process.env, SHUTDOWN_TIMEOUT: "600000", ...env }, timeout: 120_000, killSignal: "SIGKILL" }
+    execFile(process.execPath, [ "-e", PRELUDE + code ], options, (error, stdout, stderr) => resolve({ code: error ? error.code : 0, stdout, stderr }))
+})
+
+test("loading the entries installs no listener and subscribes to nothing", async () => {
+    const { stdout } = await run(`
+        const listeners = () => [ "SIGTERM", "SIGINT", "SIGUSR2" ].map((name) => process.listenerCount(name))
+        const warnings = process.listenerCount("warning"), { hasSubscribers } = require("node:diagnostics_channel")
+        require("ipc-mutex"), require("ipc-mutex/prometheus")
+        console.log(...listeners(), process.listenerCount("warning") - warnings,
+            ...[ "http.server.request.start", "tracing:ipc-mutex:acquire:start" ].map(hasSubscribers))`)
+    assert.equal(stdout, "0 0 0 0 false false\n")
+})
+
+for (const failure of [ "throw error", "return Promise.reject(error)" ])
+    test(`a function that does "${failure}" exits with 1 and shows the cause, whatever handlers the process has`, onUnix, async () => {
+        const { code, stderr } = await run(`
+            process.on("unhandledRejection", () => {}).on("uncaughtException", () => {})
+            const error = new Error("no database", { cause: new Error("redis://app:hunter2@db refused") })
+            onShutdown(() => { ${failure} }); signal()`, { NODE_NO_WARNINGS: "1" })
+        assert.equal(code, 1)
+        assert.match(stderr, /^ipc-mutex: the shutdown has failed: no database\n[^]*\[cause\]: Error: redis:\/\/app:\*\*\*@db refused/)
+    })
+
+test("the deadline is the option, or else the variable as it is at the call", onUnix, async () => {
+    for (const call of [ "onShutdown(never, { timeout: 7 })", "process.env.SHUTDOWN_TIMEOUT = 7; onShutdown(never)" ]) {
+        const { code, stderr } = await run(`${call}; signal()`)
+        assert.equal(code, 1)
+        assert.match(stderr, /^ipc-mutex: the shutdown has not ended within 7 ms/)
+    }
+})
+
+const VARIABLES = [ [ undefined, 25_000 ], [ "", 25_000 ], [ "30s", 25_000, /SHUTDOWN_TIMEOUT is ignored/ ], [ "Infinity", 2 ** 31 - 1 ] ]
+
+for (const [ value, delay, warning ] of VARIABLES)
+    test(`SHUTDOWN_TIMEOUT=${value} gives a deadline of ${delay} ms`, onUnix, async () => {
+        const { code, stdout, stderr } = await run(`setTimeout = (_, delay) => console.log(delay); onShutdown(() => {}); signal()`, { SHUTDOWN_TIMEOUT: value })
+        assert.deepEqual([ code, stdout ], [ 0, `${delay}\n` ])
+        assert.match(stderr, warning ?? /^$/)
+    })
+
+test("the exit waits for the functions of all copies, which share their listeners, and calls each function once", onUnix, async () => {
+    const result = await run(`
+        const quick = () => console.log("quick", process.listenerCount("SIGTERM"))
+        for (let reload = 0; reload < 20; reload++)
+            load().onShutdown(quick)
+        load().onShutdown(async () => {
+            await new Promise(setImmediate)
+            load().onShutdown(() => new Promise(setImmediate).then(() => console.log("late")))
+            console.log("slow")
+        })
+        signal()`)
+    assert.deepEqual(result, { code: 0, stdout: "quick 1\nslow\nlate\n", stderr: "" })
+})
+
+for (const failing of [ "() => Promise.reject(new Error('no'))", "never, { timeout: 1 }" ])
+    test(`onShutdown(${failing}) does not cut another function short`, onUnix, async () => {
+        const { code, stdout } = await run(`const reported = afterReport()
+            onShutdown(${failing}); onShutdown(() => reported.then(() => console.log("finished"))); signal()`)
+        assert.deepEqual([ code, stdout ], [ 1, "finished\n" ])
+    })
+
+test("a worker thread is told that it receives no signals", async () => {
+    const { stderr } = await run(`new (require("node:worker_threads").Worker)("require('ipc-mutex/shutdown').onShutdown(() => {})", { eval: true })`)
+    assert.match(stderr, /no effect in a worker thread/)
+})
+
+test("wrong arguments throw at the call, not at the signal", () => {
+    assert.throws(() => onShutdown(Promise.resolve()), /"stop" must be a function/)
+    assert.throws(() => onShutdown(() => {}, 5000), /"options" must be an object/)
+    assert.throws(() => onShutdown(() => {}, { timeout: "5s" }), /"options.timeout" must be a number/)
+    assert.throws(() => onShutdown(() => {}, { timeout: NaN }), { code: "ERR_OUT_OF_RANGE" })
+    for (const app of [ undefined, { on () {} }, { close () {} } ])
+        assert.throws(() => serverCloser(app), /"server" must be an HTTP server/)
+})
+
+test("a server that starts after the call closes too, despite a silent client, and further calls add no listener", async (t) => {
+    const closeServers = allServersCloser(), server = createServer().listen(0, "127.0.0.1")
+    t.after(() => {
+        server.close()
+        server.closeAllConnections()
+    })
+    await once(server, "listening")
+    const silent = connect(server.address().port, "127.0.0.1").resume()
+    await once(server, "connection")
+    await Promise.all([ closeServers(), once(silent, "close") ])
+    assert.equal(server.listening, false)
+
+    const listeners = server.listenerCount("connection")
+    assert.deepEqual([ await allServersCloser()(), await serverCloser(server)() ], [ undefined, undefined ])
+    assert.equal(server.listenerCount("connection"), listeners)
+})

@@ -1,0 +1,123 @@
+// @ts-check
+"use strict"
+
+/* Listens to the tracing channels and warnings of this thread, once for all registries, and keeps what waits and what is held now. */
+
+const { subscribe, unsubscribe } = require("node:diagnostics_channel")
+const { unescape } = require("node:querystring")
+
+/** @typedef {import("./metrics.js").Metrics} Metrics */
+/** @typedef {{ labels: { model: string, mode: string }, count: number }} Waiters */
+
+/** A channel has the stored id, which is percent-encoded. The label `id` is the prefix and the name, as the application wrote them. */
+const labelOf = (/** @type {string} */ id) => unescape(id)
+
+class Activity {
+    /** @type {Set<WeakRef<Metrics>>} weak, because a hot reload of prom-client drops its registry without a word */
+    #listeners = new Set()
+    /** @type {Map<string, Waiters>} by model and mode */
+    #waiters = new Map()
+    /** @type {Map<object, Waiters>} by the message of each waiting call. A call from before the subscription is not here */
+    #waiting = new Map()
+    /** @type {Map<any, number>} the start of each hold by its message, oldest first */
+    #holds = new Map()
+    /** @type {Map<object, string>} the label of each term by the message of its hold. A term is meant to last, so it is not in `#holds` */
+    #terms = new Map()
+
+    /** @type {Record<string, (message: any) => void>} */
+    #channels = {
+        "acquire:start": (call) => {
+            const { model, mode } = call, key = `${model} ${mode}`
+            const waiters = this.#waiters.get(key) ?? { labels: { model, mode }, count: 0 }
+            waiters.count++
+            this.#waiters.set(key, waiters)
+            this.#waiting.set(call, waiters)
+        },
+        "acquire:asyncEnd": (call) => {
+            const waiters = this.#waiting.get(call)
+            if (waiters !== undefined)
+                waiters.count--
+            this.#waiting.delete(call)
+            this.#tell((metrics) => metrics.waitEnded(call))
+        },
+        "hold:start": (hold) => this.#holds.set(hold, performance.now()),
+        "lead:start": ({ id, token }) => {
+            const hold = [ ...this.#holds.keys() ].find((each) => each.id === id && each.token === token)
+            if (!this.#holds.delete(hold))
+                return
+            this.#terms.set(hold, labelOf(id))
+            this.#tell(({ named }) => named.showLeader(labelOf(id)))
+        },
+        "hold:asyncEnd": (hold) => {
+            this.#holds.delete(hold)
+            if (this.#terms.delete(hold))
+                this.#tell(({ named }) => named.showLeader(labelOf(hold.id)))
+            this.#tell((metrics) => metrics.holdEnded(hold))
+        },
+        "once:asyncEnd": ({ id, result }) => {
+            if (result?.ran)
+                this.#tell(({ named }) => named.jobSucceeded(labelOf(id)))
+        }
+    }
+
+    /** @param {Error & { code?: string, detail?: string }} warning */
+    #onWarning = ({ code, detail }) => {
+        // The warning of an older version in the same process has no detail.
+        if (code === "IPC_MUTEX_SCHEDULE_MISSED")
+            this.#tell(({ named }) => named.jobSkipped(JSON.parse(detail ?? "{}").job))
+    }
+
+    get waiters () {
+        return this.#waiters.values()
+    }
+
+    /** In seconds; 0 without a hold. */
+    get ageOfOldestHold () {
+        const [ begun ] = this.#holds.values()
+        return begun === undefined ? 0 : (performance.now() - begun) / 1000
+    }
+
+    /** The labels of the names that this thread leads. */
+    get led () {
+        return new Set(this.#terms.values())
+    }
+
+    /**
+     * @param {Metrics} metrics
+     * @returns {() => void} stops telling them
+     */
+    listen (metrics) {
+        if (this.#listeners.size === 0) {
+            for (const [ name, listener ] of Object.entries(this.#channels))
+                subscribe(`tracing:ipc-mutex:${name}`, listener)
+            process.on("warning", this.#onWarning)
+        }
+        const reference = new WeakRef(metrics)
+        this.#listeners.add(reference)
+        return () => this.#remove(reference)
+    }
+
+    /** @param {WeakRef<Metrics>} reference */
+    #remove (reference) {
+        if (!this.#listeners.delete(reference) || this.#listeners.size > 0)
+            return
+        for (const [ name, listener ] of Object.entries(this.#channels))
+            unsubscribe(`tracing:ipc-mutex:${name}`, listener)
+        process.off("warning", this.#onWarning)
+        for (const state of [ this.#waiters, this.#waiting, this.#holds, this.#terms ])
+            state.clear()
+    }
+
+    /** @param {(metrics: Metrics) => void} call */
+    #tell (call) {
+        for (const reference of this.#listeners) {
+            const metrics = reference.deref()
+            if (metrics === undefined)
+                this.#remove(reference)
+            else
+                call(metrics)
+        }
+    }
+}
+
+module.exports = { Activity }

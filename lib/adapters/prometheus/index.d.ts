@@ -1,0 +1,47 @@
+import Mutex = require("../../../index.js")
+
+/**
+ * Registers the metrics `ipc_mutex_*` of all locks of this thread. Call it before the program takes locks. docs/operations.md lists the metrics.
+ *
+ * A further call for the same registry keeps the counts, and counts nothing twice. Its manager and names replace those of an earlier call with
+ * the same prefix, as a hot reload needs. With another prefix, they are added.
+ *
+ * @param client the application's module `prom-client`
+ * @returns a function that undoes this call, unless a later call has replaced it. The registry loses the metrics when no call is left
+ *
+ * @example
+ * import * as client from "prom-client"
+ * measureLocks(client, { locks, leaders: [ "scheduler" ], schedules: [ "billing" ] })
+ */
+export function measureLocks (client: PromClient, options?: MeasureOptions): () => void
+
+/** An alert can only miss what it knows of, so list the leaders and jobs, by the names that you pass to the manager. */
+export interface MeasureOptions {
+    /** Default: `client.register`. */
+    registry?: PromRegistry | undefined
+    /** Reads the runs of all processes at each scrape, for `schedules` and for jobs with `record: true`. */
+    locks?: Pick<Mutex.LockManager, "jobStatus" | "lastRun"> | undefined
+    /** Precedes each name in the label `id`. Default: the prefix of `locks`, or none without `locks`. */
+    prefix?: string | undefined
+    /** The names of `lead()`. */
+    leaders?: readonly string[] | undefined
+    /** The names of `schedule()`. Needs `locks`. */
+    schedules?: readonly string[] | undefined
+    /** The names of `once()`, each with the seconds that may pass between two successes. */
+    jobs?: Readonly<Record<string, number>> | undefined
+}
+
+/** The part of `prom-client` that is used. These typings do not import that package, so they compile without it. */
+export interface PromClient {
+    Counter: new (configuration: any) => unknown
+    Gauge: new (configuration: any) => unknown
+    Histogram: new (configuration: any) => unknown
+    register: PromRegistry
+}
+
+/** A `Registry` of `prom-client`. */
+export interface PromRegistry {
+    getSingleMetric (name: string): unknown
+    registerMetric (metric: any): void
+    removeSingleMetric (name: string): void
+}

@@ -1,0 +1,3 @@
+import prometheus from "./index.js"
+
+export const { measureLocks } = prometheus

@@ -1,0 +1,106 @@
+// @ts-check
+"use strict"
+
+/* The metrics in one registry. Those of calls have no name as a label: with one lock per record, that would be one series per record. */
+
+const { NamedMetrics } = require("./named.js")
+
+/** @typedef {import("./options.js").Expected} Expected */
+/** @typedef {(kind: "Counter" | "Gauge" | "Histogram", name: string, help: string, more?: object) => any} Create makes a metric of prom-client */
+
+const DURATIONS = { labelNames: [ "model", "mode", "outcome" ], buckets: [ 0.001, 0.01, 0.1, 1, 10, 60 ] }
+
+/**
+ * An aborted call has the signal's reason, which may be anything. A `MutexError` may be of another copy of the package.
+ * @param {any} error
+ */
+const codeOf = (error) => error?.name === "MutexError" ? error.code : "aborted"
+
+class Metrics {
+    #registry
+    /** @type {Map<string, unknown>} by name. A registry for OpenMetrics changes the `name` of a counter */
+    #all = new Map()
+    /** @type {Map<string, Expected>} the calls of `measureLocks()` that are in effect, by prefix */
+    #expected = new Map()
+    #waits
+    #holds
+    #losses
+    #stopListening
+
+    /**
+     * @param {import("./index.js").PromClient} client
+     * @param {import("./index.js").PromRegistry} registry
+     * @param {import("./activity.js").Activity} activity
+     */
+    constructor (client, registry, activity) {
+        /** @type {Create} */
+        const create = (kind, suffix, help, more) => {
+            const name = `ipc_mutex_${suffix}`, metric = new client[kind]({ name, help, registers: [ registry ], ...more })
+            this.#all.set(name, metric)
+            return metric
+        }
+        this.#registry = registry
+        this.#waits = create("Histogram", "wait_seconds", "time from a call to its answer", DURATIONS)
+        this.#holds = create("Histogram", "hold_seconds", "time for which a lock was held", DURATIONS)
+        const waiting = create("Gauge", "waiting", "calls that wait for a lock now", {
+            labelNames: [ "model", "mode" ],
+            collect () {
+                for (const { labels, count } of activity.waiters)
+                    waiting.set(labels, count)
+            }
+        })
+        // Without labels, a counter starts at 0, and so increase() sees the first loss.
+        this.#losses = create("Counter", "lost_holds_total", "holds that ended before their release")
+        this.named = new NamedMetrics(create, activity)
+        const oldest = create("Gauge", "oldest_hold_seconds", "age of the oldest hold, without terms of lead()", {
+            collect: () => oldest.set(activity.ageOfOldestHold)
+        })
+        this.#stopListening = activity.listen(this)
+    }
+
+    get isRegistered () {
+        return [ ...this.#all ].every(([ name, metric ]) => this.#registry.getSingleMetric(name) === metric)
+    }
+
+    /**
+     * Replaces what was expected with the same prefix.
+     * @param {Expected} expected
+     * @returns {() => void} undoes this call, unless it was replaced
+     */
+    expect (expected) {
+        this.named.list([ ...this.#expected.set(expected.prefix, expected).values() ])
+        return () => {
+            if (this.#expected.get(expected.prefix) !== expected)
+                return
+            this.#expected.delete(expected.prefix)
+            this.named.list([ ...this.#expected.values() ])
+            if (this.#expected.size === 0)
+                this.end()
+        }
+    }
+
+    unregister () {
+        for (const [ name, metric ] of this.#all)
+            if (this.#registry.getSingleMetric(name) === metric)
+                this.#registry.removeSingleMetric(name)
+    }
+
+    end () {
+        this.#stopListening()
+        this.unregister()
+    }
+
+    /** @param {{ model: string, mode: string, waitTime: number, granted: boolean, error?: unknown }} call */
+    waitEnded ({ model, mode, waitTime, granted, error }) {
+        this.#waits.observe({ model, mode, outcome: granted ? "granted" : error === undefined ? "busy" : codeOf(error) }, waitTime / 1000)
+    }
+
+    /** @param {{ model: string, mode: string, holdTime: number, error?: any }} hold */
+    holdEnded ({ model, mode, holdTime, error }) {
+        this.#holds.observe({ model, mode, outcome: error === undefined ? "released" : codeOf(error) }, holdTime / 1000)
+        if (error?.code === "ERR_LOCK_LOST")
+            this.#losses.inc()
+    }
+}
+
+module.exports = { Metrics }

@@ -1,0 +1,152 @@
+// @ts-check
+"use strict"
+
+/* The metrics of leaders and jobs, whose label `id` is the manager's prefix and the name. */
+
+const { setTimeout: sleep } = require("node:timers/promises")
+const { printFailure } = require("../../messages/failure.js")
+
+/** @typedef {{ locks: import("./options.js").Expected["locks"], name: string }} Job */
+
+/** How many milliseconds a scrape waits for the store. Prometheus waits 10 s by default. */
+const READ_TIMEOUT = 5000
+const HEALTHS = [ "ok", "failing", "overdue", "unknown" ]
+
+/**
+ * In an outage of the store, the scrape still delivers the other metrics.
+ * @template T
+ * @param {Map<string, Job>} jobs by id
+ * @param {(job: Job, id: string) => Promise<T> | undefined} read
+ * @returns {Promise<Map<string, T | undefined>>} the answers that came in time, by id
+ */
+async function readAll (jobs, read) {
+    const answers = new Map(), done = new AbortController()
+    const reads = Array.from(jobs, async ([ id, job ]) => {
+        try {
+            answers.set(id, await read(job, id))
+        }
+        catch (error) {
+            printFailure(`the metrics cannot read the job ${JSON.stringify(id)}`, error)
+        }
+    })
+    await Promise.race([ Promise.all(reads), sleep(READ_TIMEOUT, undefined, { ref: false, signal: done.signal }) ])
+    done.abort()
+    return answers
+}
+
+class NamedMetrics {
+    #activity
+    /** @type {string[]} */
+    #prefixes = []
+    /** @type {Set<string>} */
+    #leaders = new Set()
+    /** @type {Map<string, Job>} by id */
+    #schedules = new Map()
+    /** @type {Map<string, Job & { seconds: number }>} those of `once()`, by id */
+    #jobs = new Map()
+    #leader
+    #health
+    #skips
+    #lastSkip
+    #lastSuccess
+    #expectedSince
+    #maxAge
+
+    /**
+     * @param {import("./metrics.js").Create} create
+     * @param {import("./activity.js").Activity} activity
+     */
+    constructor (create, activity) {
+        const labelNames = [ "id" ]
+        this.#activity = activity
+        this.#leader = create("Gauge", "leader", "1 while this process leads", { labelNames })
+        this.#health = create("Gauge", "job_health",
+            "1 for the health that jobStatus() reports; unknown if the job has no schedule, or its status cannot be read",
+            { labelNames: [ "id", "health" ], collect: () => this.#readHealth() })
+        this.#skips = create("Counter", "job_skips_total", "warnings about one or more skipped runs", { labelNames })
+        // An instance often warns at its start, before the first scrape, and increase() would miss that.
+        this.#lastSkip = create("Gauge", "job_last_skip_timestamp_seconds", "when the job last warned of skipped runs", { labelNames })
+        this.#lastSuccess = create("Gauge", "job_last_success_timestamp_seconds", "when the job last succeeded",
+            { labelNames, collect: () => this.#readSuccesses() })
+        this.#expectedSince = create("Gauge", "job_expected_since_timestamp_seconds", "since when this process expects the job", { labelNames })
+        this.#maxAge = create("Gauge", "job_max_age_seconds", "time that may pass between two successes", { labelNames })
+    }
+
+    /**
+     * Sets the leaders and jobs. One that stays keeps its values, and one that goes loses its series.
+     * @param {import("./options.js").Expected[]} all
+     */
+    list (all) {
+        const leaders = new Set(all.flatMap(({ prefix, leaders }) => leaders.map((name) => prefix + name)))
+        const schedules = new Map(all.flatMap(({ locks, prefix, schedules }) => schedules.map((name) => [ prefix + name, { locks, name } ])))
+        const jobs = new Map(all.flatMap(({ locks, prefix, jobs }) => jobs.map(([ name, seconds ]) => [ prefix + name, { locks, name, seconds } ])))
+        removeSeries([ this.#leader ], this.#leaders, leaders)
+        removeSeries([ this.#skips, this.#lastSkip ], this.#schedules.keys(), schedules)
+        removeSeries([ this.#lastSuccess, this.#expectedSince, this.#maxAge ], this.#jobs.keys(), jobs)
+
+        const { led } = this.#activity
+        for (const id of [ ...leaders, ...led ])
+            this.#leader.set({ id }, Number(led.has(id)))
+        for (const id of schedules.keys())
+            this.#skips.inc({ id }, 0)
+        for (const [ id, { seconds } ] of jobs) {
+            this.#maxAge.set({ id }, seconds)
+            if (!this.#jobs.has(id))
+                this.#expectedSince.setToCurrentTime({ id })
+        }
+        this.#prefixes = all.map(({ prefix }) => prefix)
+        this.#leaders = leaders
+        this.#schedules = schedules
+        this.#jobs = jobs
+    }
+
+    /** @param {string} id of a term that has begun or ended */
+    showLeader (id) {
+        this.#leader.set({ id }, Number(this.#activity.led.has(id)))
+    }
+
+    /** @param {string} id */
+    jobSucceeded (id) {
+        if (this.#jobs.has(id))
+            this.#lastSuccess.setToCurrentTime({ id })
+    }
+
+    /** @param {string | undefined} name without a prefix, which the warning lacks */
+    jobSkipped (name) {
+        const ids = this.#prefixes.map((prefix) => prefix + name).filter((id) => name !== undefined && this.#schedules.get(id)?.name === name)
+        for (const id of ids.length > 0 ? ids : [ "(other)" ]) {
+            this.#skips.inc({ id })
+            this.#lastSkip.setToCurrentTime({ id })
+        }
+    }
+
+    async #readHealth () {
+        const statuses = await readAll(this.#schedules, ({ locks, name }) => locks?.jobStatus(name))
+        this.#health.reset()
+        for (const id of this.#schedules.keys())
+            for (const health of HEALTHS)
+                this.#health.set({ id, health }, Number(health === (statuses.get(id)?.health ?? "unknown")))
+    }
+
+    /** An answer that is too late for this scrape serves the next. */
+    async #readSuccesses () {
+        await readAll(this.#jobs, async ({ locks, name }, id) => {
+            const run = await locks?.lastRun(name)
+            if (run?.lastSuccess && this.#jobs.has(id))
+                this.#lastSuccess.set({ id }, run.lastSuccess.getTime() / 1000)
+        })
+    }
+}
+
+/**
+ * @param {Array<{ remove (labels: object): void }>} metrics
+ * @param {Iterable<string>} ids
+ * @param {{ has (id: string): boolean }} kept
+ */
+function removeSeries (metrics, ids, kept) {
+    for (const id of ids)
+        if (!kept.has(id))
+            metrics.forEach((metric) => metric.remove({ id }))
+}
+
+module.exports = { NamedMetrics }

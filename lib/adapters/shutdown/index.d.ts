@@ -1,0 +1,36 @@
+/**
+ * Calls `stop` at SIGTERM, SIGINT or SIGUSR2, awaits its result, and exits the process with code 0. Further signals are ignored.
+ * If `stop` fails or passes its deadline, the process prints that to stderr and exits with code 1. Only the main thread receives signals.
+ *
+ * A further call adds its function. All functions start together, and the process exits when each has ended or passed its deadline.
+ * So put steps that need an order into one function. A function that is added during the shutdown starts at once.
+ *
+ * @example
+ * const closeServer = serverCloser(server)
+ * onShutdown(async () => {
+ *     await closeServer()
+ *     await locks.shutdown()
+ * })
+ */
+export function onShutdown (stop: () => unknown, options?: OnShutdownOptions): void
+
+export interface OnShutdownOptions {
+    /** The deadline of `stop`, in milliseconds. Default: the environment variable `SHUTDOWN_TIMEOUT`, or 25,000. */
+    timeout?: number | undefined
+}
+
+/**
+ * Returns a function that closes the server, and resolves when its requests are answered. Unlike `server.close()`, that function does not wait
+ * for clients that send nothing.
+ */
+export function serverCloser (server: HttpServer): () => Promise<void>
+
+/** As {@link serverCloser}, for all servers of `node:http` in the process. Use it where the framework hides its server, as Next.js does. */
+export function allServersCloser (): () => Promise<void>
+
+/** A server of `node:http` or `node:https`. */
+export interface HttpServer {
+    keepAliveTimeout: number
+    close (callback?: () => void): unknown
+    closeIdleConnections (): void
+}

@@ -1,0 +1,3 @@
+import shutdown from "./index.js"
+
+export const { allServersCloser, onShutdown, serverCloser } = shutdown

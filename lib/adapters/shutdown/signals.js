@@ -1,0 +1,107 @@
+// @ts-check
+"use strict"
+
+/* Runs the application's functions at a signal, and then ends the process. */
+
+const { isMainThread } = require("node:worker_threads")
+const { checkNames } = require("../../input/mistakes.js")
+const { milliseconds } = require("../../input/values.js")
+const { wrongType } = require("../../messages/argument-errors.js")
+const { printFailure } = require("../../messages/failure.js")
+const { warnOnce } = require("../../messages/index.js")
+
+/** A deployment, Ctrl+C, and a restart by nodemon. */
+const SIGNALS = /** @type {const} */ ([ "SIGTERM", "SIGINT", "SIGUSR2" ])
+const DEFAULT_TIMEOUT = 25_000
+
+/** The process has one `Stops`, or one copy of this module would exit during the work of another. Other releases call its `add()`. */
+const STOPS = Symbol.for("ipc-mutex: functions of onShutdown()")
+
+/** The functions that run before the process exits. */
+class Stops {
+    /** @type {Map<() => unknown, number>} each with its timeout */
+    #timeouts = new Map()
+    #hasBegun = false
+    #running = 0
+    #exitCode = 0
+
+    /**
+     * @param {() => unknown} stop
+     * @param {number} timeout
+     */
+    add (stop, timeout) {
+        const isNew = !this.#timeouts.has(stop)
+        this.#timeouts.set(stop, timeout)
+        // Not process.once(): npm and nodemon pass a Ctrl+C on, and that second signal would kill the process.
+        for (const signal of SIGNALS)
+            if (!process.listeners(signal).includes(this.#begin))
+                process.on(signal, this.#begin)
+        if (this.#hasBegun && isNew)
+            this.#run(stop, timeout)
+    }
+
+    #begin = () => {
+        if (this.#hasBegun)
+            return
+        this.#hasBegun = true
+        for (const [ stop, timeout ] of [ ...this.#timeouts ])
+            this.#run(stop, timeout)
+    }
+
+    /**
+     * @param {() => unknown} stop
+     * @param {number} timeout
+     */
+    async #run (stop, timeout) {
+        this.#running++
+        if (!await succeeds(stop, timeout))
+            this.#exitCode = 1
+        if (--this.#running === 0)
+            process.exit(this.#exitCode) // an exit releases the locks
+    }
+}
+
+/**
+ * Prints why `stop` has not succeeded. A warning would not do: the application may hide it, and it can come too late for the exit.
+ * @param {() => unknown} stop
+ * @param {number} timeout
+ * @returns {Promise<boolean>}
+ */
+function succeeds (stop, timeout) {
+    return new Promise((resolve) => {
+        const deadline = setTimeout(() => {
+            console.error(`ipc-mutex: the shutdown has not ended within ${timeout} ms; see SHUTDOWN_TIMEOUT, or the timeout of onShutdown()`)
+            resolve(false)
+        }, timeout)
+        const call = async () => stop()
+        call().then(() => resolve(true), (error) => {
+            printFailure("the shutdown has failed", error)
+            resolve(false)
+        }).finally(() => clearTimeout(deadline))
+    })
+}
+
+/** A wrong value only warns, because the variable may be meant for another program. */
+function defaultTimeout () {
+    const timeout = Number(process.env.SHUTDOWN_TIMEOUT?.trim() || DEFAULT_TIMEOUT)
+    if (timeout >= 0)
+        return timeout
+    warnOnce(`SHUTDOWN_TIMEOUT is ignored: it must be a number of milliseconds, such as ${DEFAULT_TIMEOUT}`)
+    return DEFAULT_TIMEOUT
+}
+
+/** @type {typeof import("./index.js").onShutdown} */
+function onShutdown (stop, options = {}) {
+    if (typeof stop !== "function")
+        throw wrongType("stop", "a function", stop)
+    if (options === null || typeof options !== "object")
+        throw wrongType("options", "an object such as { timeout: 10000 }", options)
+    checkNames(options, [ "timeout" ])
+    const { timeout = defaultTimeout() } = options, limit = milliseconds("timeout", timeout)
+    if (!isMainThread)
+        warnOnce("onShutdown() has no effect in a worker thread, which receives no signals: call it in the main thread")
+    const stops = /** @type {{ [STOPS]?: Stops }} */ (process)[STOPS] ??= new Stops()
+    stops.add(stop, limit)
+}
+
+module.exports = { onShutdown }
