@@ -13,7 +13,7 @@ const result = await locks.once("reminders", { every: DAY }, async () => {
     for (const customer of [ "anna", "ben" ])
         await locks.withLock(`customer:${customer}`, { timeout: 20_000 }, () => console.log(`reminding ${customer}`))
 })
-console.log(result.ran ? "the job has run" : `the job was skipped: ${result.reason}`)
+console.log(result.ran === false ? `the job was skipped: ${result.reason}` : "the job has run")
 await locks.shutdown()
 
 // Prints:
