@@ -83,7 +83,7 @@ test("a run of the route leaves the other figures, and each part names its own r
     const later = { ...run, version: "9.1.0", scenarios: scenarios.filter(({ id }) => id.startsWith("route/")) }
     writePages(root, run)
     const expected = read().map((text) => text.replace(/9\.0\.0(?=.* -- route)/, "9.1.0"))
-    assert.match(expected[1], /Version 9\.1\.0[^]*\| 20\/s \| 80\/s \| 150\/s \| 0\.25 \| ±0\.09 \| 4\.0× slower \| 20 \/ 80 \|[^]*Version 9\.0\.0/)
+    assert.match(expected[1], /Version 9\.1\.0[^]*\| 20\/s \| 80\/s \| 150\/s \| 0\.25 \| 1\.09× \| 4\.0× slower \| 20 \/ 80 \|[^]*Version 9\.0\.0/)
     for (const runs of [ [ later ], [ run, later ] ]) {
         writePages(root, ...runs)
         assert.deepEqual(read(), expected)

@@ -80,7 +80,7 @@ function routeCells (scenarios, { id, title, peer: label, token = true, metric: 
     const connections = hasConnections ? figuresOf(scenarios, id, [ label ], { key: "connections", show: Math.round }) : []
     return [
         token ? `${title}, with a token` : title, label, ours.shown, peer.shown, floor === undefined ? "" : display(floor.value, metric.unit),
-        peer.ratio.toFixed(2), `±${noise.toFixed(2)}`, verdict(peer.ratio, noise), connections.map(({ shown }) => shown).join(" / ")
+        peer.ratio.toFixed(2), `${(1 + noise).toFixed(2)}×`, verdict(peer.ratio, noise), connections.map(({ shown }) => shown).join(" / ")
     ]
 }
 
