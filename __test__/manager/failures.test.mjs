@@ -1,90 +1,120 @@
-// What a log shows of an error that the package does not throw.
+// What a call says when a release fails, or its answers come in an awkward order.
 import { test } from "node:test"
 import assert from "node:assert/strict"
-import { runInNewContext } from "node:vm"
-import { LockManager, MutexError } from "../../index.mjs"
-import { Background } from "../../lib/adapters/nestjs/background.js"
-import { describeFailure } from "../../lib/messages/failure.js"
-import { waitFor } from "../support/waiting.mjs"
-import { warningsOf } from "../support/warnings.mjs"
+import { AsyncLocalStorage } from "node:async_hooks"
+import { join } from "node:path"
+import { lockFolder } from "../support/lock-folder.mjs"
+import { createServer } from "../../lib/testing/index.mjs"
+import { scripted, turn } from "./scripted.mjs"
+import { LockManager, fresh, manager, rejection, watch } from "../support/manager/world.mjs"
 
-const refused = (address) => Object.assign(new Error("connect"), { code: "ECONNREFUSED", address })
-const fetchFailed = () => new TypeError("fetch failed", { cause: new AggregateError([ refused("::1"), refused("127.0.0.1") ]) })
-const textOf = (error) => Object.values(describeFailure(error)).join("\n")
+const cluster = { url: () => "mpm:" }
 
-for (const [ call, code, options, event ] of [
-    [ "schedule", "IPC_MUTEX_SCHEDULE", { cron: "0 0 1 1 *", immediately: true }, "failed" ],
-    [ "lead", "IPC_MUTEX_LEAD", { retry: true }, "tries again in 1 s" ]
-])
-    test(`the warning of ${call}() keeps its first line, and has the reason below`, async (t) => {
-        for (const [ index, [ thrown, summary, reason ] ] of [
-            [ fetchFailed(), "fetch failed", /\[error 2 of 2\]: Error: connect\n[^]*code: "ECONNREFUSED", address: "127.0.0.1"/ ],
-            [ { status: 429, error: { text: "no quota" } }, "[object Object]", /\n {2}\{ status: 429, error: \{ text: "no quota" \} \}$/ ],
-            [ new MutexError("ERR_AUTH", "refused", "no entry for this host"), "refused", /\n {2}\[cause\]: Error: no entry for this host$/ ]
-        ].entries()) {
-            const locks = new LockManager("spm:"), warnings = warningsOf(t, code), name = `${call}${index}`
-            const running = locks[call](name, options, () => Promise.reject(thrown))
-            await waitFor(() => warnings.length > 0)
-            await Promise.all([ locks.shutdown(), running ])
-            assert.equal(warnings[0].split("\n")[0], `${call}("${name}") ${event}: ${summary}`)
-            assert.match(warnings[0], reason)
-        }
+test("request: a release that fails rejects the request, unless the callback has its own error", async (t) => {
+    const { locks, addon } = await scripted(t)
+    const own = new Error("own")
+    const calls = [ locks.request("a", () => {}), locks.request("b", () => { throw own }) ].map(rejection)
+    await addon.grant("a", "b")
+    await addon.fail("a", "ERR_CONNECT")
+    await addon.lose("b")
+    assert.equal((await calls[0]).code, "ERR_CONNECT")
+    assert.equal(await calls[1], own)
+    assert.equal(own.releaseError.code, "ERR_LOCK_LOST")
+})
+
+test("request: an abort behind the grant rejects with its reason, also if the release fails", async (t) => {
+    const { locks, addon } = await scripted(t)
+    const controller = new AbortController()
+    locks.on("acquire", () => controller.abort("enough"))
+    const call = rejection(locks.request("a", { signal: controller.signal }, assert.fail))
+    await addon.grant("a")
+    await addon.fail("a", "ERR_CONNECT")
+    assert.equal(await call, "enough")
+})
+
+test("several: of the failures of a release, the loss is reported", async (t) => {
+    const { locks, addon } = await scripted(t)
+    const call = rejection(locks.withLock([ "a", "b" ], () => {}))
+    await addon.grant("a", "b")
+    await addon.fail("b", "ERR_CONNECT")
+    await addon.lose("a")
+    assert.equal((await call).code, "ERR_LOCK_LOST")
+})
+
+test("several: a lease that has ended unheard before the last grant rejects the call, and the error names the lock", async (t) => {
+    const { locks, addon } = await scripted(t)
+    const call = rejection(locks.lock([ "a", "b" ]))
+    await addon.grant("a")
+    await addon.busy("b")
+    addon.expired.add("a")
+    await addon.grant("b")
+    await addon.confirm("b")
+    assert.match((await call).message, /^lock "a" was lost/)
+})
+
+test("several: a thief takes one name after the other, and tries none", async (t) => {
+    const { locks, addon } = await scripted(t)
+    const call = locks.lock([ "b", "a" ], { steal: true })
+    await turn()
+    assert.deepEqual(addon.asked, [ "a" ])
+    await Promise.all([ call, addon.grant("a", "b") ])
+})
+
+test("several: after a wait, only some of the remaining names are tried at once", async (t) => {
+    const { locks, addon } = await scripted(t)
+    const names = Array.from({ length: 40 }, (_, at) => `n${10 + at}`)
+    watch(locks.lock(names))
+    await addon.busy(...names)
+    addon.asked.length = 0
+    await addon.grant(names[0])
+    assert.deepEqual(addon.asked, names.slice(1, 17))
+})
+
+test("query: the stack of a server's error shows the caller; close() in the same step rejects it with ERR_CLOSED", async (t) => {
+    const { locks } = await scripted(t)
+    const caller = async () => await locks.query()
+    assert.match((await rejection(caller())).stack, /caller/)
+    const [ error ] = await Promise.all([ rejection(locks.query()), locks.close() ])
+    assert.equal(error.code, "ERR_CLOSED")
+})
+
+test("a listener that was prepended hears of each early call in that call's own context", async (t) => {
+    const locks = manager(t, cluster), storage = new AsyncLocalStorage(), heard = []
+    locks.prependListener("acquire", () => heard.push(storage.getStore()))
+    await Promise.all([ 1, 2 ].map((store) => storage.run(store, () => locks.withLock(fresh(), () => {}))))
+    assert.deepEqual(heard, [ 1, 2 ])
+})
+
+test("requests made before the opening begin in their order, with or without a signal", async (t) => {
+    const locks = manager(t, cluster), begun = []
+    await Promise.all([ { signal: new AbortController().signal }, {} ].map((options, at) => locks.request(fresh(), options, () => begun.push(at))))
+    assert.deepEqual(begun, [ 0, 1 ])
+})
+
+test("wrong options are named, with what is accepted", async (t) => {
+    const locks = manager(t, cluster)
+    const { mock } = t.mock.method(process, "emitWarning", () => {})
+    await locks.withLock("a", { rejectOnLose: true }, () => {})
+    assert.match(mock.calls[0].arguments[0], /"rejectOnLose" is ignored, expected .*rejectOnLoss/)
+    await assert.rejects(locks.request("a", { mode: "read" }, assert.fail), /must be "exclusive" or "shared", not "read"/)
+})
+
+test("lpm: a folder that is missing says so", async (t) => {
+    const locks = manager(t, { url: () => `lpm:?dir=${encodeURIComponent(join(lockFolder(t), "missing"))}` })
+    await assert.rejects(locks.open(), /lock folder .* does not exist: create it/)
+})
+
+for (const [ what, thrown ] of Object.entries({ "its own loss": (own) => own, "the loss of another call": (own, other) => other }))
+    test(`withLock: a function that throws ${what} gives an error that does not refer to itself`, async (t) => {
+        const server = createServer(), locks = new LockManager(server.url), losses = []
+        t.after(() => locks.close().then(() => server.close()))
+        const calls = [ "a", "b" ].map((name, index) => locks.withLock(name, async (lock) => {
+            await server.lose(name)
+            losses[index] = lock.signal.reason
+            while (losses[1 - index] === undefined)
+                await turn()
+            throw thrown(losses[index], losses[1 - index])
+        }))
+        for (const error of await Promise.all(calls.map(rejection)))
+            assert.equal(JSON.parse(JSON.stringify(error, Object.getOwnPropertyNames(error))).releaseError.code, "ERR_LOCK_LOST")
     })
-
-test("the NestJS adapter logs the causes, and survives a value that cannot become a string", async () => {
-    for (const [ thrown, reason ] of [ [ fetchFailed(), /ECONNREFUSED/ ], [ Object.assign(Object.create(null), { status: 429 }), /status: 429/ ] ]) {
-        const logged = [], background = new Background({}, { error: (...words) => logged.push(...words) })
-        await background.campaign("@Leader", "a", () => {
-            void background.stop()
-            throw thrown
-        })
-        assert.match(logged[1], reason)
-    }
-})
-
-test("an error of another realm, a changed message and a suppressed error keep their reasons", () => {
-    assert.match(textOf(runInNewContext("new Error('outer', { cause: new RangeError('inner') })")), /\[cause\]: RangeError: inner\n +at /)
-    const changed = new Error("old")
-    void changed.stack
-    assert.match(textOf(new Error("outer", { cause: Object.assign(changed, { message: "newer words" }) })), /\[cause\]: Error: newer words\n +at /)
-    assert.match(textOf(Object.assign(new Error(), { name: "SuppressedError", error: refused("a"), suppressed: refused("b") })), /"a"[^]*"b"/)
-})
-
-test("no secret is shown", () => {
-    const request = { line: "HUSH" }, response = { status: 401, data: request }
-    for (const thrown of [
-        Object.assign(new Error("failed"), { sent: request, list: [ "HUSH" ], errors: [ request ] }),
-        new Error("failed", { cause: response }),
-        new AggregateError([ response ]),
-        { status: 500, error: Object.assign(new Error("failed"), request), config: request, body: { headers: request, apiKey: "HUSH" } },
-        Object.assign(new Error("failed"), { password: "HUSH", access_token: "HUSH", input: "postgres://app:HUSH/#@db/app" }),
-        new Error("failed", { cause: new Error("GET https://HUSH@host/?a=1&api_key=HUSH with Bearer HUSH0123456789") }),
-        `redis://:${"HUSH".repeat(600)}@host`
-    ])
-        assert.doesNotMatch(textOf(thrown), /HUSH/)
-    assert.equal(describeFailure("GET http://localhost:3000/users/@me").summary, "GET http://localhost:3000/users/@me")
-})
-
-test("foreign text begins no line, and steers no terminal", () => {
-    const text = "x\nFORGED\r\x1b[2J\x9b\u2028\u202e\n    at FORGED"
-    for (const thrown of [ text, new Error(text), { [text]: text, inner: [ text, Symbol(text) ] }, { stack: "FORGED line" },
-        new AggregateError([ text, new Error(text) ], text, { cause: { text } }) ]) {
-        const { summary, details = "" } = describeFailure(thrown)
-        assert.doesNotMatch(summary + details.replaceAll("\n", ""), /[\p{Cc}\u2028\u202e]/u)
-        assert.doesNotMatch(details, /^( *at )?FORGED/m)
-    }
-})
-
-test("a description is bounded, and never throws", () => {
-    const { proxy, revoke } = Proxy.revocable({}, {}), cycle = new Error("cycle"), huge = "\0".repeat(1e6)
-    const endless = () => ({ get cause () { return endless() } })
-    const throwing = Object.defineProperties(new Error(), Object.fromEntries([ "stack", "name", "message", "code", "cause" ].map((name) =>
-        [ name, { get: assert.fail, enumerable: true } ])))
-    revoke()
-    cycle.cause = cycle
-    const wide = new AggregateError(Array.from({ length: 100 }, () => Object.assign(new Error(huge), Array(100).fill(huge))), huge)
-    for (const thrown of [ undefined, null, 1n, Symbol("s"), proxy, { proxy }, throwing, cycle, endless(), wide, Buffer.alloc(1e7), Array(1e6).fill(huge) ])
-        for (const each of [ thrown, new Error("outer", { cause: thrown }) ])
-            assert.ok(textOf(each).length < 20_000)
-    assert.match(textOf(cycle), /\[cause\]: as above$/)
-})

@@ -1,93 +1,168 @@
-// Calls that do something else than their caller meant. They warn, and correct calls stay silent.
+// Calls that would not protect what their caller meant: each rejects or warns, and says what to write.
 import { test } from "node:test"
 import assert from "node:assert/strict"
 import { setImmediate as turn } from "node:timers/promises"
-import { LockManager } from "../../index.mjs"
-import { createServer } from "../../lib/testing/index.mjs"
+import { Mutex } from "../../index.mjs"
+import { main } from "../support/world.mjs"
+import { startChild } from "../support/children.mjs"
+import { watchLeaks } from "../support/leaks.mjs"
 import { warningsOf } from "../support/warnings.mjs"
+import { served } from "../testing/served.mjs"
+import { LockManager, fresh } from "../support/manager/world.mjs"
 
-const MINUTE = 60_000, DAY = 86_400_000
+watchLeaks()
 
-/** A manager, and a function that returns the result and the warnings of a call. */
-function watched (t, code) {
-    const locks = new LockManager(createServer().url), warnings = warningsOf(t, code)
+function spm (t, options) {
+    const locks = new LockManager("spm:", options)
     t.after(() => locks.close())
-    return { locks, outcomeOf: async (call) => ({ result: await call, warnings: await turn().then(() => warnings.splice(0).join("\n")) }) }
+    return locks
 }
 
-test("request() is silent where it does what its caller means", async (t) => {
-    const { locks, outcomeOf } = watched(t, "IPC_MUTEX_UNKNOWN_OPTION")
-    for (const [ name, options ] of [
-        [ [ "a" ], null ], [ 7, { note: "a wrapper's own" } ],
-        [ "a", { timeout: undefined, maxHold: Infinity } ],
-        [ "a", { timeout: 60_000, signal: new AbortController().signal } ],
-        [ "a", { timeout: 0, ifAvailable: true } ],
-        [ "a", { shared: true, mode: "shared" } ], [ "a", { shared: false } ],
-        [ "a", { get timeout () { return assert.fail("Web IDL reads no other member") } } ]
-    ])
-        assert.deepEqual(await outcomeOf(locks.request(name, options, () => 1)), { result: 1, warnings: "" })
+/** Runs `body` with a manager `locks` in a process of its own, since each of these warnings comes once. Gives the messages with this code. */
+async function warningsAlone (t, code, body) {
+    const program = `
+        import { createRequire } from "node:module"
+        import { PassThrough, Readable, Writable } from "node:stream"
+        const require = createRequire(process.argv[2]), { LockManager } = require(process.argv[2]), locks = new LockManager("spm:"), messages = []
+        process.on("warning", (warning) => warning.code === ${JSON.stringify(code)} && messages.push(warning.message))
+        ${body}
+        await new Promise(setImmediate)
+        process.send({ name: "warnings", messages }, () => process.exit())`
+    const child = await startChild(t, new URL(`data:text/javascript,${encodeURIComponent(program)}`), [ main ])
+    const { messages } = await child.message("warnings")
+    await child.success()
+    return messages
+}
+
+test("the signal of a term aborts when its function ends, before the next leader begins", async (t) => {
+    const name = fresh(), steps = []
+    const lead = (number, end) => spm(t).lead(name, ({ signal }) => {
+        steps.push(`${number} leads`)
+        signal.addEventListener("abort", () => steps.push(`${number} stops: ${signal.reason.code}`))
+        return end()
+    })
+    await Promise.all([ lead(1, () => {}), assert.rejects(lead(2, () => Promise.reject(new Error("failed"))), /failed/), lead(3, turn) ])
+    assert.deepEqual(steps, [ 1, 2, 3 ].flatMap((number) => [ `${number} leads`, `${number} stops: ERR_NOT_ACQUIRED` ]))
 })
 
-test("request() keeps its result with the arguments of withLock(), and warns once of each mistake", async (t) => {
-    const { locks, outcomeOf } = watched(t, "IPC_MUTEX_UNKNOWN_OPTION")
-    await locks.lock("a")
-    for (const [ name, options, advice ] of [
-        [ [ "a", "b" ], {}, /^request\(\) joins a list into one name.*call withLock\(\)$/ ],
-        [ [ "a", "b" ], { ifAvailable: true }, /^request\(\) joins.*call tryLock\(\)/ ],
-        [ "b", { maxHold: 1, ifAvailable: true }, /^request\(\) ignores "maxHold": call tryLock\(\).*$/ ],
-        [ "b", { timeout: 1, ifAvailable: true }, /^request\(\) ignores "timeout": call withLock\(\)$/ ],
-        [ "b", { timeout: 1, maxHold: 1 }, /^request\(\) ignores "maxHold" and "timeout": call withLock\(\)$/ ],
-        [ "b", { shared: true }, /^request\(\) ignores "shared": write mode: "shared"$/ ]
-    ]) {
-        const call = () => outcomeOf(locks.request(name, options, (lock) => [ lock.name, lock.mode ])), result = [ String(name), "exclusive" ]
-        const first = await call()
-        assert.match(first.warnings, advice)
-        assert.deepEqual([ first.result, await call() ], [ result, { result, warnings: "" } ])
+test("a function behind the options of a call that only takes the lock rejects, and nothing is taken", async (t) => {
+    const locks = spm(t), name = fresh(), mutex = new Mutex("spm:", { name }), semaphore = locks.semaphore(name, { permits: 1 })
+    await mutex.open()
+    t.after(() => mutex.close())
+    const calls = [
+        ...[ "lock", "tryLock" ].flatMap((method) =>
+            [ locks[method].bind(locks, name), locks[method].bind(locks, [ name ]), semaphore[method].bind(semaphore) ]),
+        ...[ "lock", "tryLock", "acquire", "tryAcquire" ].map((method) => mutex[method].bind(mutex))
+    ]
+    const waits = /under the lock, call withLock\(\)/, tries = /check the try's result/
+    const advice = [ waits, waits, waits, /call request\(/, tries, tries, waits, tries, waits, tries ]
+    for (const [ index, call ] of calls.entries())
+        for (const options of [ undefined, {}, assert.fail ])
+            await assert.rejects(call(options, assert.fail), { code: "ERR_INVALID_ARG_TYPE", message: advice[index] })
+    assert.deepEqual([ await locks.isLocked(name), (await semaphore.query()).held ], [ false, [] ])
+    await (await locks.lock(name, {}, "no function")).release()
+})
+
+const LAZY = {
+    "withLock() and a generator": [ `await locks.withLock("a", function * () {})`, /lock "a" returned a generator/ ],
+    "a set and an asynchronous generator": [ `await locks.withLock([ "a" ], async function * () {})`, /lock "a" returned a generator/ ],
+    "rejectOnLoss and a stream": [ `await locks.withLock("a", { rejectOnLoss: true }, async () => Readable.from([ 1 ]))`, /returned a stream.*pipeline\(\)/ ],
+    "request() and the target of pipe()": [ `await locks.request("a", () => new PassThrough().pipe(new Writable()))`, /returned a stream/ ],
+    "a semaphore and a web stream": [ `await locks.semaphore("a", { permits: 1 }).withLock(() => new ReadableStream())`, /returned a stream/ ],
+    "once() and an Observable": [ `await locks.once("a", { every: 1 }, () => require("rxjs").of(1))`, /returned an Observable.*lastValueFrom/ ],
+    "lead() and a generator": [ `await locks.lead("a", async function * () {})`, /lock "a" returned a generator/ ]
+}
+
+for (const [ title, [ call, expected ] ] of Object.entries(LAZY))
+    test(`a result that works after the release warns once: ${title}`, async (t) => {
+        const messages = await warningsAlone(t, "IPC_MUTEX_LAZY_RESULT", `${call}; ${call.replace('"a"', '"b"')}`)
+        assert.equal(messages.length, 1)
+        assert.match(messages[0], expected)
+    })
+
+test("a finished stream, an array and an object that refuses all properties cause no warning", async (t) => {
+    assert.deepEqual(await warningsAlone(t, "IPC_MUTEX_LAZY_RESULT", `
+        const response = new (require("node:http").ServerResponse)({}), read = Readable.from([ 1 ])
+        await read.toArray()
+        const strict = new Proxy({}, { get (_, key) { if (key !== "then") throw new Error("no such property") } })
+        for (const result of [ new response.constructor({}).writeHead(200), response.end(), read, [ 1 ], new Map(), null, strict ])
+            if (await locks.withLock("a", () => result) !== result)
+                throw new Error("another result")`), [])
+})
+
+test("each kind of handle has aborted, and says what is wrong if a method is taken off it", async (t) => {
+    const { server } = served(t), locks = new LockManager(server.url, { reentrant: true })
+    t.after(() => locks.close())
+    const examine = async (handle) => {
+        assert.equal(handle.aborted, false)
+        for (const method of [ "release", "extend" ])
+            for (const self of [ undefined, {} ])
+                await assert.rejects(async () => handle[method].call(self, 1000),
+                    { code: "ERR_INVALID_THIS", message: new RegExp(`write lock\\.${method}\\(\\)`) })
+        await server.lose("a")
+        assert.equal(handle.aborted, true)
     }
+    for (const [ name, fn ] of [ [ "a", examine ], [ [ "a", "b" ], examine ], [ "a", () => locks.withLock("a", examine) ] ])
+        await assert.rejects(locks.withLock(name, fn), { code: "ERR_LOCK_LOST" })
 })
 
-test("once() runs at once for a period in the future, and warns once", async (t) => {
-    const { locks, outcomeOf } = watched(t, "IPC_MUTEX_ONCE_AT")
-    for (const [ name, every ] of [ [ "mail", undefined ], [ "bill", DAY ] ]) {
-        const call = (days) => outcomeOf(locks.once(name, { every, at: new Date(Date.now() + days * DAY) }, () => 1))
-        const { result, warnings } = await call(7)
-        assert.deepEqual(result, { ran: true, value: 1 })
-        assert.match(warnings, new RegExp(`^once\\("${name}"\\) does not wait: "at" names a period.*delays nothing.*$`))
-        assert.equal((await call(14)).warnings, "")
-    }
+test("the options by which other packages give up point to tryLock()", async (t) => {
+    const locks = spm(t), messages = warningsOf(t, "IPC_MUTEX_UNKNOWN_OPTION"), options = { ifAvailable: true, wait: false, retryCount: 0 }
+    await locks.withLock(fresh(), options, () => {})
+    await turn()
+    assert.deepEqual(messages.map((message) => /^unknown option "(\w+)" is ignored: tryLock\(\) gives up at once/.exec(message)?.[1]), Object.keys(options))
+    assert.throws(() => new LockManager("spm:", { retryCount: 0 }), /tryLock\(\)/)
 })
 
-test("once() is silent for a scheduler whose clock is ahead, and for a later time of the present period", async (t) => {
-    const { locks, outcomeOf } = watched(t, "IPC_MUTEX_ONCE_AT"), next = (length) => (Math.floor(Date.now() / length) + 1) * length
-    for (const [ name, options ] of Object.entries({
-        skew: { at: new Date(next(MINUTE) + 3 * MINUTE) },
-        today: { every: 365 * DAY, at: new Date(next(365 * DAY) - 1) }
-    }))
-        assert.deepEqual(await outcomeOf(locks.once(name, options, () => 1)), { result: { ran: true, value: 1 }, warnings: "" })
+test("1,000 open managers cause one warning, and closed ones do not count", async (t) => {
+    const open = (count, end) => `for (let made = 0; made < ${count}; made++) { const each = new LockManager("spm:"); await each.open(); ${end} }`
+    assert.deepEqual(await warningsAlone(t, "IPC_MUTEX_MANY_MANAGERS", open(1500, "await each.close()") + open(999, "")), [])
+    const messages = await warningsAlone(t, "IPC_MUTEX_MANY_MANAGERS", open(1000, "") + open(2, "await each.close()"))
+    assert.equal(messages.length, 1)
+    assert.match(messages[0], /^1000 lock managers are open.*share one manager/)
 })
 
-test("a schedule for one date, or with bounds, is refused with advice", () => {
-    const date = new Date("2030-01-01T09:00:00Z"), cron = "0 9 * * *"
-    for (const [ advice, ...cases ] of [
-        [ /once\(name, \{ at: date \}, fn\)/, { cron: date }, { cron: date.getTime() }, { cron: date.toJSON() }, { cron: "2030-01-01" },
-            { cron: "2030-01-01 09:00" }, { cron: "at(2030-01-01T09:00:00)" }, { cron: String(date) }, { at: date }, { runAt: date }, { delay: 5 } ],
-        [ /run\.period is before/, { cron, startDate: date }, { cron, startAt: date } ],
-        [ /unschedule\(name\).*run\.period is after/, { cron, endDate: date }, { cron, stopAt: date } ],
-        [ /count the runs/, { cron, limit: 3 }, { cron, maxRuns: 3 } ],
-        [ /@every 10m/, { cron: 600_000 } ],
-        [ /write timeZone/, { cron, tz: "UTC" }, { cron, timezone: "UTC" } ]
-    ])
-        for (const options of cases)
-            assert.throws(() => LockManager.previewSchedule(options), ({ cause }) => advice.test(cause?.message), JSON.stringify(options))
+test("a Response of server-sent events warns, and one that is finished does not", async (t) => {
+    const messages = await warningsAlone(t, "IPC_MUTEX_LAZY_RESULT", `
+        const events = () => new Response("data: 1", { headers: { "Content-Type": "Text/Event-Stream; charset=utf-8" } }), read = events()
+        await locks.withLock("json", () => Response.json({}))
+        await locks.withLock("empty", () => new Response())
+        await locks.withLock("read", () => read.text().then(() => read))
+        await locks.withLock("chat", events)`)
+    assert.match(messages.join("\n"), /^the function under lock "chat" returned an event stream, .* take lock\(\), .*$/)
 })
 
-test("fromPostgres() says what to pass in place of a wrapper of the client", () => {
-    const sql = Object.assign(() => {}, { unsafe () {} })
-    for (const [ db, message ] of [
-        [ { $client: {}, session: {}, dialect: {} }, /Drizzle, pass db\.\$client$/ ],
-        [ { $client: sql, session: {}, dialect: {} }, /postgres\.js: pass \{ connectionString \}/ ],
-        [ { $pool: {} }, /pg-promise, pass db\.\$pool$/ ],
-        [ { $connect () {} }, /Prisma, pass \{ connectionString \}/ ]
-    ])
-        assert.throws(() => LockManager.fromPostgres(db), { code: "ERR_INVALID_ARG_VALUE", message })
+test("the check for an event stream calls no getter of a framework's own Response", async (t) => {
+    const messages = await warningsAlone(t, "IPC_MUTEX_LAZY_RESULT", `
+        const disturb = () => process.emitWarning("disturbed", { code: "IPC_MUTEX_LAZY_RESULT" })
+        const light = { __proto__: Response.prototype, get headers () { return disturb() }, get bodyUsed () { return disturb() } }
+        const ofHono = (body, headers) => ({ __proto__: light, [Symbol("cache")]: [ 200, body, headers ] })
+        await locks.withLock("unknown", () => Object.create(light))
+        await locks.withLock("login", () => ofHono("welcome", { "set-cookie": [ "a=1", "b=2" ] }))
+        await locks.withLock("chat", () => ofHono(new ReadableStream(), { "Content-Type": "text/event-stream" }))`)
+    assert.match(messages.join("\n"), /^the function under lock "chat" returned an event stream, .*$/)
+})
+
+test("a period that is plainly in seconds warns once, and says what to write", async (t) => {
+    const messages = await warningsAlone(t, "IPC_MUTEX_ONCE_EVERY", `
+        for (const every of [ 60, 1000, 3600, 43_200, 60_000, 86_400, 86_400, 604_800, 3_600_000 ])
+            await locks.once("job" + every, { every }, () => {})`)
+    assert.deepEqual(messages.map((message) => message.split("write every: ")[1]), [ "3_600_000", "43_200_000", "86_400_000", "604_800_000" ])
+})
+
+test("a read warns of a name or options that it ignores", async (t) => {
+    const messages = await warningsAlone(t, "IPC_MUTEX_UNKNOWN_OPTION", `
+        await locks.query("a")
+        await locks.query({ name: "a" })
+        for (const method of [ "isLocked", "isLocked", "leader", "lastPeriod" ])
+            await locks[method]("a", { timeout: 5 })`)
+    assert.deepEqual(messages.map((message) => message.split(",")[0]),
+        [ "query() takes no name", ...[ "query", "isLocked", "leader", "lastPeriod" ].map((method) => `${method}() takes no options`) ])
+})
+
+test("a read that serves as a callback stays silent", async (t) => {
+    assert.deepEqual(await warningsAlone(t, "IPC_MUTEX_UNKNOWN_OPTION", `
+        await Promise.all([ "a", "b" ].map((...args) => locks.isLocked(...args)))
+        new Set([ "a" ]).forEach(locks.isLocked, locks)
+        await locks.query(new Readable())`), [])
 })
