@@ -7,5 +7,5 @@ import { page } from "./blocks.mjs"
 const compilerOptions = { target: "esnext", module: "esnext", removeComments: true }
 const code = (file) => typescript.transpileModule(page(`examples/recipes/${file}`), { compilerOptions }).outputText
 
-for (const name of [ "token", "webhook" ])
+for (const name of [ "stream", "token", "webhook" ])
     test(`without its types, ${name}.ts is ${name}.mjs`, () => assert.equal(code(`${name}.ts`), code(`${name}.mjs`)))

@@ -53,7 +53,7 @@ async function startCopy (t, env) {
         getsLocks: () => until("a passing check", async () => await health("server") === 200),
         deliver: (id, subscription) => status("POST", "/webhook", { id, subscription }),
         useToken: () => send("GET", "/provider").then(text),
-        chat: () => send("POST", "/chats/ada"),
+        chat: (query = "") => send("POST", `/chats/ada${query}`),
         book: (owner, ...numbers) => status("POST", "/bookings", { owner, seats: numbers.map((number) => `seat:${number}`) }),
         hasHealthyJobs: () => until("healthy jobs", async () => await health("billing") === 200 && await health("report") === 200),
         ranJobs: (locks) => until("both jobs", async () => (await lastStates(locks)).every((state) => state === "succeeded")),
@@ -211,6 +211,17 @@ test("stream: a turn whose client has left ends under its lock, and the next tur
     assert.equal(await second, "data: {\"turn\":2}\n\ndata: \"saved\"\n\n")
     assert.equal(await admin.command("GET", "chat:ada"), "2")
     await copy.stop()
+})
+
+test("stream: a turn that does not wait gets 409 beside a running turn, which outlasts SIGTERM", onUnix, async (t) => {
+    const { locks, start } = await boxOffice(t), [ one, other ] = await Promise.all([ start(), start() ]), lock = await locks.lock("ledger")
+    const first = text(await one.chat("?wait=false"))
+    await one.waitsFor(locks, "ledger")
+    assert.equal((await other.chat("?wait=false")).resume().statusCode, 409)
+    await one.stop(lock)
+    assert.match(await first, /"turn":1[^]*saved/)
+    assert.match(await text(await other.chat("?wait=false")), /"turn":2[^]*saved/)
+    await other.stop()
 })
 
 test("upload: a stalled request yields to the resumed one in another copy, which outlasts SIGTERM", onUnix, async (t) => {

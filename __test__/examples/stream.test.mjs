@@ -44,7 +44,17 @@ for (const way of [ "aborts the signal", "cancels the body" ])
     })
 
 test("a client that has already left starts no work", async (t) => {
-    await assert.rejects(streamWithLock(served(t).locks, "chat", AbortSignal.abort(), assert.fail), { name: "AbortError" })
+    for (const ifAvailable of [ false, true ])
+        await assert.rejects(streamWithLock(served(t).locks, "chat", AbortSignal.abort(), assert.fail, { ifAvailable }), { name: "AbortError" })
+})
+
+test("the options limit the wait and the hold", async (t) => {
+    const { locks } = served(t)
+    await locks.withLock("chat", () => assert.rejects(streamWithLock(locks, "chat", staying, assert.fail, { timeout: 1 }), /within 1 ms/))
+    for (const ifAvailable of [ false, true ]) {
+        const streamed = streamWithLock(locks, `chat:${ifAvailable}`, staying, endless, { ifAvailable, maxHold: 50 })
+        await assert.rejects(streamed.then((response) => response.text()), { code: "ERR_LOCK_LOST", message: /maxHold/ })
+    }
 })
 
 test("an error and a loss each fail the stream, and leave the lock free", async (t) => {

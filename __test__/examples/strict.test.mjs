@@ -59,7 +59,7 @@ test("the recipes compile under strict", async (t) => {
         write(join(cwd, basename(recipe.path, ".md"), fileName(recipe)), whole(recipe.path, recipe.code))
     for (const path of LINKED_EXAMPLES)
         write(join(cwd, path), page(`examples/${path}`))
-    for (const name of [ "token", "webhook" ])
+    for (const name of [ "stream", "token", "webhook" ])
         for (const extension of [ "mts", "cts" ])
             write(join(cwd, `typed/${name}.${extension}`), page(`examples/recipes/${name}.ts`))
 

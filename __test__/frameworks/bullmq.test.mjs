@@ -1,10 +1,11 @@
-// The programs of examples/reservations, run whole from the packed package, through restarts of both.
+// The programs of examples/reservations and examples/queue, run whole from the packed package, through restarts.
 // time limit: 900 s
 // time limit of a test: 600 s
 import assert from "node:assert/strict"
 import { once } from "node:events"
 import { cpSync } from "node:fs"
 import { createServer, request } from "node:http"
+import { createRequire } from "node:module"
 import { join } from "node:path"
 import { json } from "node:stream/consumers"
 import { test } from "node:test"
@@ -80,4 +81,55 @@ test("a handler reserves and a worker of BullMQ releases, through restarts of bo
     await worker.stop()
     await worker.ends()
     assert.deepEqual(warehouse.calls, [])
+})
+
+test("workers run one job per tenant, postpone the others, and finish a job at SIGTERM", onUnix, async (t) => {
+    const project = projectWith("nestjs-11"), warehouse = await startWarehouse(t), server = await redis(t)
+    cpSync(join(root, "examples/queue"), join(project, "queue"), { recursive: true })
+    const urls = { REDIS_URL: `redis://${server.host}:${server.port}`, LOCKS_URL: standardUrl(server, { connect_timeout: 120 }), IMPORT_URL: warehouse.url }
+    const start = () => startChild(t, join(project, "queue/main.mjs"), [], { env: { ...urls, POSTPONE_MS: "3600000", SHUTDOWN_TIMEOUT: "600000" } })
+    const says = (child, text) => waitFor(() => child.stdout.includes(text), { ...LONG, what: () => `${text}: ${child.stdout}${child.stderr}` })
+    const { Queue } = createRequire(join(project, "package.json"))("bullmq")
+    const queue = new Queue("imports", { connection: { host: server.host, port: server.port } })
+    const add = (tenant, id) => queue.add("import", { tenant, id }, { jobId: id })
+    const postponed = (job) => waitFor(() => job.isDelayed(), { ...LONG, what: `${job.id} to be postponed` })
+    async function running (id) {
+        const call = await warehouse.next()
+        assert.equal(call.id, id)
+        return call
+    }
+
+    try {
+        const old = await start()
+        await add("ada", "a1")
+        const first = await running("a1"), second = await add("ada", "a2")
+        await postponed(second)
+        // The worker has two slots, and the postponed job occupies neither.
+        await add("bob", "b1")
+        const other = await running("b1")
+
+        process.kill(old.pid, "SIGTERM")
+        await says(old, "stopping")
+        const fresh = await start()
+        await second.promote()
+        await postponed(second)
+        first.answer(200)
+        other.answer(500)
+        await old.success(LONG)
+        await Promise.all([ says(old, "completed a1"), says(old, "failed b1") ])
+
+        // Both tenants are free again, and a later job overtakes the postponed one.
+        for (const [ id, begin ] of [ [ "a3", () => add("ada", "a3") ], [ "b2", () => add("bob", "b2") ], [ "a2", () => second.promote() ] ]) {
+            await begin()
+            const call = await running(id)
+            call.answer(200)
+            await says(fresh, `completed ${id}`)
+        }
+        process.kill(fresh.pid, "SIGTERM")
+        await fresh.success(LONG)
+        assert.deepEqual(warehouse.calls, [])
+    }
+    finally {
+        await queue.close()
+    }
 })

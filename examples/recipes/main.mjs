@@ -54,19 +54,19 @@ const getToken = tokenGetter(locks, "token", savedToken, async (old) => {
 // A real route calls the provider's API with the token. After a 401, it retries once with getToken(token).
 app.get("/provider", async (_request, response) => response.send(`used token ${(await getToken()).serial}`))
 
-app.post("/chats/:id", async ({ params }, response) => {
+app.post("/chats/:id", async ({ params, query }, response) => {
     const key = `chat:${params.id}`, client = new AbortController()
     response.on("close", () => client.abort())
     // A route of Next.js or Hono passes its request's signal, and returns this Response.
-    const { headers, body } = await streamWithLock(locks, key, client.signal, async function* (lock) {
+    const { status, headers, body } = await streamWithLock(locks, key, client.signal, async function* (lock) {
         const turn = Number(await database.get(key)) + 1
         yield { turn }
         await work(key)
         lock.signal.throwIfAborted()
         await database.set(key, turn)
         yield "saved"
-    })
-    await pipeline(body, response.writeHead(200, Object.fromEntries(headers)))
+    }, { ifAvailable: query.wait === "false" })
+    await pipeline(body, response.writeHead(status, Object.fromEntries(headers)))
 })
 
 // A later request for the same upload disconnects this one. A real route also limits the size.

@@ -3,9 +3,13 @@
  * @param {string} name
  * @param {AbortSignal} signal aborts when the client leaves
  * @param {(lock: import("ipc-mutex").Lock) => AsyncIterable<unknown>} events
+ * @param {import("ipc-mutex").TryLockOptions & { timeout?: number, ifAvailable?: boolean }} options `ifAvailable` answers 409 instead of waiting
  */
-export async function streamWithLock (locks, name, signal, events) {
-    const lock = await locks.lock(name, { timeout: 20_000, signal })
+export async function streamWithLock (locks, name, signal, events, { timeout = 20_000, ifAvailable = false, ...options } = {}) {
+    signal.throwIfAborted()
+    const lock = await (ifAvailable ? locks.tryLock(name, options) : locks.lock(name, { ...options, timeout, signal }))
+    if (lock === null)
+        return new Response("busy", { status: 409 })
     const body = new ReadableStream({
         async start (stream) {
             try {
