@@ -504,7 +504,15 @@ describe("ipc-mutex/nestjs", { skip }, async () => {
             async full () {}
             lost () { throw new MutexError("ERR_LOCK_LOST", "lost") }
             foreign () { throw Object.assign(new Error("slow"), { code: "ERR_TIMEOUT" }) }
-        }, { timeout: [ Get("timeout"), Locked("a", { timeout: 1 }) ], full: [ Get("full"), Locked("b") ], lost: [ Get("lost") ], foreign: [ Get("foreign") ] })
+            async finished () {
+                const lock = currentLock(), release = lock.release.bind(lock)
+                // As when a job cannot write its mark in time.
+                lock.release = () => release().then(() => Promise.reject(new MutexError("ERR_TIMEOUT", "late")))
+            }
+        }, {
+            timeout: [ Get("timeout"), Locked("a", { timeout: 1 }) ], full: [ Get("full"), Locked("b") ], lost: [ Get("lost") ], foreign: [ Get("foreign") ],
+            finished: [ Get("finished"), Locked("c") ]
+        })
         Controller()(Routes)
         class Others { catch (_error, host) { host.switchToHttp().getResponse().status(418).end() } }
         Catch()(Others)
@@ -515,12 +523,12 @@ describe("ipc-mutex/nestjs", { skip }, async () => {
         t.after(() => Promise.all([ ...holds.map((hold) => hold.release()), waiting ]).then(() => app.close()).then(() => server.close()))
         await app.listen(0, "127.0.0.1")
         const answers = []
-        for (const path of [ "timeout", "full", "lost", "foreign" ]) {
+        for (const path of [ "timeout", "full", "lost", "foreign", "finished" ]) {
             const response = await fetch(`${await app.getUrl()}/${path}`)
             answers.push([ response.status, response.headers.get("retry-after"), await response.text() ])
         }
         const busy = [ 503, "1", "{\"statusCode\":503,\"message\":\"Service Unavailable\"}" ]
-        assert.deepEqual(answers, [ busy, busy, [ 418, null, "" ], [ 418, null, "" ] ])
+        assert.deepEqual(answers, [ busy, busy, ...Array(3).fill([ 418, null, "" ]) ])
     })
 
     it("mistakes are named at the start", async (t) => {

@@ -9,7 +9,8 @@ const BODY = { statusCode: 503, message: "Service Unavailable" }
 class Busy {
     /** @param {unknown} error */
     static [Symbol.hasInstance] (error) {
-        return error instanceof MutexError && (error.code === "ERR_TIMEOUT" || error.code === "ERR_QUEUE_FULL")
+        // A client would repeat the work of a function that has returned.
+        return error instanceof MutexError && !error.finished && (error.code === "ERR_TIMEOUT" || error.code === "ERR_QUEUE_FULL")
     }
 }
 
