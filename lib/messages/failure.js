@@ -22,6 +22,9 @@ const SECRET_WORDS = "passw|passphrase|pwd|secret|token|auth(?!or\\b)|cookie|cre
 /** Fields that have a secret, or a whole request. */
 const SECRET_FIELD = new RegExp(`${SECRET_WORDS}|header|^(?:pass|key|config|options|req|request)$`, "i")
 const SECRET_PARAMETER = new RegExp(`((?:${SECRET_WORDS})\\w{0,20}=|[?&](?:key|sig)=)[^\\s&"']+`, "gi")
+/** For the first line, which programs read. Outside a URL, `session=42` or `token=33` is seldom a secret. */
+const SURE_WORDS = "password|passwd|passphrase|pwd|secret|(?:access|auth|refresh)[-_]?token|(?:api|access|private)[-_]?key"
+const SURE_PARAMETER = new RegExp(`((?:(?:${SURE_WORDS}|[?&][\\w-]{0,20}(?:${SECRET_WORDS}))\\w{0,20}|[?&](?:key|sig))=)[^\\s&"']+`, "gi")
 /** A password in a URL, or a token in the place of the user. Digits before a path are a port. */
 const LOGIN = /(:\/\/[^\s/:@]*:)(?!\d+[/?#"',])\S+(?=@)|(https?:\/\/)[^\s/:@]+(?=@)/g
 const BEARER = /\b(Bearer |Authorization: Basic )[\w.~+/=-]{12,}/g
@@ -47,8 +50,8 @@ const cut = (text, length) => text.length > length ? `${text.slice(0, length)}â€
  * Foreign text as part of one line. The secrets are masked before the last cut, which could take the `@` from a login.
  * @param {string} text
  */
-function safe (text, length = MAX_LINE) {
-    const masked = cut(text, 2 * MAX_LINE).replace(LOGIN, "$1$2***").replace(SECRET_PARAMETER, "$1***").replace(BEARER, "$1***")
+function safe (text, length = MAX_LINE, parameter = SECRET_PARAMETER) {
+    const masked = cut(text, 2 * MAX_LINE).replace(LOGIN, "$1$2***").replace(parameter, "$1***").replace(BEARER, "$1***")
     return cut(escaped(masked), length)
 }
 
@@ -175,7 +178,7 @@ function describeFailure (error, { brief = false } = {}) {
         const parts = [ own, causeLines(error, [ error ]) ].filter((lines) => lines.length > 0)
         return parts.map((lines) => cut(lines.join("\n"), MAX_DETAILS / 2)).join("\n")
     })
-    return { summary: safe(messageOf(error)), details: details || undefined }
+    return { summary: safe(messageOf(error), MAX_LINE, SURE_PARAMETER), details: details || undefined }
 }
 
 /**
