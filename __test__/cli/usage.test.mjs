@@ -72,6 +72,13 @@ test("-v is a usage error wherever the version would take the place of work", as
     }
 })
 
+test("-v may stand beside --help and --version, which do no work either", async (t) => {
+    for (const line of [ "ipc-mutex -v --help", "ipc-mutex help -v", "ipc-mutex status -h -v", "withlock -v --version" ]) {
+        const [ name, ...args ] = line.split(" "), { code, stderr } = await run(t, name, args)
+        assert.deepEqual([ code, stderr ], [ 0, "" ], line)
+    }
+})
+
 test("a name in the place of the URL leads to --name", async (t) => {
     const call = (line) => run(t, "ipc-mutex", line.split(" "), { env: { IPC_MUTEX_URL: "lpm:" } })
     for (const line of [ "status shop:order:7", "release order", "reset redis:cache", "exec a/b -- true", "status lpm: order" ])

@@ -29,11 +29,13 @@ function parse (args, options) {
     }
 }
 
+const NO_WORK = [ "-v", "-V", "--version", "-h", "--help" ]
+
 /**
- * A lone `-v` is the version, as with Node.js. Beside other arguments it is meant as `--verbose`, and the version would take the place of the work.
+ * A lone `-v` is the version, as with Node.js. Beside arguments for work, it is meant as `--verbose`, and the version would take the place of the work.
  * @param {string[]} args all of a command
  */
-const withVersionAlias = (args) => args.length === 1 && args[0] === "-v" ? [ "-V" ] : args
+const withVersionAlias = (args) => args.every((arg) => NO_WORK.includes(arg)) ? args.map((arg) => arg === "-v" ? "-V" : arg) : args
 
 /**
  * What stands before `--`, and behind it.
