@@ -1,5 +1,5 @@
 // Gives the packed copy of a package another name. Commands, stored keys and the binary's file keep theirs, so all copies share their locks.
-import { readFileSync, writeFileSync } from "node:fs"
+import { copyFileSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { platformPackage } from "../lib/addon/platform.js"
 
@@ -24,6 +24,15 @@ export function renameLoader (folder, name) {
     replaceIn(join(folder, "lib/addon/platform.js"), platformPackage(""), renamedPlatform(name, ""))
     replaceIn(join(folder, "lib/addon/native.js"), "\"@ipc-mutex\"", JSON.stringify(name))
     replaceIn(join(folder, "lib/addon/native.js"), "${scope}/", renamedPlatform("${scope}", ""))
+}
+
+/**
+ * Build scripts copy the shutdown examples into projects that know the package by its alias or by its own name. No import fits both,
+ * so a renamed package has the files of 2.8, which import only Node.js. Do not keep them in step with lib/adapters/shutdown/.
+ */
+export function useStandaloneExamples (folder) {
+    for (const file of [ "shutdown.mjs", "shutdown.ts" ])
+        copyFileSync(new URL(`standalone/${file}`, import.meta.url), join(folder, "examples/shutdown", file))
 }
 
 /** The README of a platform package says which package to depend on. */

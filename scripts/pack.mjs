@@ -15,7 +15,7 @@ import { platformId, platformPackage } from "../lib/addon/platform.js"
 import { root } from "./cargo.mjs"
 import { forRegistry, withoutScripts } from "./manifest.mjs"
 import { notices } from "./notices.mjs"
-import { checkName, renameLoader, renamePlatformReadme, renamedPlatform } from "./pack-name.mjs"
+import { checkName, renameLoader, renamePlatformReadme, renamedPlatform, useStandaloneExamples } from "./pack-name.mjs"
 import { LICENCES, binaryName, disagreements, packageFolder, platforms } from "./platforms.mjs"
 
 /** Packs both into `folder`, by default with the binary that is built now. Returns the paths of the two tarballs. */
@@ -76,8 +76,10 @@ function packForRegistry (folder, binaries, name, fields) {
     const optional = (version) => Object.fromEntries(binaries.map(({ id }) => [ nameOf(id), version ]))
     const main = packCopy(folder, (copy) => {
         copyMain(copy)
-        if (name !== undefined)
+        if (name !== undefined) {
             renameLoader(copy, name)
+            useStandaloneExamples(copy)
+        }
     }, (manifest) => ({ ...forRegistry(manifest), ...fields, name: name ?? manifest.name, optionalDependencies: optional(manifest.version) }))
     return [ ...tarballs, main ]
 }

@@ -9,8 +9,6 @@ import { startChild } from "../support/children.mjs"
 import { lockFolder } from "../support/lock-folder.mjs"
 import { onUnix } from "../support/systems.mjs"
 
-const recipe = (extension) => join(root, `examples/shutdown/shutdown.${extension}`)
-
 const MAIN = `
     import { createServer } from "node:http"
     import { allServersCloser, onShutdown, serverCloser } from "./shutdown.js"
@@ -30,8 +28,9 @@ const MAIN = `
 
 test("without its types, shutdown.ts is shutdown.mjs", () => {
     const compilerOptions = { target: "esnext", module: "esnext", removeComments: true }
-    const code = (extension) => typescript.transpileModule(readFileSync(recipe(extension), "utf8"), { compilerOptions }).outputText
-    assert.equal(code("ts"), code("mjs"))
+    const code = (file) => typescript.transpileModule(readFileSync(join(root, file), "utf8"), { compilerOptions }).outputText
+    for (const folder of [ "examples/shutdown", "scripts/standalone" ])
+        assert.equal(code(`${folder}/shutdown.ts`), code(`${folder}/shutdown.mjs`), folder)
 })
 
 for (const type of [ "module", "commonjs" ])
@@ -46,7 +45,7 @@ for (const type of [ "module", "commonjs" ])
         writeFileSync(join(cwd, "main.ts"), MAIN)
         mkdirSync(join(cwd, "node_modules"))
         symlinkSync(root, join(cwd, "node_modules/ipc-mutex"), "junction")
-        copyFileSync(recipe("ts"), join(cwd, "shutdown.ts"))
+        copyFileSync(join(root, "examples/shutdown/shutdown.ts"), join(cwd, "shutdown.ts"))
         const compiler = await startChild(t, join(root, "node_modules/typescript/bin/tsc"), [], { cwd })
         await compiler.success({ timeout: 120_000 })
         const program = await startChild(t, join(cwd, "dist/main.js"))

@@ -106,6 +106,26 @@ test("nothing is packed without a scope of the team, a binary and a new folder",
     assert.equal(existsSync(join(clone, "out")), false)
 })
 
+test("a build script's copy of the shutdown example works and bundles, whether the team uses the alias or not", async () => {
+    write(join(clone, `addons/addon-${OTHER}`, binaryName(OTHER)), "another binary")
+    const tarball = (await run(clone, "node", "scripts/pack.mjs", "--team", "for-copies", "--name", NAME)).split("\n").at(-1)
+    for (const name of [ NAME, "ipc-mutex" ]) {
+        const path = mkdtempSync(join(home, "copies-")), folder = join(path, "node_modules", name)
+        mkdirSync(folder, { recursive: true })
+        await promisify(execFile)("tar", [ "-xzf", tarball, "--strip-components=1", "-C", folder ])
+        for (const file of [ "shutdown.mjs", "shutdown.ts" ]) {
+            cpSync(join(folder, "examples/shutdown", file), join(path, file))
+            write(join(path, `main-${file}`), `import { allServersCloser, onShutdown } from "./${file}"
+                onShutdown(() => allServersCloser()().then(() => console.log("stopped")))
+                setInterval(() => {}, 1000)
+                process.kill(process.pid, "SIGTERM")`)
+            buildSync({ absWorkingDir: path, entryPoints: [ `main-${file}` ], bundle: true, platform: "node", outfile: "bundle.cjs" })
+            assert.equal(await run(path, "node", "bundle.cjs"), "stopped", `${file} of ${name}`)
+        }
+        assert.equal(await run(path, "node", "main-shutdown.mjs"), "stopped", name)
+    }
+})
+
 test("a package in a team's registry", async (t) => {
     const server = await startRegistry(t)
     cpSync(join(root, binaryName(OWN)), join(clone, binaryName(OWN)))
