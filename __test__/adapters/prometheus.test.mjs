@@ -80,6 +80,14 @@ test("a reload keeps the counts, the term and the waiter, counts nothing twice, 
     await shows("job_skips")
 })
 
+test("a reload does not put off the alert of a job", async (t) => {
+    const { registry, measure, shows } = measured(t)
+    measure({ jobs: { a: 1 } })
+    registry.getSingleMetric("ipc_mutex_job_expected_since_timestamp_seconds").set({ id: "a" }, 5)
+    measure({ jobs: { a: 1 } })
+    await shows("job_expected_since", "{id=\"a\"} 5")
+})
+
 test("a call after the registry was cleared registers the metrics again, and knows the present term", async (t) => {
     const { registry, measure, shows } = measured(t), locks = manager(t), stopFirst = measure({ locks })
     await locks.lead("a", async () => {
@@ -111,6 +119,30 @@ test("two registries each count a call once, and one for OpenMetrics is left emp
         await shows("hold_seconds_count", "{,outcome=\"released\"} 1")
     stop()
     assert.deepEqual(open.registry.getMetricsAsArray(), [])
+})
+
+test("the outcomes, buckets and losses are those that dashboards know", async (t) => {
+    const { registry, measure, shows } = measured(t), locks = manager(t)
+    measure()
+    await locks.lock("a")
+    await locks.tryLock("a")
+    await assert.rejects(locks.lock("a", { timeout: 1 }), { code: "ERR_TIMEOUT" })
+    await locks.withLock("a", { steal: true }, () => {})
+    await shows("wait_seconds_count", "{,outcome=\"ERR_TIMEOUT\"} 1", "{,outcome=\"busy\"} 1", "{,outcome=\"granted\"} 2")
+    await shows("hold_seconds_count", "{,outcome=\"ERR_LOCK_LOST\"} 1", "{,outcome=\"released\"} 1")
+    await shows("lost_holds_total", " 1")
+    assert.deepEqual([ ...new Set((await registry.metrics()).match(/(?<=le=")[^"]+/g)) ], [ "0.001", "0.01", "0.1", "1", "10", "60", "+Inf" ])
+})
+
+test("a signal's reason counts as aborted, even if its getters throw", async (t) => {
+    const { measure, shows } = measured(t), locks = manager(t), controller = new AbortController()
+    await locks.lock("a")
+    measure()
+    const waiter = locks.lock("a", { signal: controller.signal }).then(assert.fail, () => {})
+    await shows("waiting", "{} 1")
+    controller.abort({ get name () { throw new Error("no name") } })
+    await waiter
+    await shows("wait_seconds_count", "{,outcome=\"aborted\"} 1")
 })
 
 test("a registry that the application has dropped costs nothing any more", () => {

@@ -82,6 +82,16 @@ for (const failing of [ "() => Promise.reject(new Error('no'))", "never, { timeo
         assert.deepEqual([ code, stdout ], [ 1, "finished\n" ])
     })
 
+test("a second signal calls nothing again, and a function that has ended has no deadline any more", onUnix, async () => {
+    const result = await run(`
+        onShutdown(() => console.log("quick"), { timeout: 1 })
+        onShutdown(() => new Promise((resolve) => {
+            process.once("SIGINT", () => setTimeout(resolve, 1)).kill(process.pid, "SIGINT")
+        }))
+        signal()`)
+    assert.deepEqual(result, { code: 0, stdout: "quick\n", stderr: "" })
+})
+
 test("a worker thread is told that it receives no signals", async () => {
     const { stderr } = await run(`new (require("node:worker_threads").Worker)("require('ipc-mutex/shutdown').onShutdown(() => {})", { eval: true })`)
     assert.match(stderr, /no effect in a worker thread/)
@@ -111,4 +121,15 @@ test("a server that starts after the call closes too, despite a silent client, a
     const listeners = server.listenerCount("connection")
     assert.deepEqual([ await allServersCloser()(), await serverCloser(server)() ], [ undefined, undefined ])
     assert.equal(server.listenerCount("connection"), listeners)
+})
+
+test("the functions of many reloads share one close, and a server that listens again closes again", async (t) => {
+    const server = createServer().listen(0, "127.0.0.1"), close = t.mock.method(server, "close")
+    await once(server, "listening")
+    server.unref()
+    await Promise.all(Array.from({ length: 20 }, () => serverCloser(server)()))
+    assert.deepEqual([ close.mock.callCount(), server.listenerCount("request") ], [ 1, 1 ])
+    await once(server.listen(0, "127.0.0.1"), "listening")
+    await serverCloser(server)()
+    assert.equal(server.listening, false)
 })

@@ -11,10 +11,17 @@ const { NamedMetrics } = require("./named.js")
 const DURATIONS = { labelNames: [ "model", "mode", "outcome" ], buckets: [ 0.001, 0.01, 0.1, 1, 10, 60 ] }
 
 /**
- * An aborted call has the signal's reason, which may be anything. A `MutexError` may be of another copy of the package.
+ * An aborted call has the signal's reason, whose getters may even throw. A `MutexError` may be of another copy of the package.
  * @param {any} error
  */
-const codeOf = (error) => error?.name === "MutexError" ? error.code : "aborted"
+function codeOf (error) {
+    try {
+        return error?.name === "MutexError" ? error.code : "aborted"
+    }
+    catch {
+        return "aborted"
+    }
+}
 
 class Metrics {
     #registry

@@ -33,7 +33,8 @@ function createCloser (server) {
                 socket.destroy()
     }
 
-    return () => new Promise((closed) => {
+    /** @returns {Promise<void>} */
+    const close = () => new Promise((closed) => {
         // The only error is that the server was closed already. The callback still waits for its connections.
         server.close(() => closed(undefined))
         server.closeIdleConnections()
@@ -43,6 +44,14 @@ function createCloser (server) {
         // Browsers and load balancers open connections in advance.
         setTimeout(dropUnused, FIRST_REQUEST_TIMEOUT).unref()
     })
+
+    /** @type {Promise<void> | undefined} the close in progress. After hot reloads, the function of each one asks for it */
+    let closing
+    return () => {
+        if (closing === undefined || server.listening)
+            closing = close().finally(() => closing = undefined)
+        return closing
+    }
 }
 
 /**
