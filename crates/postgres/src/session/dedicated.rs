@@ -10,6 +10,7 @@ use crate::client::connection::{Rows, rows_of};
 use crate::client::fault::{self, Fault, uncancelled};
 use crate::options::Options;
 use futures_util::FutureExt;
+use futures_util::future::join;
 use ipc_mutex_backend::Event;
 use ipc_mutex_backend::net::bounded::BytesRead;
 use ipc_mutex_backend::url::Address;
@@ -19,7 +20,7 @@ use ipc_mutex_core::time::Moment;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::{Rc, Weak};
 use std::time::Duration;
-use tokio::sync::{Mutex, Notify, Semaphore};
+use tokio::sync::{Mutex, MutexGuard, Notify, Semaphore};
 use tokio::task::{AbortHandle, yield_now};
 use tokio::time::sleep;
 use tokio_postgres::types::{FromSql, ToSql, Type};
@@ -271,12 +272,27 @@ impl Session {
                 Ok(turn) => turn,
                 Err(_) => self.preparing.lock().await,
             };
-            let statement = self.statement(client, &call).await?;
+            let Some(statement) = self.prepared(&call) else {
+                return read(Box::pin(self.first_use(client, &call, parameters, turn)).await?);
+            };
             drop(turn);
             let values: Vec<_> = parameters.iter().map(|(value, _)| *value).collect();
             read(client.query_one(&statement, &values).await?)
         })
         .await
+    }
+
+    /// Executes a statement from its text, in the round trip that prepares it for the next use.
+    async fn first_use(
+        &self,
+        client: &Client,
+        call: &impl Prepared,
+        parameters: &[Parameter<'_>],
+        turn: MutexGuard<'_, ()>,
+    ) -> Result<Row, Failure> {
+        let text = self.text(call);
+        let prepared = self.statement(client, call).map(|_| drop(turn));
+        join(prepared, client.query_typed_one(&text, parameters)).await.1
     }
 
     /// Updates [`has_synchronous_standby`](Self::has_synchronous_standby). The first poll sends the question.

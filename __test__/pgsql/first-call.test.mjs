@@ -1,0 +1,192 @@
+// A call that has to connect: its round trips, and the token that it draws on the session of its lock.
+import { after, test } from "node:test"
+import assert from "node:assert/strict"
+import { once } from "node:events"
+import { connect, createServer } from "node:net"
+import { atEnd } from "../support/ending.mjs"
+import { watchLeaks } from "../support/leaks.mjs"
+import { freshId, watch } from "../support/world.mjs"
+import { manager } from "./managers.mjs"
+import { pgbouncer, postgres, waitFor } from "./patient.mjs"
+
+watchLeaks()
+const config = [ "wal_level = replica", "max_wal_senders = 1" ]
+const server = await postgres(after, { database: "postgres", password: true, mayCreate: true, config })
+const tokenOf = ({ token }) => token
+/** A machine may stand still for some two thirds of it without a loss. In seconds. */
+const LEASE = 8
+/** Parts of the first message of a login, and of a heartbeat. */
+const LOGIN = "database\0"
+const HEARTBEAT = "Q\0\0\0\x05\0"
+
+// No setting makes a disk slow. So a token's transaction sleeps while the table `gate` has a row, and keeps its session as busy as a flush would.
+await server.admin.query(`CREATE TABLE gate (); GRANT SELECT ON gate TO PUBLIC;
+    ALTER FUNCTION pg_catalog.pg_logical_emit_message(boolean, text, text) RENAME TO emit;
+    CREATE FUNCTION pg_catalog.pg_logical_emit_message(boolean, text, text) RETURNS pg_lsn LANGUAGE plpgsql AS $$BEGIN
+        WHILE EXISTS (SELECT FROM public.gate) LOOP PERFORM pg_sleep(0.01); END LOOP;
+        RETURN pg_catalog.emit($1, $2, $3);
+    END$$`)
+
+/** Stalls all tokens. Resolves with the function that ends the stall. */
+async function stall (t) {
+    const resume = () => server.admin.query("DELETE FROM gate")
+    await server.admin.query("INSERT INTO gate DEFAULT VALUES")
+    t.after(resume)
+    return resume
+}
+
+/** Resolves when a session waits for `event`: its process id, and whether it has a lock. */
+async function stalled (event = "PgSleep") {
+    const question = `SELECT pid, pid IN (SELECT pid FROM pg_locks WHERE locktype = 'advisory') FROM pg_stat_activity WHERE wait_event = '${event}'`
+    const [ pid, hasLock ] = await waitFor(async () => (await server.admin.query(question))[0], { what: "a token to stall" })
+    return { pid: Number(pid), hasLock: hasLock === "t" }
+}
+
+const noSessions = () => waitFor(async () => (await server.admin.sessions()).length === 0, { what: "the sessions to end" })
+
+/**
+ * Notes what each connection sends in each of its round trips. The TCP handshake is the first.
+ * `hold(text, link)` keeps back that connection's messages, from the first with `text` on. It resolves with the function that lets them pass.
+ */
+async function relayed (t) {
+    const links = []
+    let awaited
+    const relay = createServer({ noDelay: true }, (client) => {
+        const upstream = connect({ port: server.port, host: "127.0.0.1", noDelay: true }), trips = [ "" ]
+        let isAnswered = true
+        for (const end of [ client, upstream ])
+            end.on("error", () => {}).unref()
+        upstream.on("data", () => { isAnswered = true })
+        client.on("data", (data) => {
+            const text = data.toString("latin1")
+            trips.push((isAnswered ? "" : trips.pop()) + text)
+            isAnswered = false
+            if (awaited && links[awaited.link] === trips && text.includes(awaited.text)) {
+                upstream.cork()
+                awaited.resolve(() => upstream.uncork())
+                awaited = undefined
+            }
+        })
+        client.pipe(upstream).pipe(client)
+        links.push(trips)
+    }).listen(0, "127.0.0.1")
+    await once(relay, "listening")
+    atEnd(t, () => { relay.close() })
+    return { links, port: relay.address().port, hold: (text, link) => new Promise((resolve) => { awaited = { text, link, resolve } }) }
+}
+
+/** No call waits for a heartbeat, or for the burst in which a session prepares its other statements. */
+const count = (trips) => trips.filter((text) => text !== HEARTBEAT && !/WITH w AS|unnest\(\$1::/.test(text)).length
+
+test("a first advisory lock with a token takes nine round trips, also after an idle period", async (t) => {
+    const relay = await relayed(t), locks = manager(t, server, { tls: "prefer", idle_timeout: 1 }, { port: relay.port })
+    for (const main of [ 0, 2 ]) {
+        const held = relay.hold(LOGIN, main + 1)
+        const trips = await locks.withLock(freshId(), { token: true }, async () => {
+            const trips = count(relay.links[main])
+            // The call has not needed its second connection, which opens all the same.
+            const pass = await held
+            pass()
+            await waitFor(() => relay.links[main + 1].join().includes("lock_timeout"), { what: "the session for tokens" })
+            return trips
+        })
+        assert.ok(trips <= 9, `${trips} round trips`)
+        await noSessions()
+        assert.equal(relay.links.length, main + 2)
+    }
+})
+
+test("a first lock in a table takes eight round trips", async (t) => {
+    const relay = await relayed(t), tls = "prefer"
+    await manager(t, server, { tls }, { table: true }).withLock(freshId(), tokenOf)
+    const first = relay.hold(LOGIN, 0)
+    const asked = manager(t, server, { tls }, { table: true, port: relay.port }).withLock(freshId(), { token: true }, () => relay.links.map(count))
+    // The two connections log in side by side.
+    const pass = await first
+    await waitFor(() => relay.links[1]?.join().includes(LOGIN), { what: "the second login" })
+    pass()
+    const trips = await asked
+    assert.equal(trips.length, 2)
+    assert.ok(Math.max(...trips) <= 8, `${trips} round trips`)
+})
+
+test("a first token lies between those of other processes, also behind a session pooler", async (t) => {
+    const pooler = await pgbouncer(t, server, { mode: "session", password: server.password }), [ warm, name ] = [ manager(t, server), freshId() ]
+    let last = 0n
+    for (const locks of [ warm, manager(t, server), warm, manager(t, pooler), warm, manager(t, server, { lock_key: "both" }), warm ]) {
+        const token = await locks.withLock(name, tokenOf)
+        assert.ok(token > last)
+        last = token
+    }
+})
+
+test("a hold lasts while the first token's commit stalls", async (t) => {
+    const relay = await relayed(t), locks = manager(t, server, { ttl: LEASE }, { port: relay.port })
+    const held = await locks.lock(freshId(), { token: false })
+    const resume = await stall(t), asked = watch(locks.withLock(freshId(), tokenOf))
+    assert.equal((await stalled()).hasLock, false)
+    const beats = () => relay.links[0].filter((text) => text.includes(HEARTBEAT)).length, before = beats()
+    await waitFor(() => beats() > before + 3, { what: "the heartbeats of more than a lease" })
+    assert.deepEqual([ held.signal.aborted, asked.settled ], [ false, false ])
+    await resume()
+    await asked.promise
+    await held.release()
+})
+
+test("a call that comes while the first token's commit stalls holds its lock only after that commit", async (t) => {
+    const relay = await relayed(t), locks = manager(t, server, {}, { port: relay.port })
+    const resume = await stall(t), first = locks.lock(freshId())
+    assert.equal((await stalled()).hasLock, true)
+    const second = watch(locks.lock(freshId(), { token: false }))
+    await waitFor(() => /B\0\0..\0s\d+\0/s.test(relay.links[0].join()), { what: "the second try, which is prepared" })
+    assert.deepEqual([ second.settled, (await server.admin.locks()).length ], [ false, 1 ])
+    await resume()
+    for (const lock of [ await first, await second.promise ])
+        await lock.release()
+})
+
+test("a first token that stalls for longer than the lease is drawn again, on the session for tokens", async (t) => {
+    const locks = manager(t, server, { ttl: LEASE }), name = freshId()
+    const resume = await stall(t), asked = locks.withLock(name, tokenOf), other = watch(stalled().then(() => locks.lock(freshId(), { token: false })))
+    assert.equal((await stalled()).hasLock, true)
+    await waitFor(async () => !(await stalled()).hasLock, { what: "the second draw" })
+    const held = await other.promise
+    await resume()
+    assert.ok(await asked < await manager(t, server).withLock(name, tokenOf))
+    await held.release()
+})
+
+test("a call that is aborted during its first token leaves no lock", async (t) => {
+    const locks = manager(t, server), aborting = new AbortController()
+    const resume = await stall(t), rejected = assert.rejects(locks.lock(freshId(), { signal: aborting.signal }), /enough/)
+    await stalled()
+    aborting.abort(new Error("enough"))
+    await resume()
+    await rejected
+    await waitFor(async () => (await server.admin.locks()).length === 0, { what: "the release" })
+})
+
+for (const signal of [ "pg_cancel_backend", "pg_terminate_backend" ]) {
+    test(`a first token is drawn again after ${signal}()`, async (t) => {
+        const resume = await stall(t), asked = manager(t, server).lock(freshId())
+        await server.admin.query(`SELECT ${signal}(${(await stalled()).pid})`)
+        await waitFor(async () => !(await stalled()).hasLock, { what: "the second draw" })
+        await resume()
+        const lock = await asked
+        assert.ok(lock.token > 0n)
+        assert.equal((await server.admin.locks()).length, 1)
+        await lock.release()
+    })
+}
+
+test("a first token does not wait on its lock's session for a standby that was named after the grant", async (t) => {
+    const relay = await relayed(t), held = relay.hold("alone", 0)
+    const asked = manager(t, server, {}, { port: relay.port }).lock(freshId()), pass = await held
+    t.after(() => server.configure("synchronous_standby_names", ""))
+    await server.configure("synchronous_standby_names", "away")
+    await waitFor(async () => (await server.admin.query("SHOW synchronous_standby_names"))[0][0] === "away", { what: "the reload" })
+    pass()
+    assert.equal((await stalled("SyncRep")).hasLock, false)
+    await server.configure("synchronous_standby_names", "")
+    await (await asked).release()
+})
