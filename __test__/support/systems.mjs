@@ -10,8 +10,8 @@ export const onUnix = { skip: process.platform === "win32" && "needs the signals
 /** Steps and test files that run on some systems only. Those that start servers need no row to be left out on Windows. */
 export const RESTRICTED = [
     [ /^rust: tests /, LINUX, "needs /proc" ],
-    [ /^__test__\/cli\/(group|hidden|inherited|killed|profiler|stopped|terminal|unread)\./, LINUX, "needs /proc and the tools of util-linux" ],
-    [ /^__test__\/(lpm\/neighbours|servers\/addresses)\./, LINUX, "needs namespaces, mounts or further loopback addresses" ],
+    [ /^__test__\/cli\/(group|hidden|inherited|killed|profiler|scripts|stopped|terminal|unread)\./, LINUX, "needs /proc and the tools of util-linux" ],
+    [ /^__test__\/(lpm\/neighbours|servers\/(addresses|host-case))\./, LINUX, "needs namespaces, mounts or further loopback addresses" ],
     [ /^__test__\/(support\/(children|install|servers)\.|torture\/)/, LINUX, "needs /proc or apt-get" ],
     [ /^__test__\/(cli\/(machine|permits)|package\/(bundlers|git|publish|registry))\./, UNIX, "needs sh" ],
     [ /^__test__\/(adapters\/lock-file-signals|lpm\/stopped|support\/processes)\./, UNIX, "needs signals" ]

@@ -84,11 +84,18 @@ function status (pid, field) {
     }
 }
 
-/** A shell that was started by the first line of a script has the script's name, so its file counts too. */
+/**
+ * A shell that was started by the first line of a script has the script's name, so its file counts too. BusyBox is one file for many programs,
+ * and its command line says which one runs.
+ */
 function isShell (pid) {
-    const shell = /^(ba|da|a|k|z)?sh$/
+    const isShellName = (file) => /^(ba|da|a|k|z)?sh$/.test(path.basename(file))
+    if (isShellName(status(pid, "Name")))
+        return true
     try {
-        return shell.test(status(pid, "Name")) || shell.test(path.basename(fs.readlinkSync(`/proc/${pid}/exe`)))
+        const [ first, second = "" ] = fs.readFileSync(`/proc/${pid}/cmdline`, "latin1").split("\0")
+        const program = path.basename(first).startsWith("busybox") ? second : first
+        return isShellName(program) || isShellName(fs.readlinkSync(`/proc/${pid}/exe`))
     }
     catch {
         return false // another user's process
