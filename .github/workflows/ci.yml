@@ -24,7 +24,7 @@ jobs:
         strategy:
             fail-fast: false
             matrix:
-                node: [ 18, 20, 22, 24 ]
+                node: [ 18, 20, 22, 24, 26 ]
         container:
             image: rust:bookworm
             # Reaps the orphans of processes that the tests kill.
@@ -128,7 +128,7 @@ jobs:
             fail-fast: false
             matrix:
                 id: [ linux-x64-gnu, linux-arm64-gnu, darwin-arm64, win32-x64-msvc ]
-                node: [ 18, 20, 22, 24 ]
+                node: [ 18, 20, 22, 24, 26 ]
                 include:
                     - { id: linux-x64-gnu, runner: ubuntu-24.04 }
                     - { id: linux-arm64-gnu, runner: ubuntu-24.04-arm }
@@ -150,6 +150,11 @@ jobs:
             - run: npm ci --ignore-scripts
             - name: Tests that need no server
               run: node scripts/test.mjs --only __test__/ --without-servers
+            - name: The short suites of Redis and PostgreSQL
+              if: matrix.id == 'linux-arm64-gnu'
+              env:
+                  IPC_MUTEX_TEST_PART: short
+              run: node --test __test__/conformance/redis.test.mjs __test__/conformance/pgsql.test.mjs
             - name: The commands and the adapters with servers
               if: matrix.id == 'darwin-arm64' && matrix.node == 22
               env:
@@ -184,7 +189,7 @@ jobs:
             fail-fast: false
             matrix:
                 id: [ linux-x64-musl, linux-arm64-musl ]
-                node: [ 20, 22 ]
+                node: [ 20, 22, 26 ]
                 include:
                     - { id: linux-x64-musl, runner: ubuntu-24.04 }
                     - { id: linux-arm64-musl, runner: ubuntu-24.04-arm }
@@ -203,6 +208,14 @@ jobs:
                   docker run --rm --init --volume "$PWD:/work" --workdir /work "$IMAGE"
                   sh -c "apk add --no-cache gcc musl-dev linux-headers util-linux
                   && npm ci --ignore-scripts && node scripts/test.mjs --only spm --only mpm --only lpm"
+            - name: The short suites of Redis and PostgreSQL, on Alpine
+              env:
+                  IMAGE: node:${{ matrix.node }}-alpine
+              run: >
+                  docker run --rm --init --volume "$PWD:/work" --workdir /work
+                  --env IPC_MUTEX_TEST_REQUIRE --env IPC_MUTEX_TEST_PART=short "$IMAGE"
+                  sh -c "apk add --no-cache redis postgresql
+                  && node --test __test__/conformance/redis.test.mjs __test__/conformance/pgsql.test.mjs"
             # Packed here: the licence notices need cargo, which the image does not have.
             - name: The packed packages install and lock on Alpine
               env:
