@@ -1,14 +1,10 @@
 // A host name with two addresses, one of which accepts connections and says nothing.
 import assert from "node:assert/strict"
-import { execFile } from "node:child_process"
 import { connect, createServer } from "node:net"
-import { mkdtemp, rm, writeFile } from "node:fs/promises"
 import { createRequire } from "node:module"
-import { tmpdir } from "node:os"
-import { join } from "node:path"
 import { test } from "node:test"
-import { promisify } from "node:util"
 import { opened } from "../support/contenders.mjs"
+import { withHosts } from "../support/hosts-file.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { returnPort, takePort } from "../support/ports.mjs"
 import { redis, servers } from "../support/servers.mjs"
@@ -16,21 +12,9 @@ import { waitFor } from "../support/waiting.mjs"
 
 watchLeaks()
 
-const run = promisify(execFile)
 const packageFile = JSON.stringify(createRequire(import.meta.url).resolve("../../index.js"))
 /** Both are loopback addresses. */
 const HOSTS = "127.0.0.1 localhost\n127.0.0.1 two.example\n127.0.0.2 two.example\n"
-
-/** What a program prints that runs with `hosts` as its /etc/hosts; undefined where that cannot be had. */
-async function withHosts (t, hosts, program, env) {
-    const folder = await mkdtemp(join(tmpdir(), "hosts-"))
-    t.after(() => rm(folder, { recursive: true }))
-    await writeFile(join(folder, "hosts"), hosts)
-    const script = "mount --bind \"$0/hosts\" /etc/hosts && exec \"$@\""
-    const inside = (...command) => run("unshare", [ "-m", "sh", "-c", script, folder, ...command ], { env: { ...process.env, ...env } })
-    const isPossible = await inside("true").then(() => true, () => false)
-    return isPossible ? (await inside(process.execPath, "-e", program)).stdout.trim() : undefined
-}
 
 /** Without a port it takes one that is free at the other address too, which one of the kernel's choice need not be. */
 async function listening (t, wanted, host, accept) {
