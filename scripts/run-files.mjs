@@ -25,10 +25,11 @@ const TEST_LIMIT = 300
  * Runs `paths` and prints one line for each that passes, the whole output of each that fails.
  * @param {string[]} paths from the top folder
  * @param {(path: string) => NodeJS.ProcessEnv} [environmentOf] further variables for a file
+ * @param {string} [node] the Node.js that runs them
  * @returns {Promise<{ passed: number, failed: number, skipped: number, failures: { name: string, reason: string }[],
  *   durations: { path: string, ms: number }[] }>}
  */
-export async function runFiles (paths, environmentOf = () => ({})) {
+export async function runFiles (paths, environmentOf = () => ({}), node = process.execPath) {
     const folder = mkdtempSync(join(tmpdir(), "ipc-mutex-test-"))
     const sum = { passed: 0, failed: 0, skipped: 0 }
     const failures = [], durations = []
@@ -38,7 +39,7 @@ export async function runFiles (paths, environmentOf = () => ({})) {
         const path = queue.shift()
         const begun = Date.now()
         busy++
-        const counts = await runFile(path, join(folder, `${path.replace(/[/\\:]/g, "-")}.json`), environmentOf(path))
+        const counts = await runFile(path, join(folder, `${path.replace(/[/\\:]/g, "-")}.json`), environmentOf(path), node)
         busy--
         durations.push({ path, ms: Date.now() - begun })
         for (const key of Object.keys(sum))
@@ -71,13 +72,13 @@ async function idleness (ms) {
     return (idleNow - idle) / (allNow - all)
 }
 
-async function runFile (path, countFile, variables) {
+async function runFile (path, countFile, variables, node) {
     const reporters = [
         "--test-reporter", "spec", "--test-reporter-destination", "stdout",
         "--test-reporter", pathToFileURL(join(root, "scripts/test-counter.mjs")).href, "--test-reporter-destination", countFile
     ]
     const started = Date.now()
-    const { code, signal, output, expired } = await execute([ ...reporters, path ], variables, deadlines(path, countFile))
+    const { code, signal, output, expired } = await execute(node, [ ...reporters, path ], variables, deadlines(path, countFile))
     const seconds = ((Date.now() - started) / 1000).toFixed(1)
     const counts = readCounts(countFile)
     const ok = code === 0 && counts.failed === 0
@@ -116,12 +117,12 @@ for (const [ signal, code ] of [ [ "SIGINT", 130 ], [ "SIGTERM", 143 ] ])
     })
 
 /** In a process group of its own, so that a file that hangs is ended with everything it started. */
-function execute (args, variables, whyExpired) {
+function execute (node, args, variables, whyExpired) {
     return new Promise((resolve) => {
         const grouped = process.platform !== "win32"
         // Node would read these certificates at each start, which takes longer than the rest of it.
         const env = { ...process.env, ...variables, NODE_EXTRA_CA_CERTS: undefined }
-        const child = spawn(process.execPath, args, { cwd: root, env, detached: grouped, stdio: [ "ignore", "pipe", "pipe" ] })
+        const child = spawn(node, args, { cwd: root, env, detached: grouped, stdio: [ "ignore", "pipe", "pipe" ] })
         let output = ""
         let expired
         const end = () => {

@@ -92,16 +92,29 @@ function writeLaunchers (usr) {
 export async function unpackConsul () {
     const { stdout } = await run("apt-get", [ "--print-uris", "update" ])
     const [ first, second ] = consulSources(readFileSync("/etc/os-release", "utf8"), stdout)
-    const from = (source) => inScratchFolder(async (folder) => {
+    const from = (source) => unpackFrom(source, [ "consul" ], { "usr/bin/consul": join(cacheFolder(), "consul") })
+    await from(first).catch((error) => from(second).catch(() => Promise.reject(error)))
+}
+
+/**
+ * Takes single files from packages of another release, without their dependencies. Needs no root.
+ *
+ * @param {string} source a line of sources.list
+ * @param {string[]} packages
+ * @param {Record<string, string>} files their paths in the packages, each with its destination in the cache
+ */
+export async function unpackFrom (source, packages, files) {
+    await inScratchFolder(async (folder) => {
         writeFileSync(join(folder, "sources.list"), `${source}\n`)
         const apt = privateApt(folder, {
             "Dir::Etc::sourcelist": join(folder, "sources.list"), "Dir::Etc::sourceparts": "/dev/null", "Dir::State::lists": lists(folder)
         })
         await apt("update")
-        await apt("download", "consul")
-        renameSync(join(await extract(folder), "usr/bin/consul"), join(cacheFolder(), "consul"))
+        await apt("download", ...packages)
+        const top = await extract(folder)
+        for (const [ path, destination ] of Object.entries(files))
+            renameSync(join(top, path), destination)
     })
-    await from(first).catch((error) => from(second).catch(() => Promise.reject(error)))
 }
 
 /**

@@ -15,12 +15,13 @@ export function condaFolder (spec) {
     return existsSync(join(environment(spec), COMPLETE)) ? join(environment(spec), "bin") : undefined
 }
 
-/** Installs `spec` with the program `micromamba`. Call it inside `alone()` of apt.mjs. */
-export async function condaInstall (micromamba, spec) {
+/** Installs `spec`, and the packages `beside` into the same folder, with the program `micromamba`. Call it inside `alone()` of apt.mjs. */
+export async function condaInstall (micromamba, spec, ...beside) {
     const folder = environment(spec)
     const attempt = () => {
         rmSync(folder, { recursive: true, force: true })
-        return promisify(execFile)(micromamba, [ "create", "--prefix", folder, "--quiet", "--yes", "--override-channels", "-c", "conda-forge", spec ])
+        const options = [ "--prefix", folder, "--quiet", "--yes", "--override-channels", "-c", "conda-forge" ]
+        return promisify(execFile)(micromamba, [ "create", ...options, spec, ...beside ])
     }
     await attempt().catch(attempt)
     writeFileSync(join(folder, COMPLETE), "")
