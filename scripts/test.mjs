@@ -16,12 +16,13 @@
 // line counts the tests of all steps: "N passed, N failed".
 import "./not-a-test.mjs"
 import { existsSync, readdirSync } from "node:fs"
-import { join } from "node:path"
+import { delimiter, dirname, join } from "node:path"
 import { parseArgs } from "node:util"
 import { spawn } from "node:child_process"
 import { describe, provide, requiresAll, wantedSoftware, whyLeftOut } from "../__test__/support/install.mjs"
-import { dropsPackets, serversOf } from "../__test__/support/needs.mjs"
-import { EXTENDED_SERVERS, isQuick, isSplit, isStandard } from "../__test__/support/selection.mjs"
+import { dropsPackets, serversOf, usesServers } from "../__test__/support/needs.mjs"
+import { EXTENDED_SERVERS, installsPackages, isQuick, isSplit, isStandard } from "../__test__/support/selection.mjs"
+import { SOFTWARE } from "../__test__/support/software.mjs"
 import { whyNot } from "../__test__/support/systems.mjs"
 import { cargoEnvironment, root } from "./cargo.mjs"
 import { runFiles } from "./run-files.mjs"
@@ -86,7 +87,9 @@ const allPhases = [
     ],
     [
         [
-            { name: "javascript: tests", runs: [ ...ALWAYS, "packets" ], files: () => testFiles().filter(isInThisRun) }
+            { name: "javascript: tests", runs: [ ...ALWAYS, "packets" ], files: () => testFiles().filter(isInThisRun) },
+            { name: "javascript: on Node.js 18", runs: EXTENDED, run: () => runOn("node18") },
+            { name: "javascript: on Node.js 26", runs: EXTENDED, run: () => runOn("node26") }
         ],
         [
             { name: "addon: generated declarations", runs: STANDARD, run: () => beside(node, "scripts/declarations.mjs", "--check") },
@@ -110,6 +113,8 @@ const allPhases = [
 
 const phases = allPhases.map((lanes) => lanes.map((lane) => lane.filter(({ runs }) => runs.includes(thisRun))))
 
+const isOnEveryNode = (path) => !usesServers(path) && !installsPackages(path) || path === "__test__/conformance/redis.test.mjs"
+
 function isInThisRun (path) {
     if (thisRun === "packets")
         return dropsPackets(path)
@@ -122,6 +127,15 @@ function isInThisRun (path) {
 function environmentOf (path) {
     const part = { standard: "short", extended: "rest" }[thisRun]
     return { IPC_MUTEX_TEST_PART: isSplit(path) && !options.only ? part : undefined }
+}
+
+/** Runs the files that start no server, and the short suite of Redis, on a Node.js of software.mjs. Their child processes get it too. */
+function runOn (software) {
+    const program = SOFTWARE[software].find()?.[software]
+    if (program === undefined)
+        return { passed: 0, failed: 1, failures: [ { name: software, reason: "is not installed" } ] }
+    const files = testFiles().filter((path) => isOnEveryNode(path) && admit(path))
+    return runFiles(files, () => ({ PATH: `${dirname(program)}${delimiter}${process.env.PATH}`, IPC_MUTEX_TEST_PART: "short" }), program)
 }
 
 /** `--only` and `--list` cover every step and file, unless an option names a run. */

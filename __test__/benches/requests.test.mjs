@@ -16,7 +16,10 @@ async function round (t, { lost = 0, status = 200, excludes }) {
         response.end("{}")
     }).listen(0, "127.0.0.1")
     server.keepAliveTimeout = 0
-    t.after(() => server.close().closeAllConnections())
+    t.after(() => {
+        server.close()
+        server.closeAllConnections()
+    })
     await once(server, "listening")
     const agent = { pid: 1, call: async (method) => ({ serve: server.address().port, sql: [ { sum } ] })[method] }
     const player = await freeRecords.start([ agent ], { label: "the lock", excludes }, {})

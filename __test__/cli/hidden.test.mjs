@@ -47,7 +47,9 @@ test("one of another user that goes on after the loss of the lock is told", moun
 
 test("the command itself where there is no /proc, after SIGKILL of ipc-mutex", mounts, async (t) => {
     const { folder, url } = place(t)
-    const by = [ "unshare", "--mount", "--propagation", "private", "sh", "-c", "umount -l /proc; exec \"$@\"", "sh" ]
+    // Without /proc, a build such as conda-forge's does not find the libraries beside it.
+    const libraries = `LD_LIBRARY_PATH=${join(process.execPath, "../../lib")}`
+    const by = [ "unshare", "--mount", "--propagation", "private", "sh", "-c", "umount -l /proc; exec env \"$@\"", "sh", libraries ]
     const command = `trap "" TERM; echo in; until [ -e ${folder}/go ]; do sleep 0.05; done; sleep 0.5; echo done >${folder}/done`
     const job = start(t, "ipc-mutex", [ "exec", url, ...shell(command) ], { by })
     await job.says("in")

@@ -284,7 +284,9 @@ test("where deadlocks cannot be found, the option is refused", async (t) => {
 })
 
 test("on Deno, no call is the first to load a built-in module: that would run the program's microtasks in the middle of it", async (t) => {
-    const required = (url) => readdirSync(url, { withFileTypes: true }).filter(({ name }) => name !== "cli").flatMap((entry) => entry.isDirectory()
+    // The main entry loads neither folder.
+    const isReached = ({ name }) => name !== "cli" && name !== "shutdown"
+    const required = (url) => readdirSync(url, { withFileTypes: true }).filter(isReached).flatMap((entry) => entry.isDirectory()
         ? required(new URL(`${entry.name}/`, url))
         : readFileSync(new URL(entry.name, url), "utf8").match(/(?<=require\(")node:\w+/g) ?? [])
     const loaded = await results(t, "results.push(...loaded); done()", undefined, `

@@ -28,7 +28,8 @@ export function readableCopy (t, ...tests) {
     for (const library of process.report.getReport().sharedObjects.filter((path) => join(path, "..") === join(prefix, "lib") && prefix !== "/usr"))
         copy(library, `node/lib/${basename(library)}`)
     const { IPC_MUTEX_NATIVE: addon } = process.env
-    const env = { NODE_EXTRA_CA_CERTS: undefined, IPC_MUTEX_NATIVE: addon && copy(addon) }
+    // Such a build also reads an openssl.cnf in its own folder.
+    const env = { NODE_EXTRA_CA_CERTS: undefined, OPENSSL_CONF: "/dev/null", IPC_MUTEX_NATIVE: addon && copy(addon) }
     execFileSync("chmod", [ "-R", "a+rX", folder ])
     return { folder, node, env }
 }

@@ -1,7 +1,7 @@
 // Which test files `npm test` and `npm run test:quick` run. `npm run test:extended` runs every test that `npm test` does not.
 
 /** `npm test` neither installs nor starts these servers, by their names in software.mjs. */
-export const EXTENDED_SERVERS = [ "mariadb", "mysql", "kubernetes", "promtool", "nftables" ]
+export const EXTENDED_SERVERS = [ "mariadb", "mysql", "kubernetes", "promtool", "nftables", "node18", "node26" ]
 
 /** `npm test` runs the short part of these conformance suites, and the extended run the rest. */
 const SPLIT_FILES = /^__test__\/conformance\/(mpm|lpm|pgsql|pgbouncer|pgsql\+table|mongodb|consul|etcd)\./
@@ -32,6 +32,12 @@ const QUICK_FILES = [
     /^__test__\/manager\/(?!(memory|workers|warnings|mpm|lpm)\.)/,
     /^__test__\/(testing|url|schedules\/rules)\//
 ]
+
+/** These spend minutes in npm, so the extended run does not repeat them on other versions of Node.js. */
+const INSTALLING_FILES = /^__test__\/(package\/(git|install|publish|registry)|frameworks\/nestjs-loops)\./
+
+/** @param {string} path from the top folder */
+export const installsPackages = (path) => INSTALLING_FILES.test(path)
 
 /** @param {string} path from the top folder */
 export const isStandard = (path) => STANDARD_FILES.some((pattern) => pattern.test(path))
