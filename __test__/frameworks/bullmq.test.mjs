@@ -24,7 +24,10 @@ async function startWarehouse (t) {
         calls.push({ ...await json(incoming), answer: (status) => response.writeHead(status, { connection: "close" }).end() })
     })
     await once(server.listen(0, "127.0.0.1"), "listening")
-    t.after(() => server.close().closeAllConnections())
+    t.after(() => {
+        server.close()
+        server.closeAllConnections()
+    })
     const next = () => waitFor(() => calls.shift(), { ...LONG, what: "an export" })
     return { url: `http://127.0.0.1:${server.address().port}`, calls, next }
 }

@@ -36,7 +36,8 @@ export async function startFront (t, server) {
     listener.keepAliveTimeout = 0
     await once(listener.listen(0, "127.0.0.1"), "listening")
     atEnd(t, () => {
-        listener.close().closeAllConnections()
+        listener.close()
+        listener.closeAllConnections()
         agent.destroy()
     })
     return Object.assign(front, { port: listener.address().port, count: (verb) => front.requests.filter((each) => each.verb === verb).length })
