@@ -1,5 +1,6 @@
 //! Reaching a server by TCP, whichever of its addresses answers.
 
+use super::hosts_file;
 use super::socket::Socket;
 use parking_lot::Mutex;
 use socket2::{SockRef, TcpKeepalive};
@@ -70,8 +71,9 @@ impl Host {
 
     /// Its addresses in the order of the system, but those that have failed behind the others, and in the order of their failures.
     pub async fn resolve(self: &Arc<Self>) -> io::Result<Vec<SocketAddr>> {
-        let name = self.name.clone();
-        let found = self.clone().find(async move { Ok(lookup_host(name).await?.collect()) });
+        let (host, port) = self.name.clone();
+        let look_up = async move { Ok(lookup_host((hosts_file::spelling(host).await?, port)).await?.collect()) };
+        let found = self.clone().find(look_up);
         Ok(self.sorted(found.await?))
     }
 

@@ -4,6 +4,7 @@ pub mod backoff;
 pub mod bounded;
 pub mod dial;
 pub mod endpoints;
+mod hosts_file;
 pub mod http;
 pub mod pair;
 pub mod socket;
