@@ -13,6 +13,7 @@ mod guard;
 mod job_control;
 mod own;
 mod process;
+mod script;
 mod start;
 mod terminal;
 

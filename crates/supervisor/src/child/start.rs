@@ -4,10 +4,10 @@ use super::family::{Family, MARK, Orphans};
 use super::guard::Guard;
 use super::own::{block_streams, own_group, set_signal};
 use super::terminal::Terminal;
-use super::{CHILD, Child, State};
+use super::{CHILD, Child, State, script};
 use libc::pid_t;
 use parking_lot::Mutex;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::os::fd::{AsRawFd, IntoRawFd, OwnedFd, RawFd};
 use std::os::unix::ffi::OsStringExt;
@@ -32,10 +32,7 @@ pub fn start(
     let guard = Guard::start(&mark, grace, &descriptors)?;
     let told = guard.descriptor();
     let words = as_given(words);
-    let mut command = Command::new(&words[0]);
-    command.args(&words[1..]).process_group(0);
     let marks: Vec<String> = env::var(MARK).into_iter().chain([mark.clone()]).collect();
-    command.env("IPC_MUTEX_TOKEN", token).env(MARK, marks.join(" "));
     let (listening, telling) = pipe()?;
     // Free again when the command runs: looking for processes needs two, and JavaScript opens one to read from the pipe.
     let _reserved = (pipe()?, pipe()?);
@@ -46,30 +43,37 @@ pub fn start(
     let given = terminal.as_ref().filter(|_| foreground).map(AsRawFd::as_raw_fd);
     let is_reaper = become_reaper();
     block_streams();
-    // SAFETY: what runs between fork and exec are system calls, and memory that was there before.
-    unsafe {
-        command.pre_exec(move || {
-            if let Some(terminal) = given {
-                libc::tcsetpgrp(terminal, libc::getpid());
-            }
-            // Two are ignored here, for the sake of the terminal, the last by Node.js.
-            for signal in [libc::SIGTTIN, libc::SIGTTOU, libc::SIGXFSZ] {
-                set_signal(signal, libc::SIG_DFL);
-            }
-            let number = libc::getpid();
-            libc::write(told, (&raw const number).cast(), mem::size_of::<pid_t>());
-            end_with_parent(own)?;
-            for signal in (1..32).filter(|signal| ignored & (1 << signal) != 0) {
-                set_signal(signal, libc::SIG_IGN);
-            }
-            // Node.js keeps even the standard streams for itself.
-            for descriptor in (0..=2).chain(descriptors.iter().copied()) {
-                libc::fcntl(descriptor, libc::F_SETFD, 0);
-            }
-            Ok(())
-        });
-    }
-    let process = command.spawn().inspect_err(|_| {
+    let spawn = |program: &OsStr, arguments: &[OsString]| {
+        let mut command = Command::new(program);
+        command.args(arguments).process_group(0);
+        command.env("IPC_MUTEX_TOKEN", token).env(MARK, marks.join(" "));
+        let descriptors = descriptors.clone();
+        // SAFETY: what runs between fork and exec are system calls, and memory that was there before.
+        unsafe {
+            command.pre_exec(move || {
+                if let Some(terminal) = given {
+                    libc::tcsetpgrp(terminal, libc::getpid());
+                }
+                // Two are ignored here, for the sake of the terminal, the last by Node.js.
+                for signal in [libc::SIGTTIN, libc::SIGTTOU, libc::SIGXFSZ] {
+                    set_signal(signal, libc::SIG_DFL);
+                }
+                let number = libc::getpid();
+                libc::write(told, (&raw const number).cast(), mem::size_of::<pid_t>());
+                end_with_parent(own)?;
+                for signal in (1..32).filter(|signal| ignored & (1 << signal) != 0) {
+                    set_signal(signal, libc::SIG_IGN);
+                }
+                // Node.js keeps even the standard streams for itself.
+                for descriptor in (0..=2).chain(descriptors.iter().copied()) {
+                    libc::fcntl(descriptor, libc::F_SETFD, 0);
+                }
+                Ok(())
+            });
+        }
+        command.spawn()
+    };
+    let process = script::spawn_or_interpret(&words, spawn).inspect_err(|_| {
         if let Some(terminal) = terminal.as_ref().filter(|_| foreground) {
             terminal.give_to(own_group());
         }
