@@ -78,7 +78,7 @@ async function relayed (t) {
 /** No call waits for a heartbeat, or for the burst in which a session prepares its other statements. */
 const count = (trips) => trips.filter((text) => text !== HEARTBEAT && !/WITH w AS|unnest\(\$1::/.test(text)).length
 
-test("a first advisory lock with a token takes nine round trips, also after an idle period", async (t) => {
+test("a first advisory lock with a token takes eight round trips, also after an idle period", async (t) => {
     const relay = await relayed(t), locks = manager(t, server, { tls: "prefer", idle_timeout: 1 }, { port: relay.port })
     for (const main of [ 0, 2 ]) {
         const held = relay.hold(LOGIN, main + 1)
@@ -90,7 +90,7 @@ test("a first advisory lock with a token takes nine round trips, also after an i
             await waitFor(() => relay.links[main + 1].join().includes("lock_timeout"), { what: "the session for tokens" })
             return trips
         })
-        assert.ok(trips <= 9, `${trips} round trips`)
+        assert.ok(trips <= 8, `${trips} round trips`)
         await noSessions()
         assert.equal(relay.links.length, main + 2)
     }

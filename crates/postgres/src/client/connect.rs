@@ -1,7 +1,7 @@
 //! From an address to a connection that is fit for locks: is this a server that can keep them, and on our terms?
 
 use super::abandoned::Attempt;
-use super::fault;
+use super::fault::{self, Fault};
 use super::key_data::pid_told_to;
 use super::lockstep::{Below, Lockstep, Switch};
 use super::login::Login;
@@ -99,6 +99,8 @@ pub struct Introduction {
     pub sent: Moment,
     pub logs_lock_waits: bool,
     pub has_synchronous_standby: bool,
+    /// Whether the session has made the settings that came with the question.
+    pub is_configured: bool,
     pub(super) exits_on_error: bool,
     is_replica: bool,
     is_read_only: bool,
@@ -128,18 +130,24 @@ pub async fn to_any_host<T>(login: &Login, open: impl AsyncFn(&Address, Duration
     })
 }
 
-/// Connects to `address` within `limit`, and makes sure that locks can be kept there.
+/// Connects to `address` within `limit`, and makes sure that locks can be kept there. `settings` gives a statement that has an effect only in the
+/// session with that process id, and so only on a direct connection.
 ///
 /// # Errors
 /// `Connect`, `Auth`, `Tls`, and `Server` for a read-only replica (its locks exclude nobody elsewhere) where nobody has let us in yet, and for a connection pooler
 /// that does not keep one server session per client.
-pub async fn connect(login: &Login, address: &Address, limit: Duration) -> Result<(Link, Introduction)> {
+pub async fn connect(
+    login: &Login,
+    address: &Address,
+    limit: Duration,
+    settings: &dyn Fn(i32) -> String,
+) -> Result<(Link, Introduction)> {
     let deadline = Instant::now() + limit;
     let mut link = match login.is_pooled.get() {
         true => dial_pooler(login, address, deadline).await?,
         false => dial(login, address, deadline, None).await?,
     };
-    match timeout_at(deadline, meet(login, address, deadline, &mut link)).await {
+    match timeout_at(deadline, meet(login, address, deadline, &mut link, settings)).await {
         Ok(met) => met.map(|introduction| (link, introduction)),
         Err(_) if login.is_pooled.get() => Err(no_session(&link.peer)),
         Err(_) => Err(fault::silent(&link.peer, limit).because(
@@ -169,15 +177,25 @@ async fn dial_pooler(login: &Login, address: &Address, deadline: Instant) -> Res
     Ok(link)
 }
 
-async fn meet(login: &Login, address: &Address, deadline: Instant, link: &mut Link) -> Result<Introduction> {
-    let mut introduction = introduce(login, link).await?;
+async fn meet(
+    login: &Login,
+    address: &Address,
+    deadline: Instant,
+    link: &mut Link,
+    settings: &dyn Fn(i32) -> String,
+) -> Result<Introduction> {
+    let told = pid_told_to(&link.client).await;
+    let mut introduction = match told.filter(|_| !login.is_pooled.get()) {
+        Some(pid) => introduce_and_set(login, link, pid, &settings(pid)).await?,
+        None => introduce(login, link).await?,
+    };
     if introduction.is_replica {
         return Err(fault::replica(login, &link.peer));
     }
     if introduction.is_read_only && Options::of(&login.options).needs_read_write {
         return Err(fault::read_only(login, &link.peer));
     }
-    if pid_told_to(&link.client).await == Some(introduction.id.pid) {
+    if told == Some(introduction.id.pid) {
         link.lockstep.set(false);
         return Ok(introduction);
     }
@@ -208,6 +226,20 @@ pub(super) async fn introduce(login: &Login, link: &mut Link) -> Result<Introduc
     understood.ok_or_else(|| fault::not_postgresql(&link.peer))
 }
 
+/// As [`introduce`], with the `settings` for the session `pid` in the same message. If the server refuses one, it has made none.
+async fn introduce_and_set(login: &Login, link: &mut Link, pid: i32, settings: &str) -> Result<Introduction> {
+    let sent = clock::now();
+    let answer = link.query(&format!("{INTRODUCTION}; {settings}")).await;
+    let messages = match answer.map_err(|failure| fault::fault_of(login, &link.peer, &failure)) {
+        Err(Fault::Refused(error)) if error.sql_state.is_some() => return introduce(login, link).await,
+        answer => answer?,
+    };
+    let understood = messages.iter().find_map(|message| read(message, sent));
+    let mut introduction = understood.ok_or_else(|| fault::not_postgresql(&link.peer))?;
+    introduction.is_configured = introduction.id.pid == pid;
+    Ok(introduction)
+}
+
 fn read(message: &SimpleQueryMessage, sent: Moment) -> Option<Introduction> {
     let SimpleQueryMessage::Row(row) = message else {
         return None;
@@ -223,6 +255,7 @@ fn read(message: &SimpleQueryMessage, sent: Moment) -> Option<Introduction> {
         },
         logs_lock_waits: text(5) == Some("on"),
         has_synchronous_standby: text(8).is_some_and(|names| !names.is_empty()),
+        is_configured: false,
         exits_on_error: text(6) == Some("on"),
         is_replica: text(1)? == "t",
         is_read_only: text(7) == Some("on"),

@@ -104,9 +104,12 @@ impl Session {
     }
 
     async fn open_at(group: &Rc<Group>, purpose: Purpose, address: &Address, limit: Duration) -> Result<Rc<Self>> {
-        let (link, introduction) = connect::connect(&group.login, address, limit).await?;
+        let ttl = group.login.terms.ttl;
+        let usual = [settings::required(ttl, purpose), Self::optional(group, purpose, false)].concat();
+        let if_direct = |pid| settings::statement_for(pid, &usual);
+        let (link, introduction) = connect::connect(&group.login, address, limit, &if_direct).await?;
         let session = Self::start(group.clone(), purpose, link, &introduction);
-        let settled = tokio::time::timeout(limit, session.settle(introduction.logs_lock_waits)).await;
+        let settled = tokio::time::timeout(limit, session.settle(&introduction)).await;
         let settled = settled.unwrap_or_else(|_| Err(fault::silent(&session.peer, limit)));
         settled.inspect_err(|error| session.cut(error.clone()))?;
         Ok(session)
@@ -167,9 +170,12 @@ impl Session {
     }
 
     /// Makes its settings, and sure that it is where the others are.
-    async fn settle(&self, logs_lock_waits: bool) -> Result<()> {
-        let group = &self.group;
-        self.configure(logs_lock_waits).await?;
+    async fn settle(&self, introduction: &Introduction) -> Result<()> {
+        let (group, logs_lock_waits) = (&self.group, introduction.logs_lock_waits);
+        // The settings of the introduction assume that the server logs no waits.
+        if !introduction.is_configured || (logs_lock_waits && self.purpose == Purpose::Wait) {
+            self.configure(logs_lock_waits).await?;
+        }
         group.check_open()?;
         // Only now: the main session may have moved meanwhile.
         if self.purpose != Purpose::Main && group.home.get().is_some_and(|home| home != self.server) {
@@ -196,8 +202,7 @@ impl Session {
             uncancelled(async |_| self.execute(&statement).await).await
         };
         let required = settings::required(ttl, self.purpose);
-        let mut optional = settings::optional(ttl, self.purpose, logs_lock_waits);
-        optional.retain(|(name, _)| !refused.borrow().contains(name));
+        let optional = Self::optional(&self.group, self.purpose, logs_lock_waits);
         match set(&[&required[..], &optional[..]].concat()).await {
             Err(Fault::Refused(_)) => set(&required).await?,
             outcome => return outcome,
@@ -209,6 +214,13 @@ impl Session {
             }
         }
         Ok(())
+    }
+
+    /// The optional settings that the server has not refused.
+    fn optional(group: &Group, purpose: Purpose, logs_lock_waits: bool) -> Vec<Setting> {
+        let mut optional = settings::optional(group.login.terms.ttl, purpose, logs_lock_waits);
+        optional.retain(|(name, _)| !group.refused_settings.borrow().contains(name));
+        optional
     }
 
     /// Prepares a statement ahead of its first use.

@@ -1,7 +1,7 @@
 //! What a session sets for itself. The server gives up a silent client later than the client gives up its holds, which is after `ttl`.
 //!
 //! From version 14, the server checks a waiting client twice a second, or once a minute with `log_lock_waits`. Older servers and those on Windows
-//! notice a dead waiter only at its grant, and a dead writer holds back later readers until then. A server on Windows also logs two errors when a
+//! notice a dead waiter only at its grant, and a dead writer holds back later readers until then. A server on Windows also logs three errors when a
 //! process first connects. Before version 14, a dead client behind a proxy stays unnoticed for as long as the proxy acknowledges.
 
 use super::group::Purpose;
@@ -62,12 +62,23 @@ pub fn optional(ttl: Duration, purpose: Purpose, logs_lock_waits: bool) -> Vec<S
 /// Makes those of the `settings` that the server's version has.
 /// Users that Vault makes are often set to become their application's role, which may neither see nor end their sessions.
 pub fn statement(settings: &[Setting]) -> String {
+    format!("SET statement_timeout = 0; SET ROLE NONE; {}", select(settings))
+}
+
+/// As [`statement`], but without any effect in a session that does not have the process id `pid`.
+pub fn statement_for(pid: i32, settings: &[Setting]) -> String {
+    let first = [("statement_timeout", "0".to_owned()), ("role", "none".to_owned())];
+    let select = select(&[&first, settings].concat());
+    format!("{select} AND pg_catalog.pg_backend_pid() = {pid}")
+}
+
+fn select(settings: &[Setting]) -> String {
     let values: Vec<_> = settings
         .iter()
         .map(|(name, value)| format!("('{name}','{value}')"))
         .collect();
     format!(
-        "SET statement_timeout = 0; SET ROLE NONE; SELECT pg_catalog.set_config(v.name, v.value, false) FROM (VALUES {}) v(name, value) \
+        "SELECT pg_catalog.set_config(v.name, v.value, false) FROM (VALUES {}) v(name, value) \
          WHERE pg_catalog.current_setting(v.name, true) IS NOT NULL",
         values.join(",")
     )
