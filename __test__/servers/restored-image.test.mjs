@@ -44,8 +44,11 @@ async function restoreTwice (t, url, first) {
     return copies
 }
 
+/** There, the copies of an open manager share its session. These processes are no true copies, so each would have its own. */
+const SHARE_A_SESSION = [ "consul", "etcd" ]
+
 for (const name of Object.keys(servers))
-    for (const first of [ "closed", "open" ])
+    for (const first of SHARE_A_SESSION.includes(name) ? [ "closed" ] : [ "closed", "open" ])
         test(`${name}: managers that open after a restore exclude each other, if the image has one that is ${first}`, onLinux, async (t) => {
             const server = await servers[name](t)
             const [ one, other ] = await restoreTwice(t, server.url(""), first)

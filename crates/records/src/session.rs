@@ -76,7 +76,7 @@ impl Session {
         self.id.borrow().clone()
     }
 
-    /// Goes on under another id, unless a ticket or a heartbeat has the present one.
+    /// Goes on under another id, unless a ticket has the present one.
     pub fn rename(&self, id: Arc<str>) {
         if self.tickets.move_to(Space::Beat.key(id.clone())) {
             self.liveness.own_id.replace(id.clone());

@@ -5,6 +5,7 @@
 use super::client::Client;
 use super::format::Heartbeat;
 use super::store::{Key, Record, Version};
+use futures_util::future::{join, join_all};
 use ipc_mutex_backend::{Batcher, Exchange, Part, catch_panic};
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind, Result};
@@ -51,13 +52,11 @@ impl Tickets {
     pub fn new(client: Client, key: Key, terms: LeaseConfig) -> Self {
         let heartbeats = Heartbeats {
             client,
-            key: key.into(),
-            may_be_stored: Cell::new(false),
+            present: Stored::at(key).into(),
+            former: RefCell::default(),
             terms,
             issued: Cell::new(0),
             leases: Leases::default(),
-            version: RefCell::default(),
-            valid_until: Cell::new(None),
         };
         Self(Batcher::new(heartbeats, 1))
     }
@@ -78,14 +77,18 @@ impl Tickets {
         }
     }
 
-    /// Writes later heartbeats to `key`. Refuses while the present key is in use.
+    /// Writes later heartbeats to `key`. The next renewal deletes the present one. Refuses while there is a ticket.
     pub fn move_to(&self, key: Key) -> bool {
         let heartbeats = &self.0.exchange;
-        let is_unused = heartbeats.leases.borrow().is_empty() && !heartbeats.may_be_stored.get();
-        if is_unused {
-            heartbeats.key.replace(key);
+        if !heartbeats.leases.borrow().is_empty() {
+            return false;
         }
-        is_unused
+        let former = heartbeats.present.replace(Stored::at(key));
+        let is_being_written = Rc::strong_count(&former) > 1;
+        if is_being_written || former.version.borrow().is_some() {
+            heartbeats.former.borrow_mut().push(former);
+        }
+        true
     }
 
     pub fn is_valid(&self, number: u64) -> bool {
@@ -100,18 +103,32 @@ impl Tickets {
     }
 }
 
+/// What this process knows of the heartbeat at one key.
+struct Stored {
+    key: Key,
+    version: RefCell<Option<Version>>,
+    /// Until then, nobody has a reason to seal it.
+    valid_until: Cell<Option<Moment>>,
+}
+
+impl Stored {
+    fn at(key: Key) -> Rc<Self> {
+        Rc::new(Self {
+            key,
+            version: RefCell::default(),
+            valid_until: Cell::new(None),
+        })
+    }
+}
+
 struct Heartbeats {
     client: Client,
-    key: RefCell<Key>,
-    /// From the start of a write until the heartbeat is deleted.
-    may_be_stored: Cell<bool>,
+    present: RefCell<Rc<Stored>>,
+    /// Those of earlier ids, which wait for their deletion.
+    former: RefCell<Vec<Rc<Stored>>>,
     terms: LeaseConfig,
     issued: Cell<u64>,
     leases: Leases,
-    /// Of the stored heartbeat, as far as this process knows.
-    version: RefCell<Option<Version>>,
-    /// Until then, nobody has a reason to seal the stored heartbeat.
-    valid_until: Cell<Option<Moment>>,
 }
 
 impl Exchange for Heartbeats {
@@ -119,37 +136,43 @@ impl Exchange for Heartbeats {
     type Answer = Result<bool>;
 
     async fn send(&self, parts: Vec<Part<Self>>) {
-        let outcome = catch_panic(self.write()).await;
+        let former = self.former.take();
+        let deletions = join_all(former.iter().map(|stored| catch_panic(self.delete(stored))));
+        let (outcome, _) = join(catch_panic(self.write()), deletions).await;
         parts.into_iter().for_each(|part| part.answer(outcome.clone()));
     }
 }
 
 impl Heartbeats {
+    /// If this fails, a sweep deletes the heartbeat.
+    async fn delete(&self, stored: &Stored) -> Result<()> {
+        stored.valid_until.set(None);
+        if let Some(version) = stored.version.take() {
+            self.client.delete(stored.key.clone(), version).await?;
+        }
+        Ok(())
+    }
+
     async fn write(&self) -> Result<bool> {
-        let key = self.key.borrow().clone();
         for _ in 0..ATTEMPTS {
-            let (numbers, leases) = self.valid();
+            let (stored, (numbers, leases)) = (self.present.borrow().clone(), self.valid());
             if numbers.is_empty() {
-                self.valid_until.set(None);
-                // If this fails, a sweep deletes the heartbeat.
-                if let Some(version) = self.version.take() {
-                    self.client.delete(key.clone(), version).await?;
-                }
-                self.may_be_stored.set(false);
-                return Ok(false);
+                return self.delete(&stored).await.map(|()| false);
             }
-            self.may_be_stored.set(true);
             let heartbeat = Heartbeat::new(self.terms.ttl, self.issued.get(), &numbers);
-            let expect = self.version.borrow().clone();
-            let reply = self.client.put(key.clone(), expect, heartbeat.encode()).await?;
-            self.version.replace(reply.version());
+            let expect = stored.version.borrow().clone();
+            let reply = self.client.put(stored.key.clone(), expect, heartbeat.encode()).await?;
+            stored.version.replace(reply.version());
             if reply.swapped {
                 let now = clock::now();
                 leases.iter().for_each(|lease| lease.confirm(reply.sent, now));
-                self.valid_until.set(Some(self.terms.valid_until(reply.sent)));
+                stored.valid_until.set(Some(self.terms.valid_until(reply.sent)));
                 return Ok(true);
             }
-            self.obey_seal(reply.record.as_ref());
+            // The seal of an earlier id says nothing about the present tickets.
+            if Rc::ptr_eq(&stored, &self.present.borrow()) {
+                self.obey_seal(&stored, reply.record.as_ref());
+            }
         }
         Err(Error::new(
             Kind::Connect,
@@ -158,13 +181,13 @@ impl Heartbeats {
     }
 
     /// Ends the tickets that another process may take for dead. Unless the server's clock has jumped, they have lapsed already.
-    fn obey_seal(&self, found: Option<&Record>) {
+    fn obey_seal(&self, stored: &Stored, found: Option<&Record>) {
         let up_to = match found {
             Some(record) => Heartbeat::decode(record)
                 .filter(|seal| seal.live.is_empty())
                 .map(|seal| seal.up_to),
             // An observer deletes its seal, so nothing tells how far that reached.
-            None => self
+            None => stored
                 .valid_until
                 .take()
                 .filter(|end| clock::now() < *end)

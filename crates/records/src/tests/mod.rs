@@ -8,6 +8,7 @@ mod formats;
 mod leases;
 mod polls;
 mod progress;
+mod renames;
 mod resets;
 mod simulation;
 mod world;
