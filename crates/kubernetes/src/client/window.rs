@@ -58,8 +58,11 @@ impl Window {
         }
     }
 
-    /// Takes back the slot that a refused request has just freed, for the length of `pause`.
+    /// Takes back the slot that a refused request has just freed, for the length of `pause`. Scattered refusals keep no slot.
     pub fn keep_slot(self: Rc<Self>, pause: Duration) {
+        if !self.is_limited() {
+            return;
+        }
         self.in_flight.update(|count| count + 1);
         spawn_local(async move {
             clock::sleep(pause).await;
@@ -169,6 +172,18 @@ mod tests {
             free_slots(&window).into_iter().for_each(Slot::answered);
             assert_eq!(window.slots(), slots);
         }
+    }
+
+    #[test]
+    fn a_refused_request_keeps_its_slot_only_in_a_limited_window() {
+        let (window, tasks) = (Rc::<Window>::default(), tokio::task::LocalSet::new());
+        let _tasks = tasks.enter();
+        clock::stop_at(clock::now());
+        window.clone().keep_slot(STEP);
+        assert_eq!(free_slots(&window).len(), POOL_SIZE);
+        free_slots(&window).into_iter().for_each(Slot::refused);
+        window.clone().keep_slot(STEP);
+        assert_eq!(free_slots(&window).len(), UNSERVED - 1);
     }
 
     #[test]
