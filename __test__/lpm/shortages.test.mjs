@@ -38,20 +38,24 @@ for (const [ user, who ] of [ [ KNOWN, "a user of an NSS module" ], [ UNKNOWN, "
         }
         chmodSync(sharedLibrary(top, "libnss_directory.so.2", directory(join(top, "home"))), 0o755)
         writeFileSync(join(top, "nsswitch.conf"), "passwd: files directory\nhosts: files\n")
-        const causes = runAfter("mount --bind nsswitch.conf /etc/nsswitch.conf && mount --bind shm /dev/shm && ulimit -n 100", `
+        const { causes, freed } = runAfter("mount --bind nsswitch.conf /etc/nsswitch.conf && mount --bind shm /dev/shm && ulimit -n 100", `
             // Loads the package, which the user may be unable to read, and has glibc read its configuration.
             await new LockManager("lpm:?dir=" + encodeURIComponent(process.cwd() + "/warm")).withLock("job", () => {})
             await require("node:dns").promises.lookup("localhost")
             process.setuid(${user})
             const locks = new LockManager("lpm:"), taken = [], causes = new Set()
             try { for (;;) taken.push(fs.openSync("/dev/null")) } catch {}
-            while (!await locks.withLock("job", () => true).catch((error) => void causes.add(error.cause?.message)))
+            const all = taken.length
+            const attempt = () => locks.withLock("job", () => true).catch((error) => void causes.add(error.cause?.message))
+            // A thread that starts may hold a descriptor for a moment.
+            while (!(await attempt() || await attempt() || await attempt()))
                 fs.closeSync(taken.pop())
             taken.forEach((file) => fs.closeSync(file))
-            return [ ...causes ]`, top)
+            return { causes: [ ...causes ], freed: all - taken.length }`, top)
         const used = [ "home/.local/state/ipc-mutex", `shm/ipc-mutex-${user}` ].map((folder) => existsSync(join(top, folder)))
         assert.deepEqual(used, [ user === KNOWN, user === UNKNOWN ])
         assert.deepEqual(causes, [ "Too many open files (os error 24)" ])
+        assert.ok(freed <= 6, `the first lock needed ${freed} descriptors`)
     })
 
 test("a reservation that a full disk refuses leaves the earlier state", mounts, (t) => {

@@ -83,12 +83,15 @@ fn has_users(table: &File) -> io::Result<bool> {
     system::is_locked(table, system::READ, LIVES, ENTRY - LIVES)
 }
 
-/// Opens the table in a folder, and makes it if there is none.
-pub fn open(given: Option<&Path>) -> Result<Files> {
+/// The `given` folder, or else that of this process's user.
+pub fn choose_folder(given: Option<&Path>) -> Result<PathBuf> {
     let folder = given.map_or_else(system::own_folder, |given| Ok(given.to_path_buf()));
-    let folder =
-        folder.map_err(|error| Error::new(Kind::Server, "cannot look up this user's home folder").because(error))?;
-    let examples = if given.is_none() && cfg!(target_os = "linux") {
+    folder.map_err(|error| Error::new(Kind::Server, "cannot look up this user's home folder").because(error))
+}
+
+/// Opens the table in a folder, and makes it if there is none. `is_given` unless the folder is the default.
+pub fn open(folder: &Path, is_given: bool) -> Result<Files> {
+    let examples = if !is_given && cfg!(target_os = "linux") {
         " (in a read-only container ?dir=/dev/shm, under ProtectHome ?dir=/run/<RuntimeDirectory>)"
     } else {
         ""
@@ -99,16 +102,16 @@ pub fn open(given: Option<&Path>) -> Result<Files> {
         Error::new(Kind::Server, format!("lock folder {folder} {what}; {advice}{examples}"))
     };
     let failed = |what: &str, error: io::Error| refused(what).because(error);
-    if given.is_none() {
-        Folder::make(&folder, 0o700).map_err(|error| failed("cannot be created", error))?;
+    if !is_given {
+        Folder::make(folder, 0o700).map_err(|error| failed("cannot be created", error))?;
         #[cfg(unix)]
-        Folder::repair(&folder).map_err(|error| failed("cannot be given mode 0700", error))?;
+        Folder::repair(folder).map_err(|error| failed("cannot be given mode 0700", error))?;
     }
-    let opened = Folder::open(&folder).map_err(|error| match error.kind() {
+    let opened = Folder::open(folder).map_err(|error| match error.kind() {
         io::ErrorKind::NotFound => failed("does not exist: create it", error),
         _ => failed("cannot be opened", error),
     })?;
-    if given.is_none() && !opened.is_private() {
+    if !is_given && !opened.is_private() {
         return Err(refused(
             "must belong to this user and have mode 0700, and not be a link",
         ));

@@ -44,11 +44,13 @@ impl Member {
     /// Joins the table of a folder, which by default is that of this process's user.
     pub fn join(folder: Option<&Path>) -> Result<Arc<Self>> {
         let unusable = |error| Error::new(Kind::Server, "cannot start a thread for lpm: locks").because(error);
+        // First, so that the lookup of the user has all free descriptors.
+        let chosen = files::choose_folder(folder)?;
         // Before the table, whose memory is not given back.
         let alarm = Event::new().map_err(unusable)?;
         let spare = alarm.try_clone().map_err(unusable)?;
         let keeper = keeper::start().map_err(unusable)?;
-        let files = files::open(folder)?;
+        let files = files::open(&chosen, folder.is_some())?;
         let process = Process {
             epoch: files.epoch,
             pid: std::process::id(),

@@ -126,7 +126,7 @@ fn a_table_that_somebody_cuts_off_ends_no_process() {
     // However many tables it has had before.
     let other = Folder::new("other");
     for _ in 0..65 {
-        files::open(Some(&other.0)).unwrap();
+        files::open(&other.0, true).unwrap();
     }
     let own = Joined::new(&folder.0);
     File::options()
@@ -146,8 +146,8 @@ fn a_process_that_dies_while_it_makes_a_file_keeps_nobody_out() {
     for steps in 0..2 {
         let folder = Folder::new("rights");
         std::fs::set_permissions(&folder.0, Permissions::from_mode(0o777)).unwrap();
-        assert!(cut(steps, || files::open(Some(&folder.0))).is_none());
-        let files = files::open(Some(&folder.0)).unwrap();
+        assert!(cut(steps, || files::open(&folder.0, true)).is_none());
+        let files = files::open(&folder.0, true).unwrap();
         assert!(cut(0, || files.folder.event(1)).is_none());
         files.folder.event(1).unwrap();
         for name in ["gate", &format!("table-{LAYOUT}"), "wake-1"] {
@@ -160,7 +160,7 @@ fn a_process_that_dies_while_it_makes_a_file_keeps_nobody_out() {
 #[test]
 fn memory_that_is_not_the_table_any_more_counts_as_a_deleted_table() {
     let folder = Folder::new("unwritten");
-    let files = files::open(Some(&folder.0)).unwrap();
+    let files = files::open(&folder.0, true).unwrap();
     let content = std::fs::read(files.path()).unwrap();
     // As after a write that the disk refused.
     let file = File::options().write(true).open(files.path()).unwrap();
@@ -173,9 +173,9 @@ fn memory_that_is_not_the_table_any_more_counts_as_a_deleted_table() {
 #[test]
 fn a_damaged_table_costs_no_memory_however_often_it_is_tried() {
     let folder = Folder::new("tried");
-    let own = files::open(Some(&folder.0)).unwrap();
+    let own = files::open(&folder.0, true).unwrap();
     own.table.memory.put(HEADER_MAGIC, 0);
-    assert!(files::open(Some(&folder.0)).is_err());
+    assert!(files::open(&folder.0, true).is_err());
     let maps = std::fs::read_to_string("/proc/self/maps").unwrap();
     assert_eq!(maps.matches(&*folder.0.to_string_lossy()).count(), 1);
 }
@@ -202,7 +202,7 @@ fn a_table_restored_from_a_backup_ends_what_later_processes_had() {
 #[test]
 fn folders_that_cannot_be_trusted_or_shared_are_refused() {
     let folder = Folder::new("refused");
-    let refusal = |path: &Path| files::open(Some(path)).err().map(|error| error.kind);
+    let refusal = |path: &Path| files::open(path, true).err().map(|error| error.kind);
     assert_eq!(refusal(&folder.0.join("missing")), Some(Kind::Server));
     let link = folder.0.join("link");
     symlink(&link, &link).unwrap();

@@ -63,7 +63,7 @@ pub fn own_folder() -> io::Result<PathBuf> {
 }
 
 /// How many descriptors the lookup of a user may need. An NSS module opens libraries, files and sockets.
-const LOOKUP_DESCRIPTORS: usize = 8;
+const LOOKUP_DESCRIPTORS: usize = 4;
 
 /// As [`home_of`], but a shortage never reads as "no such user", which would choose another table.
 ///
