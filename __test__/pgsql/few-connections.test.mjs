@@ -2,8 +2,10 @@
 // time limit: 600 s
 import { after, test } from "node:test"
 import assert from "node:assert/strict"
+import { once } from "node:events"
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
+import { Worker } from "node:worker_threads"
 import { LockManager } from "../../index.mjs"
 import native from "../../lib/addon/native.js"
 import { steerClock } from "../schedules/clock.mjs"
@@ -156,6 +158,48 @@ test("a refused query leaves its connections to once() of another manager with t
     await loseRecords(monitor)
     await assert.rejects(monitor.jobStatus("shared"), { code: "ERR_CONNECT" })
     assert.equal((await run(worker, 2000)).ran, true)
+})
+
+test("a refused query of a worker leaves its connections to once() of the main thread", async (t) => {
+    await limitedTo(t, 10)
+    const url = server.url("", { idle_timeout: 3600 }), locks = new LockManager(url), other = manager(t, server)
+    atEnd(t, () => locks.close())
+    const run = (runner, at) => runner.once("threads", { at: new Date(at) }, () => {})
+    await run(other, 1000)
+    await other.close()
+    assert.equal((await run(locks, 1000)).reason, "done")
+    await setLimit(0)
+    const worker = new Worker(`const { parentPort, workerData: { url, main } } = require("node:worker_threads")
+        import(main).then(async ({ LockManager }) => {
+            const locks = new LockManager(url), code = await locks.lastRun("threads").catch((error) => error.code)
+            await locks.close()
+            parentPort.postMessage(code)
+        })`, { eval: true, workerData: { url, main: new URL("../../index.mjs", import.meta.url).href } })
+    const [ [ code ] ] = await Promise.all([ once(worker, "message"), once(worker, "exit") ])
+    assert.equal(code, "ERR_CONNECT")
+    assert.equal((await run(locks, 2000)).ran, true)
+})
+
+for (const method of [ "lastRun", "jobStatus", "unschedule" ])
+    test(`at a full server, ${method}() tries one login if it has no session to give up`, async (t) => {
+        const locks = await limitedTo(t, 10)
+        await locks.withLock("a", () => {})
+        await setLimit(0)
+        const before = refusals()
+        await assert.rejects(locks[method]("refused"), { code: "ERR_CONNECT" })
+        await waitFor(() => refusals() > before)
+        assert.equal(refusals() - before, 1)
+    })
+
+test("with an addon before 2.9.0, once() runs and a refused query closes nothing", async (t) => {
+    const { remoteNoteOnce, remoteMakeRoomForQuery } = native
+    native.remoteNoteOnce = native.remoteMakeRoomForQuery = undefined
+    atEnd(t, () => Object.assign(native, { remoteNoteOnce, remoteMakeRoomForQuery }))
+    const locks = await limitedTo(t, 10)
+    await locks.lastPeriod("earlier")
+    await setLimit(0)
+    await assert.rejects(locks.lastRun("earlier"), { code: "ERR_CONNECT" })
+    assert.equal((await locks.once("earlier", { at: new Date(1000) }, () => {})).ran, true)
 })
 
 for (const [ method, isAnswer ] of Object.entries({ jobStatus: (status) => status.cron === "@yearly", unschedule: (result) => result === undefined }))

@@ -332,6 +332,12 @@ export declare function remoteLoss(env: number, request: number): Failure | null
 /** Gives a full server back the connections that only serve schedules. */
 export declare function remoteMakeRoom(env: number, call: number, mutex: number): void
 
+/** As `remoteMakeRoom`, unless an open mutex of that server has called `remoteNoteOnce`. `call` receives "1" if a connection was closed. */
+export declare function remoteMakeRoomForQuery(env: number, call: number, mutex: number): void
+
+/** Tells that the mutex's manager calls `once()`. */
+export declare function remoteNoteOnce(mutex: number): void
+
 /**
  * Returns the mutex's number; `call` is answered when it is open. `provider`, if it is not 0, receives questions for credentials.
  * `variables` has the values of those that the URL's target lists. A client that `only_looks` creates no table.

@@ -3,17 +3,12 @@
 
 /* Advisory locks need further connections for marks and records. At a full PostgreSQL server, a manager can give up its unused sessions for those. */
 
-/** @type {Map<string, number>} By URL, how many open managers have called `once()`. Managers with one URL share their sessions. */
-const callersOfOnce = new Map()
-
 /** @param {any} error */
 const isServerFull = (error) => error?.condition === "server-full"
 
 class FullServer {
     #connection
-    /** Undefined unless the locks are advisory. */
-    #url
-    #hasCalledOnce = false
+    #isAdvisory
 
     /**
      * @param {import("../manager/setup.js").Setup} setup
@@ -21,23 +16,16 @@ class FullServer {
      */
     constructor ({ place }, connection) {
         this.#connection = connection
-        this.#url        = place.target.hashesNames ? place.anchor.url : undefined
+        this.#isAdvisory = place.target.hashesNames
     }
 
-    /** A timer that calls `once()` needs the sessions again, although most of its calls only read a mark. */
-    noteOnce () {
-        const url = this.#url
-        if (url === undefined || this.#hasCalledOnce)
-            return
-        this.#hasCalledOnce = true
-        callersOfOnce.set(url, (callersOfOnce.get(url) ?? 0) + 1)
-        this.#connection.beforeClose(async () => {
-            const others = (callersOfOnce.get(url) ?? 0) - 1
-            if (others > 0)
-                callersOfOnce.set(url, others)
-            else
-                callersOfOnce.delete(url)
-        })
+    /**
+     * Keeps the sessions from the queries of all managers, until this one closes.
+     * @param {import("../models/model.js").Model} model the manager's
+     */
+    noteOnce (model) {
+        if (this.#isAdvisory)
+            model.noteOnce?.()
     }
 
     /** Closes the sessions that no lock or run has used lately. Never rejects. */
@@ -46,7 +34,8 @@ class FullServer {
     }
 
     /**
-     * Runs a step on the records for a query or `unschedule()`. If its login is refused, makes room and repeats it, unless `once()` needs the sessions.
+     * Runs a step on the records for a query or `unschedule()`. If its login is refused, makes room, unless `once()` needs the sessions.
+     * Repeats the step only if a session was closed.
      * @template T
      * @param {() => Promise<T>} step
      */
@@ -55,11 +44,14 @@ class FullServer {
             return await step()
         }
         catch (error) {
-            if (!isServerFull(error) || this.#url === undefined || callersOfOnce.has(this.#url))
+            if (!isServerFull(error) || !this.#isAdvisory || !await this.#makeRoomForQuery())
                 throw error
-            await this.makeRoom()
             return await step()
         }
+    }
+
+    #makeRoomForQuery () {
+        return this.#connection.withModel(async (model) => model.makeRoomForQuery?.()).catch(() => false)
     }
 }
 

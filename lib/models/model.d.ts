@@ -58,6 +58,10 @@ export interface Model {
     ownsMark? (id: string, receipts: string[]): Promise<boolean>
     /** Gives a full server back the connections that only serve schedules. Undefined with an addon before 2.8.0. */
     makeRoom? (): Promise<unknown> | undefined
+    /** As `makeRoom()`, unless a model of any thread with that URL has called `noteOnce()`. Whether a connection was closed; never with an addon before 2.9.0. */
+    makeRoomForQuery? (): Promise<boolean>
+    /** Keeps the connections from `makeRoomForQuery()` until this model closes. */
+    noteOnce? (): void
     /** Reads a mark where `raiseMark(id, 0)` would announce the try of a job. Undefined with an addon before 2.3.0. */
     readMark? (id: string): Promise<number> | undefined
     /** The marks of all locks, in no order. Undefined with an addon before 2.3.0. */

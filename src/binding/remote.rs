@@ -334,6 +334,27 @@ pub fn remote_make_room(env: u32, call: u32, mutex: u32) -> guard::Result<()> {
     })
 }
 
+/// As `remoteMakeRoom`, unless an open mutex of that server has called `remoteNoteOnce`. `call` receives "1" if a connection was closed.
+#[napi]
+pub fn remote_make_room_for_query(env: u32, call: u32, mutex: u32) -> guard::Result<()> {
+    guard::run(|| {
+        if let Some(runtime) = environment::running() {
+            let (mutex, call) = (MutexId(mutex), Call { env, cookie: call });
+            runtime.send(Command::MakeRoomForQuery { mutex, call });
+        }
+    })
+}
+
+/// Tells that the mutex's manager calls `once()`.
+#[napi]
+pub fn remote_note_once(mutex: u32) -> guard::Result<()> {
+    guard::run(|| {
+        if let Some(runtime) = environment::running() {
+            runtime.send(Command::NoteOnce { mutex: MutexId(mutex) });
+        }
+    })
+}
+
 /// `call` receives the mark, in decimal. Unlike `remoteRaiseMark` with a period of 0, this does not announce the try of a job.
 #[napi]
 pub fn remote_read_mark(env: u32, call: u32, mutex: u32, id: String) -> guard::Result<()> {

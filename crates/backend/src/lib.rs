@@ -358,8 +358,10 @@ pub trait Backend {
         Ok(false)
     }
 
-    /// A schedule cannot start, because the server is full. Closes the connections that no other work needs.
-    async fn make_room(&self) {}
+    /// The server is full. Closes the connections that no lock or run needs, and returns whether there were any.
+    async fn make_room(&self) -> bool {
+        false
+    }
 
     /// The marks of all locks, each once, in no order. Each exchange is bounded by `connect_timeout`.
     async fn list_marks(&self) -> Result<Vec<Listed>>;

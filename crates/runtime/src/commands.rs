@@ -128,6 +128,10 @@ pub enum Command {
     ReadMark { lock: Wanted, call: Call },
     /// See [`ipc_mutex_backend::Backend::make_room`]: `Done` or `Failed`.
     MakeRoom { mutex: MutexId, call: Call },
+    /// As `MakeRoom`, unless an open mutex of that server has `NoteOnce`: `Mark` of 1 if a connection was closed and else of 0, or `Failed`.
+    MakeRoomForQuery { mutex: MutexId, call: Call },
+    /// The mutex's manager calls `once()`.
+    NoteOnce { mutex: MutexId },
     /// See [`ipc_mutex_backend::Backend::list_marks`]: `Marks` or `Failed`.
     ListMarks { mutex: MutexId, call: Call },
     /// See [`ipc_mutex_backend::Backend::survey`]: `Survey`, `Done` if the store takes none, or `Failed`.

@@ -55,9 +55,9 @@ pub async fn clear(server: &RemoteServer, id: Arc<str>) -> Result<Notice> {
 }
 
 /// Not [`bounded`], whose success counts as an answer of the server.
-pub async fn make_room(server: &RemoteServer) -> Result<Notice> {
-    let _ = tokio::time::timeout(server.timeout(), server.backend.make_room()).await;
-    Ok(Notice::Done)
+pub async fn make_room(server: &RemoteServer) -> bool {
+    let has_closed = tokio::time::timeout(server.timeout(), server.backend.make_room()).await;
+    has_closed.unwrap_or(false)
 }
 
 pub async fn reservations(server: &RemoteServer, space: Space, operation: Operation) -> Result<Notice> {

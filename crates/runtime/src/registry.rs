@@ -36,6 +36,8 @@ pub struct Open {
     pub label: Option<Arc<str>>,
     pub thread: u32,
     pub closing: Cell<bool>,
+    /// A timer that calls `once()` needs the connections again, although most of its calls only read a mark.
+    pub calls_once: Cell<bool>,
     /// Runs if the mutex has a `maxStall`.
     pub watchdog: Cell<Option<Task>>,
 }
@@ -139,8 +141,15 @@ impl Registry {
             Command::ReadMark { lock, call } => {
                 self.answer(lock, call, async |server, id| marks::read(server, id).await)
             }
-            Command::MakeRoom { mutex, call } => {
-                self.answer(mutex.into(), call, async |server, _| marks::make_room(server).await)
+            Command::MakeRoom { mutex, call } => self.answer(mutex.into(), call, async |server, _| {
+                marks::make_room(server).await;
+                Ok(Notice::Done)
+            }),
+            Command::MakeRoomForQuery { mutex, call } => self.make_room_for_query(mutex, call),
+            Command::NoteOnce { mutex } => {
+                if let Some(open) = self.mutexes.borrow().get(&mutex) {
+                    open.calls_once.set(true);
+                }
             }
             Command::ListMarks { mutex, call } => {
                 self.answer(mutex.into(), call, async |server, _| marks::list(server).await)
@@ -213,6 +222,7 @@ impl Registry {
             label: label.map(Into::into),
             thread,
             closing: Cell::new(false),
+            calls_once: Cell::new(false),
             watchdog: Cell::default(),
         });
         self.mutexes.borrow_mut().insert(mutex, open);
@@ -376,6 +386,16 @@ impl Registry {
             let id = id.unwrap_or_else(|| open.id.clone());
             let outcome = work(&open.server, id).await;
             sink.notify(call, outcome.unwrap_or_else(Notice::Failed));
+        });
+    }
+
+    /// The managers of all threads share a server's connections.
+    fn make_room_for_query(self: &Rc<Self>, mutex: MutexId, call: Call) {
+        let this = self.clone();
+        self.answer(mutex.into(), call, async move |server, _| {
+            let callers = this.mutexes_where(|open| open.calls_once.get() && Rc::ptr_eq(&open.server, server));
+            let has_closed = callers.is_empty() && marks::make_room(server).await;
+            Ok(Notice::Mark(has_closed.into()))
         });
     }
 

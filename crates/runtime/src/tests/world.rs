@@ -243,6 +243,7 @@ impl World {
         let mutex = MutexId(MUTEX.0 + mutexes.len() as u32);
         self.entry.add_mutex(mutex, env);
         let open = Open {
+            calls_once: false.into(),
             owners: Owners::new(self.entry.identity.clone()),
             server: self.entry.clone(),
             env,

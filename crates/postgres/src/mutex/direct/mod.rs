@@ -295,8 +295,8 @@ impl Backend for Direct {
         self.marks.owns(id, receipts).await
     }
 
-    async fn make_room(&self) {
-        self.usage.make_room(&self.locks).await;
+    async fn make_room(&self) -> bool {
+        self.usage.make_room(&self.locks).await
     }
 
     async fn list_marks(&self) -> Result<Vec<Listed>> {

@@ -58,15 +58,25 @@ impl Usage {
         }
     }
 
-    /// Closes the sessions, unless work has used them within `idle_timeout`.
-    pub async fn make_room(&self, locks: &Locks) {
+    /// Closes the sessions, unless work has used them within `idle_timeout`. Returns whether it has closed one.
+    pub async fn make_room(&self, locks: &Locks) -> bool {
         if !self.needs_sessions(locks) {
             // The login for a mark may still be under way.
             locks.control.await_commits().await;
         }
-        if !self.needs_sessions(locks) {
-            locks.leave_if_unused();
+        if self.needs_sessions(locks) {
+            return false;
         }
+        let has_session = || {
+            let Locks { main, control, .. } = locks;
+            main.current()
+                .or(control.current())
+                .or(control.tokens.current())
+                .is_some()
+        };
+        let had_session = has_session();
+        locks.leave_if_unused();
+        had_session && !has_session()
     }
 
     fn needs_sessions(&self, locks: &Locks) -> bool {
