@@ -99,14 +99,14 @@ export function throttling (server) {
         await locks.lock("held")
         front.requests.length = 0
         front.intercept = (request, response) => isNewLock(request) && refuse(response, 60)
-        const calls = tryMany(locks, 100), sent = () => front.requests.filter(isNewLock).length
+        const calls = tryMany(locks, 300), sent = () => front.requests.filter(isNewLock).length
         await waitFor(() => sent() >= 16)
         const beats = front.requests.filter(isBeat).length
         await waitFor(() => front.requests.filter(isBeat).length >= beats + 2, { timeout: 60_000, what: "two renewals" })
         const refused = sent()
         front.intercept = () => {}
         assert.ok((await calls).every(Boolean))
-        assert.ok(refused <= 64, `${refused} refused requests`)
+        assert.ok(refused <= 150, `${refused} refused requests`)
     })
 
     test("a try rejects if the server refuses everything", async (t) => {
