@@ -15,7 +15,7 @@ export const RECORD_FAULTS = [
     },
     {
         name: "a process keeps its holds when its heartbeat is sealed",
-        changes: [ [ `${SOURCE}/tickets.rs`, "self.obey_seal(reply.record.as_ref());", "" ] ],
+        changes: [ [ `${SOURCE}/tickets.rs`, "self.obey_seal(&stored, reply.record.as_ref());", "" ] ],
         tests: [ "a_seal_ends_the_holds_of_its_owner" ]
     },
     {
