@@ -1,4 +1,4 @@
-// A call that has to connect: its round trips, and the token that it draws on the session of its lock.
+// A call that has to connect: its round trips, and what waits for its token.
 import { after, test } from "node:test"
 import assert from "node:assert/strict"
 import { once } from "node:events"
@@ -10,8 +10,7 @@ import { manager } from "./managers.mjs"
 import { pgbouncer, postgres, waitFor } from "./patient.mjs"
 
 watchLeaks()
-const config = [ "wal_level = replica", "max_wal_senders = 1" ]
-const server = await postgres(after, { database: "postgres", password: true, mayCreate: true, config })
+const server = await postgres(after, { database: "postgres", password: true, mayCreate: true })
 const tokenOf = ({ token }) => token
 /** A machine may stand still for some two thirds of it without a loss. In seconds. */
 const LEASE = 8
@@ -35,11 +34,11 @@ async function stall (t) {
     return resume
 }
 
-/** Resolves when a session waits for `event`: its process id, and whether it has a lock. */
-async function stalled (event = "PgSleep") {
-    const question = `SELECT pid, pid IN (SELECT pid FROM pg_locks WHERE locktype = 'advisory') FROM pg_stat_activity WHERE wait_event = '${event}'`
-    const [ pid, hasLock ] = await waitFor(async () => (await server.admin.query(question))[0], { what: "a token to stall" })
-    return { pid: Number(pid), hasLock: hasLock === "t" }
+/** Resolves when a token stalls, and tells whether its session has a lock. */
+async function stalled () {
+    const question = "SELECT pid IN (SELECT pid FROM pg_locks WHERE locktype = 'advisory') FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
+    const [ hasLock ] = await waitFor(async () => (await server.admin.query(question))[0], { what: "a token to stall" })
+    return { hasLock: hasLock === "t" }
 }
 
 const noSessions = () => waitFor(async () => (await server.admin.sessions()).length === 0, { what: "the sessions to end" })
@@ -78,19 +77,11 @@ async function relayed (t) {
 /** No call waits for a heartbeat, or for the burst in which a session prepares its other statements. */
 const count = (trips) => trips.filter((text) => text !== HEARTBEAT && !/WITH w AS|unnest\(\$1::/.test(text)).length
 
-test("a first advisory lock with a token takes eight round trips, also after an idle period", async (t) => {
+test("a first advisory lock with a token takes 15 round trips, also after an idle period", async (t) => {
     const relay = await relayed(t), locks = manager(t, server, { tls: "prefer", idle_timeout: 1 }, { port: relay.port })
     for (const main of [ 0, 2 ]) {
-        const held = relay.hold(LOGIN, main + 1)
-        const trips = await locks.withLock(freshId(), { token: true }, async () => {
-            const trips = count(relay.links[main])
-            // The call has not needed its second connection, which opens all the same.
-            const pass = await held
-            pass()
-            await waitFor(() => relay.links[main + 1].join().includes("lock_timeout"), { what: "the session for tokens" })
-            return trips
-        })
-        assert.ok(trips <= 8, `${trips} round trips`)
+        const trips = await locks.withLock(freshId(), { token: true }, () => count(relay.links[main]) + count(relay.links[main + 1]))
+        assert.ok(trips <= 15, `${trips} round trips`)
         await noSessions()
         assert.equal(relay.links.length, main + 2)
     }
@@ -133,60 +124,13 @@ test("a hold lasts while the first token's commit stalls", async (t) => {
     await held.release()
 })
 
-test("a call that comes while the first token's commit stalls holds its lock only after that commit", async (t) => {
-    const relay = await relayed(t), locks = manager(t, server, {}, { port: relay.port })
-    const resume = await stall(t), first = locks.lock(freshId())
-    assert.equal((await stalled()).hasLock, true)
-    const second = watch(locks.lock(freshId(), { token: false }))
-    await waitFor(() => /B\0\0..\0s\d+\0/s.test(relay.links[0].join()), { what: "the second try, which is prepared" })
-    assert.deepEqual([ second.settled, (await server.admin.locks()).length ], [ false, 1 ])
-    await resume()
-    for (const lock of [ await first, await second.promise ])
-        await lock.release()
-})
-
-test("a first token that stalls for longer than the lease is drawn again, on the session for tokens", async (t) => {
-    const locks = manager(t, server, { ttl: LEASE }), name = freshId()
-    const resume = await stall(t), asked = locks.withLock(name, tokenOf), other = watch(stalled().then(() => locks.lock(freshId(), { token: false })))
-    assert.equal((await stalled()).hasLock, true)
-    await waitFor(async () => !(await stalled()).hasLock, { what: "the second draw" })
-    const held = await other.promise
-    await resume()
-    assert.ok(await asked < await manager(t, server).withLock(name, tokenOf))
-    await held.release()
-})
-
-test("a call that is aborted during its first token leaves no lock", async (t) => {
-    const locks = manager(t, server), aborting = new AbortController()
-    const resume = await stall(t), rejected = assert.rejects(locks.lock(freshId(), { signal: aborting.signal }), /enough/)
-    await stalled()
+test("a stalled first token delays no call without a token, and its abort frees the lock", async (t) => {
+    const locks = manager(t, server), aborting = new AbortController(), name = freshId()
+    await stall(t)
+    const rejected = assert.rejects(locks.lock(name, { signal: aborting.signal }), /enough/)
+    assert.equal((await stalled()).hasLock, false)
+    await (await locks.lock(freshId(), { token: false })).release()
     aborting.abort(new Error("enough"))
-    await resume()
     await rejected
-    await waitFor(async () => (await server.admin.locks()).length === 0, { what: "the release" })
-})
-
-for (const signal of [ "pg_cancel_backend", "pg_terminate_backend" ]) {
-    test(`a first token is drawn again after ${signal}()`, async (t) => {
-        const resume = await stall(t), asked = manager(t, server).lock(freshId())
-        await server.admin.query(`SELECT ${signal}(${(await stalled()).pid})`)
-        await waitFor(async () => !(await stalled()).hasLock, { what: "the second draw" })
-        await resume()
-        const lock = await asked
-        assert.ok(lock.token > 0n)
-        assert.equal((await server.admin.locks()).length, 1)
-        await lock.release()
-    })
-}
-
-test("a first token does not wait on its lock's session for a standby that was named after the grant", async (t) => {
-    const relay = await relayed(t), held = relay.hold("alone", 0)
-    const asked = manager(t, server, {}, { port: relay.port }).lock(freshId()), pass = await held
-    t.after(() => server.configure("synchronous_standby_names", ""))
-    await server.configure("synchronous_standby_names", "away")
-    await waitFor(async () => (await server.admin.query("SHOW synchronous_standby_names"))[0][0] === "away", { what: "the reload" })
-    pass()
-    assert.equal((await stalled("SyncRep")).hasLock, false)
-    await server.configure("synchronous_standby_names", "")
-    await (await asked).release()
+    await (await locks.lock(name, { token: false })).release()
 })

@@ -10,11 +10,3 @@ export function manager (t, server, parameters = {}, { port = server.port, ...op
     atEnd(t, () => locks.close())
     return locks
 }
-
-/** Takes and releases a lock beside another hold, so that its token has to come from the session for tokens, or from a stand-in. */
-export async function useSessionForTokens (mutex, options) {
-    const other = await mutex.lock({ shared: true, token: false }), lock = await mutex.lock({ shared: true, ...options })
-    await lock.release()
-    await other.release()
-    return lock
-}

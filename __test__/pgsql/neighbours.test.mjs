@@ -10,7 +10,6 @@ import { startProxy } from "../support/proxy.mjs"
 import { assertSooner } from "../support/fewest.mjs"
 import { LockManager } from "../../index.mjs"
 import { freshId, opened, rejection, watch } from "../support/world.mjs"
-import { useSessionForTokens } from "./managers.mjs"
 import { noLeftovers, pgbouncer, postgres, took, waitFor } from "./patient.mjs"
 
 watchLeaks()
@@ -260,11 +259,11 @@ test("without room for a control session, a former session is ended all the same
     const server = await postgres(t, { database: "postgres" })
     await server.admin.query("CREATE ROLE tight LOGIN CONNECTION LIMIT 2")
     const mutex = await opened(t, server.url("foo", {}, { user: "tight" }))
-    await useSessionForTokens(mutex)
+    await mutex.withLock({ token: true }, () => {})
     const sessions = () => server.admin.query("SELECT pid FROM pg_stat_activity WHERE usename = 'tight' ORDER BY backend_start DESC")
     await server.admin.query(`SELECT pg_terminate_backend(${Object.values((await sessions())[0])[0]})`)
     await waitFor(async () => (await sessions()).length < 2)
-    await useSessionForTokens(mutex)
+    await mutex.withLock({ token: true }, () => {})
     await mutex.withLock({ shared: true, token: true }, () => mutex.query())
     await mutex.close()
 })
@@ -279,8 +278,6 @@ test("behind a pool without a session for fencing tokens, a lock does not wait f
     await mutex.release()
     const lock = await mutex.lock({ timeout: 60_000 })
     assert.ok(lock.token > 0)
-    await lock.release()
-    await useSessionForTokens(mutex, { timeout: 60_000 })
     await mutex.close()
 })
 
@@ -293,7 +290,7 @@ test("behind two full poolers, a lock does not wait until both have used up thei
     await mutex.query()
     await mutex.release()
     // The two attempts take 27 s. The control session stands in after half of that.
-    const lock = await useSessionForTokens(mutex, { timeout: 26_000 })
+    const lock = await mutex.lock({ timeout: 26_000 })
     assert.ok(lock.token > 0)
     await mutex.close()
 })

@@ -8,7 +8,6 @@ import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { freshId, opened, watch } from "../support/world.mjs"
 import { actor } from "./actors.mjs"
-import { useSessionForTokens } from "./managers.mjs"
 import { noLeftovers, postgres, waitFor } from "./patient.mjs"
 
 watchLeaks()
@@ -175,7 +174,7 @@ test("a balancer that silently forgets connections keeps no lock() waiting for e
     const { port, forget, admit } = await startBalancer(t, server)
     const id = freshId()
     const mutex = await opened(t, server.url(id, { ttl: LEASE, connect_timeout: 3 }, port))
-    await useSessionForTokens(mutex)
+    await (await mutex.lock()).release()
     await mutex.query()
     // The first one has signs of life all the time. The others are for tokens, and for looking after such as wait.
     assert.equal(forget(1), 2)
@@ -214,7 +213,7 @@ test("a silent connection for tokens is replaced although each call gives up ear
     const { port, forget } = await startBalancer(t, server)
     const mutex = await opened(t, server.url(freshId(), { ttl: LEASE }, port))
     const use = (options) => mutex.withLock({ ...options, token: true }, () => {}).catch((error) => assert.match(error.code, /ERR_(TIMEOUT|LOCK_LOST|CONNECT)/))
-    await useSessionForTokens(mutex)
+    await use({})
     const silent = (await server.admin.sessions()).find(({ query }) => query.includes("pg_logical_emit_message"))
     forget(1)
     await waitFor(async () => {
@@ -230,7 +229,7 @@ test("a silent connection for tokens is replaced although it is a former user's,
     const { port, forget } = await startBalancer(t, server)
     let user = "former"
     const mutex = await opened(t, server.url(freshId(), { ttl: LEASE }, port), { credentials: () => ({ user, password: "any" }) })
-    await useSessionForTokens(mutex)
+    await mutex.withLock({ token: true }, () => {})
     user = "present"
     forget(1)
     await mutex.withLock({ timeout: 120_000, token: true }, () => {}).catch((error) => assert.equal(error.code, "ERR_LOCK_LOST"))

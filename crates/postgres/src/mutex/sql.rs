@@ -4,7 +4,7 @@
 
 use super::key::{Key, Keys, Shape};
 use crate::session::dedicated::Prepared;
-use crate::session::sql::{HAS_SYNCHRONOUS_STANDBY, MARKERS, WAIT};
+use crate::session::sql::{MARKERS, WAIT};
 use ipc_mutex_core::mode::Mode;
 
 /// What to do with a lock.
@@ -125,11 +125,6 @@ const SERVER: &str = "(EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time())
 pub fn tokens(count: usize) -> Vec<String> {
     let numbers = (1..count).map(|_| NUMBER.to_owned());
     numbers.chain([format!("{TOKEN}, {SERVER}")]).collect()
-}
-
-/// As [`Verb::Token`], but with no row and no commit if that would wait for a standby.
-pub fn token_without_standby(guard: &str) -> String {
-    format!("/*NO LOAD BALANCE*/{TOKEN} FROM (SELECT WHERE NOT ({HAS_SYNCHRONOUS_STANDBY})) alone{guard}")
 }
 
 /// Takes a lock until the transaction ends. Tells whether all keys were free, the server's process, and the server.

@@ -587,10 +587,6 @@ fn only_what_was_sent_needs_the_server_to_be_released() {
         let mut a = process(&server).await;
         let (held, unsent) = (exclusive("h"), exclusive("u"));
         take(&a, &held).await;
-        // A second token awaits the login that the first has begun. The server's end blocks this thread, and would wait a minute for that login.
-        let other = ask_for("other", "o", Mode::Exclusive, Attempt::Wait, true);
-        take(&a, &other).await;
-        free(&a, &other).await;
         server.daemon.end("-QUIT");
         let event = tokio::time::timeout(LIMIT, a.events.recv()).await.unwrap().unwrap();
         assert!(matches!(event, Event::Lost { .. }), "{event:?}");

@@ -14,6 +14,7 @@ use crate::mutex::sql::OLDEST_ID;
 use crate::mutex::tokens::{Ticket, Tokens};
 use crate::session::control::Control;
 use crate::session::dedicated::Session;
+use futures_util::future::OptionFuture;
 use ipc_mutex_core::error::Result;
 use std::cell::Cell;
 use std::rc::Rc;
@@ -110,6 +111,17 @@ impl Fence {
     /// An early token was of no use.
     pub fn missed(&self) {
         self.pause.set(PAUSE);
+    }
+
+    /// What a caller waits for when the server has granted its lock: the token, unless the request defers it, and the session's new name.
+    /// So other processes see the label of a hold from its start.
+    pub async fn before_grant(&self, request: &Rc<Request>, tried: Option<Tried>) -> Result<Option<u64>> {
+        let token = OptionFuture::from(request.wants_token().then(|| self.token(request, tried))).await;
+        let token = token.transpose()?;
+        if let Some(session) = request.held_at().filter(|session| session.is_renaming()) {
+            Box::pin(session.confirm()).await?;
+        }
+        Ok(token)
     }
 
     /// The token of a request that has been granted its lock. It is valid if the request still holds afterwards.

@@ -3,7 +3,6 @@
 use super::batch::Batches;
 use super::calls;
 use super::fence::{Fence, Tried};
-use super::first_token::FirstToken;
 use super::labels::Labels;
 use super::request::{Claim, Claims, Phase, Request, State, is_joinable, withdrawn};
 use super::waiting::Waiting;
@@ -84,7 +83,6 @@ pub struct Locks {
     pub requests: RefCell<HashMap<Owner, [Option<Rc<Request>>; 2]>>,
     pub claims: Rc<Claims>,
     pub fence: Fence,
-    pub first_token: FirstToken,
     /// Each query under way has a clone.
     pub queries: Rc<()>,
     labels: Labels,
@@ -120,7 +118,6 @@ impl Locks {
                 main,
                 waiting: Waiting::new(&group, &control, &claims),
                 fence: Fence::new(&control),
-                first_token: FirstToken::new(&control),
                 queries: Rc::default(),
                 control,
                 group,
@@ -439,7 +436,7 @@ impl Locks {
             let token = tokio::select! {
                 biased;
                 error = request.withdrawal() => Err(error),
-                token = this.before_grant(&request, tried) => token,
+                token = this.fence.before_grant(&request, tried) => token,
             };
             match token {
                 Ok(token) => Self::settle(&request, token),
@@ -452,28 +449,6 @@ impl Locks {
                 }
             }
         });
-    }
-
-    /// What a caller waits for when the server has granted its lock: the token, unless the request defers it, and the session's new name.
-    /// So other processes see the label of a hold from its start.
-    async fn before_grant(&self, request: &Rc<Request>, tried: Option<Tried>) -> Result<Option<u64>> {
-        let token = OptionFuture::from(request.wants_token().then(|| self.token(request, tried))).await;
-        let token = token.transpose()?;
-        if let Some(session) = request.held_at().filter(|session| session.is_renaming()) {
-            Box::pin(session.confirm()).await?;
-        }
-        Ok(token)
-    }
-
-    async fn token(&self, request: &Rc<Request>, tried: Option<Tried>) -> Result<u64> {
-        let is_alone = tried.is_none() && self.requests.borrow().len() == 1;
-        if is_alone
-            && let Some(main) = self.first_token.session_for(request)
-            && let Some(token) = Box::pin(self.first_token.draw(&main)).await?
-        {
-            return Ok(token);
-        }
-        self.fence.token(request, tried).await
     }
 
     fn settle(request: &Request, token: Option<u64>) {

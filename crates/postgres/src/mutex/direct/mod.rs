@@ -16,7 +16,7 @@
 //!
 //! What is free when it is asked for is held on the main session, one for all locks of the process, where no statement waits. Who finds a lock
 //! taken waits for it on a session of its own, and holds it there ([`waiting`]). Fencing tokens are transaction ids, drawn on
-//! yet another session, because a commit may take long ([`fence`], but see [`first_token`]). Sessions are opened when they are needed, and closed when nobody holds or waits.
+//! yet another session, because a commit may take long ([`fence`]). Sessions are opened when they are needed, and closed when nobody holds or waits.
 //!
 //! Nobody can take a lock from a session but by ending it, and with it other locks. So a thief stands at the head of the queue, and whoever has the
 //! lock looks with each heartbeat whether there is one, and lets go.
@@ -26,7 +26,6 @@ mod batch;
 mod calls;
 mod deferred;
 mod fence;
-mod first_token;
 mod labels;
 mod locks;
 mod marks;
@@ -329,7 +328,6 @@ impl Backend for Direct {
             let _ = timeout_at(deadline, session.ended()).await;
         }
         let _ = timeout_at(deadline, locks.control.end_left_behind()).await;
-        let _ = timeout_at(deadline - GOODBYE / 4, locks.first_token.await_login()).await;
         locks.group.is_closed.set(true);
         locks.group.login.attempts.close();
         open.extend(locks.main.close());
