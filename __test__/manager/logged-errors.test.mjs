@@ -58,7 +58,7 @@ test("no secret is shown", () => {
         new AggregateError([ response ]),
         { status: 500, error: Object.assign(new Error("failed"), request), config: request, body: { headers: request, apiKey: "HUSH" } },
         Object.assign(new Error("failed"), { password: "HUSH", access_token: "HUSH", input: "postgres://app:HUSH/#@db/app" }),
-        new Error("failed", { cause: new Error("GET https://HUSH@host/?a=1&api_key=HUSH with Bearer HUSH0123456789") }),
+        new Error("failed", { cause: new Error("GET https://HUSH0123456789abcdef@host/?a=1&api_key=HUSH with Bearer HUSH0123456789") }),
         `redis://:${"HUSH".repeat(600)}@host`
     ])
         assert.doesNotMatch(textOf(thrown), /HUSH/)
@@ -66,8 +66,8 @@ test("no secret is shown", () => {
 })
 
 test("the first line keeps values whose names only resemble those of secrets", () => {
-    const message = "import failed: authorId=7 session=42 max_tokens=4096, stale token=33"
-    assert.equal(describeFailure(new Error(message)).summary, message)
+    for (const message of [ "import failed: authorId=7 session=42 max_tokens=4096, stale token=33", "GET https://git@example.com/a?b=1&authorId=9" ])
+        assert.equal(describeFailure(new Error(message)).summary, message)
     assert.doesNotMatch(textOf(new Error("host=db password=HUSH, client_secret=HUSH, api_key=HUSH, access_token=HUSH, GET /?token=HUSH&X-Signature=HUSH")), /HUSH/)
 })
 

@@ -6,8 +6,10 @@ import { once } from "node:events"
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { Worker } from "node:worker_threads"
-import { LockManager } from "../../index.mjs"
+import { LockManager, MutexError } from "../../index.mjs"
 import native from "../../lib/addon/native.js"
+import { Inspector } from "../../lib/inspector.js"
+import { RpmModel } from "../../lib/models/server/rpm.js"
 import { steerClock } from "../schedules/clock.mjs"
 import { atEnd } from "../support/ending.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
@@ -100,10 +102,29 @@ test("at a full server, each attempt of once() tries one login", async (t) => {
     const locks = await limitedTo(t, 10)
     await locks.open()
     await setLimit(0)
-    const before = refusals()
-    await assert.rejects(locks.once("refused", { at: new Date(1000), timeout: 0 }, () => {}), { code: "ERR_TIMEOUT" })
-    await waitFor(() => refusals() > before)
-    assert.equal(refusals() - before, 1)
+    const before = refusals(), { mock } = t.mock.method(RpmModel.prototype, "readMark"), stop = new AbortController()
+    const refused = assert.rejects(locks.once("refused", { at: new Date(1000), timeout: 600_000, signal: stop.signal }, () => {}), { name: "AbortError" })
+    await waitFor(() => refusals() - before >= 6, { timeout: 60_000 })
+    stop.abort()
+    await refused
+    assert.ok(refusals() - before <= mock.callCount(), `${refusals() - before} logins for ${mock.callCount()} reads`)
+    await locks.close()
+})
+
+test("the first read of a mark is repeated at a full server, which the session of the records may have left meanwhile", async (t) => {
+    const locks = await limitedTo(t, 10), at = new Date(1000), inspector = new Inspector({ url: server.url(""), name: "read again" })
+    atEnd(t, () => inspector.close())
+    await locks.once("read again", { at }, () => {})
+    await inspector.open()
+    const { mock } = t.mock.method(RpmModel.prototype, "readMark")
+    const full = Object.assign(new MutexError("ERR_CONNECT", "full"), { condition: "server-full" })
+    const refuseOnce = () => mock.mockImplementationOnce(() => Promise.reject(full))
+    refuseOnce()
+    assert.equal((await locks.once("read again", { at, timeout: 0 }, () => {})).reason, "done")
+    refuseOnce()
+    assert.equal(await inspector.mark(), 1000)
+    refuseOnce()
+    assert.deepEqual(await locks.lastPeriod("read again"), at)
 })
 
 /** Without these functions, the package calls the addon as a copy before 2.8.0 does. */

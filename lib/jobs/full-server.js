@@ -3,8 +3,7 @@
 
 /* Advisory locks need further connections for marks and records. At a full PostgreSQL server, a manager can give up its unused sessions for those. */
 
-/** @param {any} error */
-const isServerFull = (error) => error?.condition === "server-full"
+const { isServerFull } = require("../models/marks.js")
 
 class FullServer {
     #connection
@@ -55,4 +54,4 @@ class FullServer {
     }
 }
 
-module.exports = { FullServer, isServerFull }
+module.exports = { FullServer }

@@ -18,15 +18,15 @@ const MAX_FIELDS = 20
 /** How deep a thrown object is entered, if it is no `Error`. */
 const MAX_NESTING = 2
 
-const SECRET_WORDS = "passw|passphrase|pwd|secret|token|auth(?!or\\b)|cookie|credential|signature|jwt|session|(?:api|access|private)[-_]?key"
+const SECRET_WORDS = "passw|passphrase|pwd|secret|token|auth(?!or(?!i[sz]))|cookie|credential|signature|jwt|session|(?:api|access|private)[-_]?key"
 /** Fields that have a secret, or a whole request. */
 const SECRET_FIELD = new RegExp(`${SECRET_WORDS}|header|^(?:pass|key|config|options|req|request)$`, "i")
 const SECRET_PARAMETER = new RegExp(`((?:${SECRET_WORDS})\\w{0,20}=|[?&](?:key|sig)=)[^\\s&"']+`, "gi")
 /** For the first line, which programs read. Outside a URL, `session=42` or `token=33` is seldom a secret. */
 const SURE_WORDS = "password|passwd|passphrase|pwd|secret|(?:access|auth|refresh)[-_]?token|(?:api|access|private)[-_]?key"
 const SURE_PARAMETER = new RegExp(`((?:(?:${SURE_WORDS}|[?&][\\w-]{0,20}(?:${SECRET_WORDS}))\\w{0,20}|[?&](?:key|sig))=)[^\\s&"']+`, "gi")
-/** A password in a URL, or a token in the place of the user. Digits before a path are a port. */
-const LOGIN = /(:\/\/[^\s/:@]*:)(?!\d+[/?#"',])\S+(?=@)|(https?:\/\/)[^\s/:@]+(?=@)/g
+/** A password in a URL, or a user that is as long as a token. Digits before a path are a port. */
+const LOGIN = /(:\/\/[^\s/:@]*:)(?!\d+[/?#"',])\S+(?=@)|(https?:\/\/)[^\s/:@]{16,}(?=@)/g
 const BEARER = /\b(Bearer |Authorization: Basic )[\w.~+/=-]{12,}/g
 
 /**

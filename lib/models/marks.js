@@ -1,18 +1,25 @@
 // @ts-check
 "use strict"
 
-// Reads marks for callers that run no job.
+// Reads marks for callers that have no retries of their own.
 
 const { MutexError } = require("../errors.js")
 
 /** @typedef {import("./model.js").Model} Model */
 
+/** @param {any} error */
+const isServerFull = (error) => error?.condition === "server-full"
+
 /**
+ * Tries twice at a full server: the records give up their connection when the server refuses one to a mark.
  * @param {Model} model
  * @param {string} id
  * @returns {Promise<number>} 0 for no mark
  */
-const readMark = (model, id) => model.readMark?.(id) ?? model.raiseMark(id, 0)
+function readMark (model, id) {
+    const read = () => model.readMark?.(id) ?? model.raiseMark(id, 0)
+    return read().catch((error) => isServerFull(error) ? read() : Promise.reject(error))
+}
 
 /**
  * @param {Pick<Model, "listMarks">} model of a server or of `lpm:`
@@ -47,4 +54,4 @@ function digestLike (sample) {
     }
 }
 
-module.exports = { digestLike, listMarks, readMark }
+module.exports = { digestLike, isServerFull, listMarks, readMark }
