@@ -81,7 +81,8 @@ test("a first advisory lock with a token takes 15 round trips, also after an idl
     const relay = await relayed(t), locks = manager(t, server, { tls: "prefer", idle_timeout: 1 }, { port: relay.port })
     for (const main of [ 0, 2 ]) {
         const trips = await locks.withLock(freshId(), { token: true }, () => count(relay.links[main]) + count(relay.links[main + 1]))
-        assert.ok(trips <= 15, `${trips} round trips`)
+        // The 15th is the heartbeat that confirms the token, which the count leaves out.
+        assert.ok(trips <= 14, `${trips} round trips`)
         await noSessions()
         assert.equal(relay.links.length, main + 2)
     }
