@@ -30,9 +30,20 @@ const URLS = {
     Redis: () => server.url(`killé-${++count}`, { ...PATIENT, ttl: 5 }).replace("ttl=", " %74tl=")
 }
 
+/** Empty for a process that has ended since it was listed, as the parent of an orphan does. */
+function commandLineOf (pid) {
+    try {
+        return readFileSync(`/proc/${pid}/cmdline`, "latin1")
+    }
+    catch (error) {
+        assert.match(error.code, /^(ENOENT|ESRCH)$/)
+        return ""
+    }
+}
+
 /** As `pkill -9 -f ipc-mutex` does. */
 function killAllNamed (name, job) {
-    const named = [ job.pid, ...descendants(job.pid) ].filter((pid) => readFileSync(`/proc/${pid}/cmdline`, "latin1").includes(name))
+    const named = [ job.pid, ...descendants(job.pid) ].filter((pid) => commandLineOf(pid).includes(name))
     for (const pid of named)
         signal(pid, "SIGKILL")
 }
