@@ -25,7 +25,8 @@ const BOUNDS = {
     table: {
         lock: [ 3, 12, 12, 7, 0 ],
         "done job": [ 3, 10, 6, 5, 0 ],
-        timeouts: [ 4, 250, 900, 900, 0 ],
+        // The faster the process, the fewer calls share a statement: a debug build sends about 200, and a release build up to 370.
+        timeouts: [ 4, 450, 900, 900, 0 ],
         status: [ 3, 12, 5, 65, 0 ]
     },
     etcd: {
