@@ -42,7 +42,9 @@ const lpm = `lpm:?dir=${encodeURIComponent(lockFolder())}`
 const runs = [ [ "spm:", 100_000 ], [ "mpm:", 20_000 ], [ lpm, 20_000 ], [ server.url(""), 20_000 ], [ "spm:", 100_000, "semaphores" ] ]
 for (const [ url, names, kind = "names" ] of runs)
     test(`${url.split(":")[0]}: ${names} ${kind} that are used once leave memory flat`, async (t) => {
-        const child = await startChild(t, program(url, names, kind), [], { execArgv: [ "--expose-gc" ] })
+        // On Node.js 26, the young generation would reach its full size only after the warm-up.
+        const execArgv = [ "--expose-gc", "--min-semi-space-size=2", "--max-semi-space-size=2" ]
+        const child = await startChild(t, program(url, names, kind), [], { execArgv })
         const { heap, rss } = await child.message("used", { timeout: 300_000 })
         assert.ok(heap < NOISE, `the heap has grown by ${heap} bytes`)
         assert.ok(rss < 4 * NOISE, `the process has grown by ${rss} bytes`)
