@@ -17,6 +17,10 @@ const LEASE = 8
 /** Parts of the first message of a login, and of a heartbeat. */
 const LOGIN = "database\0"
 const HEARTBEAT = "Q\0\0\0\x05\0"
+/** The end of what a table's connection sends without awaiting the answer. */
+const KEEPALIVE = /SET tcp_keepalives_count = \d+\0$/
+/** The empty transaction by which a manager that opens checks a connection whose last answer is half a second old. */
+const PROBE = /^Q[^]{4}SET TRANSACTION[^;]*; BEGIN; COMMIT;\0$/
 
 // No setting makes a disk slow. So a token's transaction sleeps while the table `gate` has a row, and keeps its session as busy as a flush would.
 await server.admin.query(`CREATE TABLE gate (); GRANT SELECT ON gate TO PUBLIC;
@@ -45,6 +49,7 @@ const noSessions = () => waitFor(async () => (await server.admin.sessions()).len
 
 /**
  * Notes what each connection sends in each of its round trips. The TCP handshake is the first.
+ * `KEEPALIVE` passes only with the next message, so an early answer adds no round trip, and a client that awaits it hangs.
  * `hold(text, link)` keeps back that connection's messages, from the first with `text` on. It resolves with the function that lets them pass.
  */
 async function relayed (t) {
@@ -58,6 +63,10 @@ async function relayed (t) {
         upstream.on("data", () => { isAnswered = true })
         client.on("data", (data) => {
             const text = data.toString("latin1")
+            if (KEEPALIVE.test(trips.at(-1)))
+                upstream.uncork()
+            if (KEEPALIVE.test(text))
+                upstream.cork()
             trips.push((isAnswered ? "" : trips.pop()) + text)
             isAnswered = false
             if (awaited && links[awaited.link] === trips && text.includes(awaited.text)) {
@@ -88,18 +97,25 @@ test("a first advisory lock with a token takes 15 round trips, also after an idl
     }
 })
 
-test("a first lock in a table takes eight round trips", async (t) => {
-    const relay = await relayed(t), tls = "prefer"
-    await manager(t, server, { tls }, { table: true }).withLock(freshId(), tokenOf)
-    const first = relay.hold(LOGIN, 0)
-    const asked = manager(t, server, { tls }, { table: true, port: relay.port }).withLock(freshId(), { token: true }, () => relay.links.map(count))
+/** Resolves with the round trips of a new manager's connections, until its function starts. */
+async function firstTripsInTable (t) {
+    const relay = await relayed(t), first = relay.hold(LOGIN, 0), locks = manager(t, server, { tls: "prefer" }, { table: true, port: relay.port })
+    const asked = locks.withLock(freshId(), { token: true }, () => structuredClone(relay.links))
     // The two connections log in side by side.
     const pass = await first
     await waitFor(() => relay.links[1]?.join().includes(LOGIN), { what: "the second login" })
     pass()
-    const trips = await asked
+    return await asked.finally(() => locks.close())
+}
+
+test("a first lock in a table takes eight round trips", async (t) => {
+    await manager(t, server, {}, { table: true }).withLock(freshId(), tokenOf)
+    const trips = await waitFor(async () => {
+        const links = await firstTripsInTable(t)
+        return !links.flat().some((text) => PROBE.test(text)) && links.map(count)
+    }, { what: "a first lock during which the machine does not stand still" })
     assert.equal(trips.length, 2)
-    assert.ok(Math.max(...trips) <= 8, `${trips} round trips`)
+    assert.equal(Math.max(...trips), 8)
 })
 
 test("a first token lies between those of other processes, also behind a session pooler", async (t) => {
