@@ -29,6 +29,17 @@ const directory = (home) => `#include <nss.h>
         return user == ${KNOWN} ? NSS_STATUS_SUCCESS : NSS_STATUS_NOTFOUND;
     }`
 
+/** Denies the keeper's thread its two optional descriptors. It would race with the first lock for the free ones. */
+const NO_WATCHES = `#include <errno.h>
+    #include <string.h>
+    #include <sys/syscall.h>
+    #include <unistd.h>
+    int inotify_init1 (int flags) { return errno = EMFILE, -1; }
+    int open64 (const char *path, int flags, int mode) {
+        const int in_working_folder = -100;
+        return strcmp(path, "/proc/self/mountinfo") ? syscall(SYS_openat, in_working_folder, path, flags, mode) : (errno = EMFILE, -1);
+    }`
+
 for (const [ user, who ] of [ [ KNOWN, "a user of an NSS module" ], [ UNKNOWN, "a user without an entry" ] ])
     test(`${who} gets the usual folder after calls without descriptors`, withNss, (t) => {
         const top = lockFolder(t)
@@ -38,7 +49,11 @@ for (const [ user, who ] of [ [ KNOWN, "a user of an NSS module" ], [ UNKNOWN, "
         }
         chmodSync(sharedLibrary(top, "libnss_directory.so.2", directory(join(top, "home"))), 0o755)
         writeFileSync(join(top, "nsswitch.conf"), "passwd: files directory\nhosts: files\n")
-        const { causes, freed } = runAfter("mount --bind nsswitch.conf /etc/nsswitch.conf && mount --bind shm /dev/shm && ulimit -n 100", `
+        sharedLibrary(top, "no-watches.so", NO_WATCHES)
+        // To size and trim further arenas, malloc opens files on other threads.
+        const setup = `mount --bind nsswitch.conf /etc/nsswitch.conf && mount --bind shm /dev/shm && ulimit -n 100 &&
+            export LD_PRELOAD=no-watches.so MALLOC_ARENA_MAX=1`
+        const { causes, freed } = runAfter(setup, `
             // Loads the package, which the user may be unable to read, and has glibc read its configuration.
             await new LockManager("lpm:?dir=" + encodeURIComponent(process.cwd() + "/warm")).withLock("job", () => {})
             await require("node:dns").promises.lookup("localhost")
@@ -46,9 +61,7 @@ for (const [ user, who ] of [ [ KNOWN, "a user of an NSS module" ], [ UNKNOWN, "
             const locks = new LockManager("lpm:"), taken = [], causes = new Set()
             try { for (;;) taken.push(fs.openSync("/dev/null")) } catch {}
             const all = taken.length
-            const attempt = () => locks.withLock("job", () => true).catch((error) => void causes.add(error.cause?.message))
-            // A thread that starts may hold a descriptor for a moment.
-            while (!(await attempt() || await attempt() || await attempt()))
+            while (!await locks.withLock("job", () => true).catch((error) => void causes.add(error.cause?.message)))
                 fs.closeSync(taken.pop())
             taken.forEach((file) => fs.closeSync(file))
             return { causes: [ ...causes ], freed: all - taken.length }`, top)
