@@ -21,6 +21,8 @@ export class RemoteCalls {
     #failure
     #trail = []
     #depth = 0
+    /** The call whose timer runs now. A timeout checks the holds of its object, which delivers a grant that another thread has already made. */
+    #expiring
     #controller = new AbortController()
 
     /**
@@ -35,7 +37,7 @@ export class RemoteCalls {
         server.begin(this.#random)
         server.onrequest = () => storage.getStore()
         server.onheard = (what, call) => {
-            if (what === "granted" && call.state === "asked")
+            if (what === "granted" && (call.state === "asked" || call === this.#expiring))
                 call.state = "granted"
             if (what === "lost")
                 call.isLost = true
@@ -306,7 +308,9 @@ export class RemoteCalls {
         this.#expect(call.state === "asked", `a timer of a call that is ${call.state}`)
         call.state = "withdrawn"
         this.counts.expired++
+        this.#expiring = call
         expire(timer)
+        this.#expiring = undefined
     }
 
     #close (object, state) {
