@@ -74,7 +74,7 @@ export function walk (world) {
                 await new Promise(setImmediate)
                 judge(names, clients, seen = await client.locks.query())
                 return true
-            }, { timeout: 60_000, every: 2, what: `a legal state after step ${step}` })
+            }, { timeout: 60_000, every: 2, retryAssertions: true, what: `a legal state after step ${step}` })
         }
         assert.deepEqual(done, new Set([ "asked", "busy", "free", "closed", "released", "withdrawn" ]))
     })

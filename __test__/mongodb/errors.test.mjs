@@ -18,15 +18,21 @@ const server = await mongodb(after, { password, tls: true }), { admin } = server
 /** Longer than a test may take, so the error must come without a wait. */
 const AT_ONCE = { connect_timeout: 600 }
 
-async function refuses (locks, code, cause) {
+/** The code and the message of the error of a try, which must not show the password. */
+async function refusalOf (locks) {
     const error = await failure(locks.tryLock(`lock-${Math.random()}`))
     assert.doesNotMatch(inspect(error, { depth: 9, showHidden: true }), /hunter2/)
-    assert.match(`${error.code} ${error.message}`, new RegExp(`^${code} .*(?:${cause.source})`))
-    return true
+    return `${error.code} ${error.message}`
 }
 
+const refusal = (code, cause) => new RegExp(`^${code} .*(?:${cause.source})`)
+const refuses = async (locks, code, cause) => assert.match(await refusalOf(locks), refusal(code, cause))
+
 /** For causes that may pass, and that a client therefore reports after `connect_timeout`. A busy machine may not even connect in that time. */
-const refusesSoon = (locks, code, cause) => waitFor(() => refuses(locks, code, cause), { ...LONG, what: `an error with ${cause}` })
+function refusesSoon (locks, code, cause) {
+    let last
+    return waitFor(async () => refusal(code, cause).test(last = await refusalOf(locks)), { ...LONG, what: () => `an error with ${cause}, not ${last}` })
+}
 
 test("the role readWrite suffices, over TLS", async (t) => {
     assert.ok(await cycle(manager(t, server)))

@@ -34,7 +34,9 @@ test("a counter stays exact and each job runs once, through a step-down, a kille
         const paused = holder.post("/count?pause")
         await holder.child.message("paused", PATIENT)
         const others = copies.filter((copy) => copy !== holder), waiting = others.map(({ post }) => post("/count"))
-        await waitFor(async () => new Set(await holder.post("/waiting")).size === others.length, { ...PATIENT, what: "the others to queue" })
+        // After a failover, the query may fail with the status 500.
+        await waitFor(async () => new Set(await holder.post("/waiting")).size === others.length,
+            { ...PATIENT, retryAssertions: true, what: "the others to queue" })
         await event()
         await holder.child.send("continue")
         counts.push(...await Promise.all([ paused, ...waiting ]))

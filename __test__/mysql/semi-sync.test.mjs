@@ -29,7 +29,8 @@ test("a commit that is visible but unconfirmed grants no lock, and sessions do n
     const waiting = locks.lock("order").then(() => { isGranted = true })
     try {
         await waitFor(async () => (await admin.records()).some(({ id }) => id === "order"), { ...LONG, what: "the visible commit" })
-        await waitFor(async () => isGranted || /standby or replica/.test((await failure(locks.tryReserve("seat", 600_000))).message), LONG)
+        const namesReplica = ({ message }) => /standby or replica/.test(message)
+        await waitFor(() => isGranted || locks.tryReserve("seat", 600_000).then((seat) => assert.equal(seat, null), namesReplica), LONG)
         const sessions = await stalled()
         assert.equal(isGranted, false)
         assert.ok(sessions.length <= 2, "at most one session for work, and one for renewals")

@@ -68,7 +68,7 @@ test("the next holder leaves the job to a call whose mark it has missed", async 
         const late = first.once(name, at(period), () => period)
         await atGate(1)
         await loseLock(first, name)
-        const next = waitFor(async () => (await second.once(name, at(period), assert.fail)).reason === "done")
+        const next = waitFor(async () => (await second.once(name, at(period), () => assert.fail("the job has run twice"))).reason === "done")
         await waitsForRow()
         await openGates()
         assert.deepEqual(await late, { ran: true, value: period })

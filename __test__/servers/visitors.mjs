@@ -72,14 +72,14 @@ export function testVisitors (server, tenantOf) {
         test(`short-lived processes remove the records of one that was killed ${when}`, async (t) => {
             const tenant = await tenantOf(`cron${spaces.length}`), url = tenant.url({ ttl: 3, connect_timeout: 120 })
             const counts = () => Promise.all(spaces.map(async (space) => (await tenant.versions(space)).length))
-            // A holder on a machine that stands still may lose its lock, and delete the record itself.
+            // A holder on a machine that stands still may lose its lock. It then ends without its message, or deletes the record itself.
             await waitFor(async () => {
                 const child = await startChild(t, `data:text/javascript,${encodeURIComponent(HOLDER)}`, [], { env: { LOCKS: url, NAME: "order:1" } })
                 await child.message("held")
                 await waitFor(async () => !(await counts()).slice(1).includes(0) || (await counts())[0] === 0, { what: "a heartbeat" })
                 await child.kill()
                 return !(await counts()).includes(0)
-            }, { timeout: 120_000, what: "the records of a killed holder" })
+            }, { timeout: 120_000, retryAssertions: true, what: "the records of a killed holder" })
             await waitFor(async () => {
                 const locks = new LockManager(url)
                 await locks.open().finally(() => locks.close())

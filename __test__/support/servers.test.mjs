@@ -228,7 +228,7 @@ test("Consul's token opens keys and sessions, and nothing is open without", asyn
     await waitFor(async () => {
         assert.deepEqual(await server.leftovers(), [ `session ${ID} mine` ])
         return true
-    }, { what: "nothing but the session to be left behind" })
+    }, { retryAssertions: true, what: "nothing but the session to be left behind" })
     await server.admin.destroy(ID)
     await noLeftovers(server)
 })

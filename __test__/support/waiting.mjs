@@ -4,8 +4,9 @@ import { setTimeout as sleep } from "node:timers/promises"
 /**
  * Polls `condition` until it gives something truthy, and resolves with that.
  *
- * A condition that throws counts as not yet fulfilled; its last error is the `cause` of the failure. The last poll begins when the time is
- * over: what has happened by then is seen, also after a moment in which the whole machine stood still.
+ * A failed assertion ends the wait, also if another error wraps it. Any other error counts as "not yet", because a server may be restarting;
+ * the last one is the `cause` of the failure. The last poll begins when the time is over: what has happened by then is seen, also after a
+ * moment in which the whole machine stood still.
  *
  * @param {() => unknown} condition may be asynchronous
  * @param {object} [options]
@@ -13,8 +14,9 @@ import { setTimeout as sleep } from "node:timers/promises"
  * @param {number} [options.every] milliseconds between two polls, 20 by default
  * @param {string | (() => string)} [options.what] what is waited for, for the message
  * @param {() => boolean | string} [options.hopeless] when truthy (or a reason), waiting ends at once
+ * @param {boolean} [options.retryAssertions] a failed assertion counts as "not yet" too
  */
-export async function waitFor (condition, { timeout = 30_000, every = 20, what = "a condition", hopeless } = {}) {
+export async function waitFor (condition, { timeout = 30_000, every = 20, what = "a condition", hopeless, retryAssertions = false } = {}) {
     const deadline = performance.now() + timeout
     let cause
     for (;;) {
@@ -26,6 +28,8 @@ export async function waitFor (condition, { timeout = 30_000, every = 20, what =
                 return result
         }
         catch (error) {
+            if (!retryAssertions && hasFailedAssertion(error))
+                throw error
             cause = error
         }
         const reason = hopeless?.()
@@ -35,6 +39,15 @@ export async function waitFor (condition, { timeout = 30_000, every = 20, what =
         }
         await sleep(every)
     }
+}
+
+/** Whether `error` is a failed assertion, or has one as its cause, in its list of errors or as a suppressed error. */
+function hasFailedAssertion (error) {
+    const errors = new Set([ error ])
+    for (const each of errors)
+        for (const inner of [ each?.cause, each?.errors, each?.error, each?.suppressed ].flat())
+            errors.add(inner)
+    return [ ...errors ].some((each) => each?.code === "ERR_ASSERTION")
 }
 
 /** Blocks the event loop, as a computation would, but without using a processor. */

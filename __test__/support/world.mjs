@@ -1,4 +1,5 @@
 // What the conformance suite needs to know of a model, and what its tests do again and again.
+import assert from "node:assert/strict"
 import { createRequire } from "node:module"
 import { test } from "node:test"
 import { atEnd } from "./ending.mjs"
@@ -133,5 +134,5 @@ export async function rejection (promise) {
     catch (error) {
         return error
     }
-    throw new Error("expected a rejection")
+    assert.fail("expected a rejection")
 }
