@@ -121,7 +121,8 @@ function execute (node, args, variables, whyExpired) {
     return new Promise((resolve) => {
         const grouped = process.platform !== "win32"
         // Node would read these certificates at each start, which takes longer than the rest of it.
-        const env = { ...process.env, ...variables, NODE_EXTRA_CA_CERTS: undefined }
+        // With FORCE_COLOR, children would color the numbers that tests read from their output.
+        const env = { ...process.env, ...variables, NODE_EXTRA_CA_CERTS: undefined, FORCE_COLOR: undefined }
         const child = spawn(node, args, { cwd: root, env, detached: grouped, stdio: [ "ignore", "pipe", "pipe" ] })
         let output = ""
         let expired
