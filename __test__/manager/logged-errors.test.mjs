@@ -1,10 +1,14 @@
 // What a log shows of an error that the package does not throw.
 import { test } from "node:test"
 import assert from "node:assert/strict"
+import { execFile } from "node:child_process"
+import { promisify } from "node:util"
 import { runInNewContext } from "node:vm"
+import pg from "pg"
 import { LockManager, MutexError } from "../../index.mjs"
 import { Background } from "../../lib/adapters/nestjs/background.js"
 import { describeFailure } from "../../lib/messages/failure.js"
+import { startChild } from "../support/children.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { warningsOf } from "../support/warnings.mjs"
 
@@ -93,4 +97,128 @@ test("a description is bounded, and never throws", () => {
         for (const each of [ thrown, new Error("outer", { cause: thrown }) ])
             assert.ok(textOf(each).length < 20_000)
     assert.match(textOf(cycle), /\[cause\]: as above$/)
+})
+
+const failed = (message, fields) => Object.assign(new Error(message), fields)
+const statement = { sql: "update users set hash = 'HUSH'", parameters: [ "HUSH", { name: "HUSH" }, Buffer.from("HUSH") ] }
+const deadlock = () => failed("Deadlock found", { code: "ER_LOCK_DEADLOCK", errno: 1213, sqlState: "40001", ...statement })
+const responseWith = (data) => ({ status: 402, statusText: "Payment Required", headers: {}, url: "https://example.test/hooks/HUSH", data })
+
+class Refusal {
+    sql = statement.sql
+    get message () { return "not today" }
+}
+
+for (const [ title, thrown, reason ] of [
+    [ "an error of mysql2", deadlock(), /Deadlock found[^]*code: "ER_LOCK_DEADLOCK", errno: 1213, sqlState: "40001", sql: \*\*\*/ ],
+    [ "an error of pg", Object.assign(new pg.DatabaseError("no plan", 9, "error"), { table: "users", detail: "(1, HUSH)", where: "HUSH" }), /no plan[^]*"users"/ ],
+    [ "an error of Sequelize", failed("Deadlock found", { parent: deadlock(), original: deadlock(), ...statement }), /Deadlock found/ ],
+    [ "a copy without a stack", { message: "not saved", parent: { ...deadlock() }, original: deadlock(), ...statement }, /not saved/ ],
+    [ "an object with a response", { message: "not paid", response: { status: 402, data: { name: "HUSH", message: "HUSH" } } }, /not paid/ ],
+    [ "a rethrown response", responseWith({ name: "HUSH", rows: [ "HUSH" ] }), /status: 402, statusText: "Payment Required"/ ],
+    [ "a rethrown response with a text", responseWith("HUSH"), /status: 402/ ],
+    [ "a DOMException", Object.assign(new DOMException("too slow", "TimeoutError"), statement), /too slow/ ],
+    [ "an object whose message is a getter", new Refusal(), /not today/ ],
+    [ "an error whose message is inherited", Object.assign(Object.create(new Error("inherited")), statement), /inherited/ ]
+])
+    test(`${title} shows its reason and no data, also as a cause`, () => {
+        for (const each of [ thrown, new Error("outer", { cause: thrown }), new AggregateError([ refused("::1"), thrown ]), { cause: thrown } ]) {
+            assert.match(textOf(each), reason)
+            assert.doesNotMatch(textOf(each), /HUSH/)
+        }
+    })
+
+test("the fields that give the reason stay", () => {
+    const problem = "no quota"
+    for (const thrown of [
+        { problem }, { message: "", problem }, failed("", { problem }), { status: 429, body: { problem } }, { message: { problem } },
+        failed("failed", { reason: problem }), new Error("failed", { cause: { problem } }), new Error("failed", { cause: problem }),
+        { message: "failed", errors: [ problem ] }, { message: "failed", error: { message: problem } }, { message: "failed", parent: new Error(problem) }
+    ])
+        assert.match(textOf(thrown), /no quota/)
+    assert.match(textOf(failed("failed", { retryAfter: 30, fatal: true, orderId: "o-7" })), /\{ retryAfter: 30, fatal: true, orderId: \*\*\* \}/)
+    assert.match(textOf({ status: 500, error: { message: problem, ...statement } }), /\{ message: "no quota", sql: \*\*\*, parameters: \[ \*\*\*, /)
+})
+
+test("a long message shows its start and its end, also in the stack and as a cause", () => {
+    for (const filler of [ "word ", "x", "\n", "\0" ])
+        for (const length of [ 400, 1990, 2010, 2490, 2510, 4010, 20_000 ]) {
+            const message = `insert into ${"".padEnd(length, filler)} - the disk is full`, error = new Error(message)
+            const { summary, details } = describeFailure(error)
+            const causes = [ error, message, { message } ].map((cause) => describeFailure(new Error("outer", { cause }), { brief: true }).details)
+            for (const text of [ summary, details, ...causes ])
+                assert.match(text, /insert into .* - the disk is full/, `${length} times ${JSON.stringify(filler)}`)
+            assert.match(details, /full\n +at /)
+        }
+})
+
+test("a message of 2,500 characters is whole, and a longer one loses only its middle", () => {
+    const start = "a".repeat(2000), end = "z".repeat(500)
+    assert.equal(describeFailure(new Error(start + end)).summary, start + end)
+    assert.equal(describeFailure(new Error(`${start}middle${end}`)).summary, `${start}…${end}`)
+})
+
+test("no cut uncovers a secret", () => {
+    let seed = 1
+    const below = (limit) => (seed = seed * 48_271 % 2_147_483_647) % limit, pick = (items) => items[below(items.length)]
+    // The lengths lie around those at which a text is cut.
+    const length = () => Math.max(0, pick([ 0, 0, 75, 300, 500, 2000, 4000, 16_000 ]) + below(60) - 30)
+    const forms = [ "password=%", "?a=1&token=%&b=2", "Bearer %", "Authorization: Basic %", "redis://app:%@db", "redis://:%@%@db", "https://%@host/" ]
+    const secret = () => pick(forms).replaceAll("%", "Q".repeat(16 + length()))
+    const filler = () => "".padEnd(length(), pick([ "word ", "x", "\n", "\0", " ", "\n    at x" ]))
+    for (let round = 0; round < 200; round++) {
+        const text = Array.from({ length: 1 + below(4) }, () => pick([ secret, filler ])()).join(" ")
+        const stacked = failed("outer", { stack: `Error: outer ${text}` })
+        for (const thrown of [ new Error(text, { cause: new Error(text) }), { problem: text, cause: text }, stacked ])
+            assert.doesNotMatch(textOf(thrown), /QQ/, `round ${round}`)
+    }
+})
+
+test("a huge message is masked to its end", () => {
+    // A pattern that takes quadratic time needs hours for these.
+    for (const [ start, unit ] of [ [ "", "a://b:" ], [ "", "x" ], [ "", "@" ], [ "", "?token" ], [ "", "\n " ], [ "https://", "x" ], [ "Bearer ", "x" ] ])
+        assert.match(describeFailure(`${start.padEnd(8e6, unit)} pwd=HUSH`).summary, / pwd=\*\*\*$/)
+})
+
+/** Fails with the reason at the end of a long message, and with a secret in `stdout`. */
+const backup = () => promisify(execFile)(process.execPath, [ "-e", `console.log(process.env.ROW); console.error("copying\\n".repeat(500) + "disk", "full")
+    process.exitCode = 3` ], { env: { ...process.env, ROW: "HUSH" } })
+
+function assertReport (report) {
+    assert.match(report.split("\n")[0], /Command failed: .*disk full/)
+    assert.match(report, /code: 3, .*stdout: \*\*\*/)
+    assert.doesNotMatch(report, /HUSH/)
+}
+
+test("a warning and the NestJS log have the reason of a failed program, and only onError gets its output", async (t) => {
+    const error = await backup().then(assert.fail, (each) => each), fail = () => Promise.reject(error)
+    const locks = new LockManager("spm:"), warnings = [ "IPC_MUTEX_SCHEDULE", "IPC_MUTEX_LEAD" ].map((code) => warningsOf(t, code))
+    const logged = [], errors = [], options = { cron: "0 0 1 1 *", immediately: true }
+    const background = new Background({}, { error: (...words) => logged.push(words.join("\n")) })
+    const running = [
+        locks.schedule("warned", options, fail),
+        locks.lead("leader", { retry: true }, fail),
+        background.supervised(locks.schedule.bind(locks))("logged", options, fail),
+        locks.schedule("handled", { ...options, onError: (each) => errors.push(each) }, fail)
+    ]
+    await waitFor(() => [ ...warnings, logged, errors ].every((reports) => reports.length > 0))
+    await Promise.all([ locks.shutdown(), ...running ])
+    for (const [ report ] of [ ...warnings, logged ])
+        assertReport(report)
+    assert.match(errors[0].stdout, /HUSH/)
+})
+
+test("onShutdown() prints the reason of a failed program, and not its output", async (t) => {
+    const program = `import { onShutdown } from ${JSON.stringify(new URL("../../lib/adapters/shutdown/index.mjs", import.meta.url))}
+        process.on("message", ({ message, fields }) => {
+            onShutdown(() => { throw Object.assign(new Error(message), fields) })
+            process.emit("SIGTERM")
+        })
+        process.send("ready")`
+    const error = await backup().then(assert.fail, (each) => each)
+    const child = await startChild(t, `data:text/javascript,${encodeURIComponent(program)}`)
+    await child.message("ready")
+    child.send({ message: error.message, fields: { ...error } })
+    assert.equal((await child.exited).code, 1)
+    assertReport(child.stderr)
 })

@@ -8,8 +8,11 @@
 
 const { isDate, isNativeError } = require("node:util").types
 const { escaped, warn } = require("./index.js")
+const { isSecretField, masked, maskedSummary } = require("./secrets.js")
 
-/** In characters: of a line, of one value in it, and of all lines below the summary. */
+/** @typedef {"all" | "listed" | "none"} Texts which strings of a value are shown; "listed" means those in a `LISTED_FIELD` */
+
+/** In characters: of the start of a line, of the start of one value in it, and of all lines below the summary. */
 const MAX_LINE = 2000, MAX_VALUE = 300, MAX_DETAILS = 16_000
 const MAX_FRAMES = 30, MAX_FRAMES_OF_CAUSE = 4
 /** Of one description, and of one `AggregateError` in it. */
@@ -18,16 +21,9 @@ const MAX_FIELDS = 20
 /** How deep a thrown object is entered, if it is no `Error`. */
 const MAX_NESTING = 2
 
-const SECRET_WORDS = "passw|passphrase|pwd|secret|token|auth(?!or(?!i[sz]))|cookie|credential|signature|jwt|session|(?:api|access|private)[-_]?key"
-/** Fields that have a secret, or a whole request. */
-const SECRET_FIELD = new RegExp(`${SECRET_WORDS}|header|^(?:pass|key|config|options|req|request)$`, "i")
-const SECRET_PARAMETER = new RegExp(`((?:${SECRET_WORDS})\\w{0,20}=|[?&](?:key|sig)=)[^\\s&"']+`, "gi")
-/** For the first line, which programs read. Outside a URL, `session=42` or `token=33` is seldom a secret. */
-const SURE_WORDS = "password|passwd|passphrase|pwd|secret|(?:access|auth|refresh)[-_]?token|(?:api|access|private)[-_]?key"
-const SURE_PARAMETER = new RegExp(`((?:(?:${SURE_WORDS}|[?&][\\w-]{0,20}(?:${SECRET_WORDS}))\\w{0,20}|[?&](?:key|sig))=)[^\\s&"']+`, "gi")
-/** A password in a URL, or a user that is as long as a token. Digits before a path are a port. */
-const LOGIN = /(:\/\/[^\s/:@]*:)(?!\d+[/?#"',])\S+(?=@)|(https?:\/\/)[^\s/:@]{16,}(?=@)/g
-const BEARER = /\b(Bearer |Authorization: Basic )[\w.~+/=-]{12,}/g
+/** The fields that show their text beside a message. Others may have statements, rows and URLs, in which no pattern finds a secret. */
+const LISTED_FIELD = new RegExp("^(?:name|errors?|reason|hint|type|kind|severity|errno|syscall|signal|address|host|hostname|port|method|" +
+    "status(?:Text|Message)?|sqlState|schema|table|column|constraint|codeName|(?:status|error|exit)?_?code|request_?id)$", "i")
 
 /**
  * Anything can be thrown, also a revoked proxy or an object whose getters throw.
@@ -47,13 +43,21 @@ function attempt (read) {
 const cut = (text, length) => text.length > length ? `${text.slice(0, length)}…` : text
 
 /**
- * Foreign text as part of one line. The secrets are masked before the last cut, which could take the `@` from a login.
+ * Keeps the first `length` characters, and a quarter as many of the last. Programs and query builders put the reason at the end.
+ * @param {string} text
+ * @param {number} length
+ */
+function cutMiddle (text, length) {
+    const tail = length / 4
+    return text.length > length + tail ? cut(text, length) + text.slice(-tail) : text
+}
+
+/**
+ * Foreign text as part of one line. The whole text is masked first, because a cut could part a secret from the `password=` or `@` that marks it.
+ * The first cut limits the work of escaping, and the second limits its result.
  * @param {string} text
  */
-function safe (text, length = MAX_LINE, parameter = SECRET_PARAMETER) {
-    const masked = cut(text, 2 * MAX_LINE).replace(LOGIN, "$1$2***").replace(parameter, "$1***").replace(BEARER, "$1***")
-    return cut(escaped(masked), length)
-}
+const safe = (text, length = MAX_LINE, mask = masked) => cutMiddle(escaped(cutMiddle(mask(text), length)), length)
 
 /** @type {(value: unknown) => boolean} */
 const isObject = (value) => Object(value) === value
@@ -67,37 +71,48 @@ const messageOf = (error) => attempt(() => String(error?.message ?? error) || St
 /**
  * @param {any} value
  * @param {number} nesting how many levels of plain objects and arrays to show
+ * @param {Texts} [texts]
  * @returns {string}
  */
-function shownValue (value, nesting) {
+function shownValue (value, nesting, texts = "all") {
+    if (typeof value === "string")
+        return texts === "none" ? "***" : `"${safe(value, MAX_VALUE)}"`
     if (!isObject(value))
-        return typeof value === "string" ? `"${safe(value, MAX_VALUE)}"` : safe(String(value), MAX_VALUE)
+        return safe(String(value), MAX_VALUE)
     if (isDate(value))
         return String(Date.prototype.toJSON.call(value))
     if (nesting > 0 && isError(value))
         return `[${safe(messageOf(value), MAX_VALUE)}]`
     if (nesting > 0 && Array.isArray(value))
-        return `[ ${listed(value, MAX_MEMBERS, (member) => shownValue(member, nesting - 1))} ]`
+        return `[ ${listed(value, MAX_MEMBERS, (member) => shownValue(member, nesting - 1, texts))} ]`
     const isPlain = nesting > 0 && Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype) === null
-    return isPlain ? fieldsOf(value, nesting - 1) ?? "{}" : Array.isArray(value) ? "[Array]" : "[Object]"
+    return isPlain ? fieldsOf(value, nesting - 1, [], texts) ?? "{}" : Array.isArray(value) ? "[Array]" : "[Object]"
 }
 
 /** @type {(items: any[], most: number, show: (item: any) => string) => string} */
 const listed = (items, most, show) => [ ...items.slice(0, most).map(show), ...items.length > most ? [ "…" ] : [] ].join(", ")
 
 /**
- * The enumerable fields of an object. Calls no getter.
- * @param {object} object
+ * The message and the enumerable fields of an object. Calls no getter but that of the message.
+ * A message gives the reason, and so does the status of an HTTP response. In any other object the fields are the only reason, so all show their text.
+ * @param {any} object
  * @param {number} nesting
  * @param {string[]} [except]
+ * @param {Texts} [texts] what the object around it allows
  */
-function fieldsOf (object, nesting, except = []) {
-    const names = ArrayBuffer.isView(object) ? [] : Object.keys(object).filter((name) => !except.includes(name))
-    const show = (/** @type {string} */ name) => {
+function fieldsOf (object, nesting, except = [], texts = "all") {
+    const message = attempt(() => object.message), hasReason = Boolean(message) || "headers" in object
+    const allowed = texts === "all" && hasReason ? "listed" : texts
+    const keys = ArrayBuffer.isView(object) ? [] : Object.keys(object)
+    const names = (message && !keys.includes("message") ? [ "message", ...keys ] : keys).filter((name) => !except.includes(name))
+    const valueOf = (/** @type {string} */ name) => {
+        if (name === "message" && message)
+            return shownValue(message, nesting, texts)
         const { get, value } = Object.getOwnPropertyDescriptor(object, name) ?? {}
-        const shown = get ? "[Getter]" : SECRET_FIELD.test(name) ? "***" : attempt(() => shownValue(value, nesting)) ?? "[Object]"
-        return `${safe(name, MAX_VALUE)}: ${shown}`
+        const inner = allowed === "listed" && !LISTED_FIELD.test(name) ? "none" : allowed
+        return get ? "[Getter]" : isSecretField(name) ? "***" : shownValue(value, nesting, inner)
     }
+    const show = (/** @type {string} */ name) => `${safe(name, MAX_VALUE)}: ${attempt(() => valueOf(name)) ?? "[Object]"}`
     return names.length === 0 ? undefined : `{ ${listed(names, MAX_FIELDS, show)} }`
 }
 
@@ -111,7 +126,7 @@ function stackOf (error) {
     /** @type {string} */
     const stack = attempt(() => typeof error.stack === "string" && error.stack) || ""
     const start = stack.indexOf(message), end = start < 0 ? 0 : start + message.length
-    const [ rest, ...frames ] = stack.slice(end, end + MAX_DETAILS).split(/\n(?= +at )/)
+    const [ rest, ...frames ] = stack.slice(end).split(/\n(?= +at )/, 1 + MAX_FRAMES)
     const title = start < 0 || stack === "" ? `${attempt(() => String(error.name ?? "Error")) ?? "Error"}: ${message}` : stack.slice(0, end) + rest
     return { title: safe(title), frames: frames.map((frame) => `    ${safe(frame.trimStart())}`) }
 }
@@ -178,7 +193,7 @@ function describeFailure (error, { brief = false } = {}) {
         const parts = [ own, causeLines(error, [ error ]) ].filter((lines) => lines.length > 0)
         return parts.map((lines) => cut(lines.join("\n"), MAX_DETAILS / 2)).join("\n")
     })
-    return { summary: safe(messageOf(error), MAX_LINE, SURE_PARAMETER), details: details || undefined }
+    return { summary: safe(messageOf(error), MAX_LINE, maskedSummary), details: details || undefined }
 }
 
 /**
