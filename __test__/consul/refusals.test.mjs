@@ -3,21 +3,25 @@ import assert from "node:assert/strict"
 import { once } from "node:events"
 import { connect, createServer } from "node:net"
 import { test } from "node:test"
-import { Mutex } from "../../index.mjs"
+import { LockManager, Mutex } from "../../index.mjs"
 import { opened } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { consul } from "../support/servers.mjs"
+import { retryAfterStall } from "../support/stalls.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { startFront } from "./front.mjs"
 
 watchLeaks()
 
-/** Lets one connection through, and answers the others as an agent at `http_max_conns_per_client` does. */
-async function startFullAgent (t, server) {
+/** Answers as an agent at `http_max_conns_per_client` does, if `isFull()` says so for the number of the connection. */
+async function startFullAgent (t, server, isFull = (number) => number > 1) {
     const text = "Your IP is issuing too many concurrent connections, please rate limit your calls\n", sockets = []
+    let refusals = 0
     const listener = createServer((client) => {
-        if (sockets.push(client.on("error", () => {})) > 1)
+        if (isFull(sockets.push(client.on("error", () => {})))) {
+            refusals++
             return client.once("data", () => client.end(`HTTP/1.1 429 Too Many Requests\r\nContent-Length: ${text.length}\r\nConnection: close\r\n\r\n${text}`))
+        }
         const onward = connect(server.port, "127.0.0.1").on("error", () => client.destroy())
         client.on("close", () => onward.destroy()).pipe(onward).pipe(client)
     })
@@ -26,7 +30,7 @@ async function startFullAgent (t, server) {
         listener.close()
         sockets.forEach((socket) => socket.destroy())
     })
-    return { port: listener.address().port, refusals: () => sockets.length - 1 }
+    return { port: listener.address().port, refusals: () => refusals, cut: () => sockets.forEach((socket) => socket.destroy()) }
 }
 
 test("refused requests", async (t) => {
@@ -69,6 +73,39 @@ test("refused requests", async (t) => {
         for (let round = 0; round < 3 || agent.refusals() === before; round++)
             await Promise.all(mutexes.map(async (mutex) => (await mutex.tryLock()).release()))
         assert.equal(await mutexes[0].tryAcquire(), true)
+    })
+
+    for (const [ method, call ] of Object.entries({
+        withLock: (locks) => locks.withLock("first", () => true),
+        tryLock: async (locks) => await locks.tryLock("first") !== null,
+        tryReserve: async (locks) => await locks.tryReserve("first", 1000) !== null
+    })) {
+        const { port } = await startFullAgent(t, server, (number) => number <= 12)
+        await t.test(`a first ${method}() outlasts a brief limit of connections`, async (t) => {
+            const locks = new LockManager(server.url("", {}, port))
+            t.after(() => locks.close())
+            assert.equal(await call(locks), true)
+        })
+    }
+
+    let fullUntil = 0
+    const brief = await startFullAgent(t, server, () => brief.refusals() < fullUntil)
+    await t.test("a call whose connections were cut outlasts a brief limit, each time", async (t) => {
+        const mutex = await opened(t, server.url("cut", {}, brief.port))
+        for (let round = 0; round < 2; round++) {
+            const before = brief.refusals()
+            fullUntil = before + 20
+            brief.cut()
+            await waitFor(() => brief.refusals() > before, { timeout: 60_000, what: "the client to notice the cut" })
+            assert.deepEqual((await mutex.query()).held, [])
+            assert.ok(brief.refusals() >= fullUntil)
+        }
+    })
+
+    const full = await startFullAgent(t, server, () => true)
+    await t.test("a lasting limit of connections fails a first call, and the error names it", async (t) => {
+        const open = (stretch) => new Mutex(server.url("full", { connect_timeout: 2 * stretch }, full.port)).open()
+        await retryAfterStall(t, (stretch) => assert.rejects(open(stretch), { code: "ERR_CONNECT", message: /too many connections/ }))
     })
 
     for (const status of [ 400, 413, 414, 431 ])

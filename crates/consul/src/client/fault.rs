@@ -22,6 +22,8 @@ pub struct Fault {
     pub unanswered: bool,
     /// The operations of a transaction that the token may not do.
     pub denied: Vec<usize>,
+    /// The agent is at its limit of connections, and has refused the one that carried the request.
+    pub is_agent_full: bool,
 }
 
 impl From<Fault> for Error {
@@ -37,6 +39,7 @@ impl Fault {
             error: Error::new(kind, message),
             unanswered: false,
             denied: Vec::new(),
+            is_agent_full: false,
         }
     }
 
@@ -46,6 +49,7 @@ impl Fault {
             error,
             unanswered: true,
             denied: Vec::new(),
+            is_agent_full: false,
         }
     }
 
@@ -74,11 +78,15 @@ fn says(reply: &Reply, words: &str) -> bool {
     reply.body.windows(words.len()).any(|part| part == words.as_bytes())
 }
 
+fn is_agent_full(reply: &Reply) -> bool {
+    reply.status == StatusCode::TOO_MANY_REQUESTS && says(reply, "concurrent connections")
+}
+
 /// Whether a rate limit has stopped the request before it had any effect.
 pub fn is_rate_limited(reply: &Reply) -> bool {
     match reply.status {
         // The refusal of a connection has the same status, and its text ends with "please rate limit your calls".
-        StatusCode::TOO_MANY_REQUESTS if says(reply, "concurrent connections") => false,
+        _ if is_agent_full(reply) => false,
         // Consul sends no text up to version 1.14.
         StatusCode::TOO_MANY_REQUESTS => reply.body.is_empty() || says(reply, "rate limit"),
         // The leader's limit on writes (`limits.request_limits`).
@@ -112,7 +120,7 @@ pub fn is_of_use(reply: &Reply) -> bool {
     match reply.status {
         StatusCode::OK | StatusCode::NOT_FOUND | StatusCode::CONFLICT => foreign(reply).is_none(),
         StatusCode::FORBIDDEN => says("ACL") || says("Permission denied"),
-        StatusCode::TOO_MANY_REQUESTS => is_rate_limited(reply) || says("concurrent connections"),
+        StatusCode::TOO_MANY_REQUESTS => is_rate_limited(reply) || is_agent_full(reply),
         StatusCode::PAYLOAD_TOO_LARGE => true,
         _ => is_rate_limited(reply) || is_key_refused(reply),
     }
@@ -170,7 +178,10 @@ impl Peer {
                 }
             },
         };
-        Fault::without_effect(kind, message).because(text)
+        Fault {
+            is_agent_full: is_agent_full(reply),
+            ..Fault::without_effect(kind, message).because(text)
+        }
     }
 
     fn refused_name(&self, text: &str) -> Fault {
@@ -245,6 +256,7 @@ impl Peer {
             unanswered: !error.is_connect() || error.is_timeout(),
             error: Error::new(kind, message).because(self.masked(&cause)),
             denied: Vec::new(),
+            is_agent_full: false,
         }
     }
 

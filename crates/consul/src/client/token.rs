@@ -87,6 +87,7 @@ impl Token {
             unanswered: error.kind == Kind::Connect,
             error,
             denied: Vec::new(),
+            is_agent_full: false,
         })
     }
 }
