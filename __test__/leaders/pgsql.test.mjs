@@ -34,6 +34,15 @@ for (const [ name, front, server ] of [ [ "pgsql", direct, direct ], [ "pgbounce
         assert.deepEqual(await server.admin.query("SELECT id, period FROM \"Jobs\""), [ [ "a%20b", "1234" ] ])
     })
 
+test("a schedule without a table of marks is told of both remedies", async (t) => {
+    const locks = manager(t, { url: urlOf(await postgres(t, { database: "postgres", mayCreate: true })) })
+    let call
+    const error = await new Promise((onError) => call = locks.schedule("report", { cron: "@every 1s", onError }, () => onError()))
+    await Promise.all([ locks.shutdown(), call ])
+    assert.equal(error.code, "ERR_SERVER")
+    assert.match(error.message, /^jobs need a table: .*\{ table: true \}.* CREATE TABLE IF NOT EXISTS "ipc_mutex_marks" /)
+})
+
 test("the parameter marks takes only the name of a table", (t) => {
     for (const marks of [ "", "a.b.c", "a\"b", "a;b", "x".repeat(64) ])
         assert.throws(() => manager(t, { url: urlOf(direct, { marks }) }), { code: "ERR_INVALID_URL", message: /marks/ })

@@ -277,16 +277,16 @@ impl<D: Database> Table<D> {
             };
             (
                 Kind::Server,
-                format!("once() needs a table{place}: {}", schema.in_one_line()),
+                format!(
+                    "jobs need a table{place}: give all processes the option {{ table: true }}, or run {}",
+                    schema.in_one_line()
+                ),
                 Some(Condition::TableMissing),
             )
         } else if fault::has_state(&error, &SqlState::INSUFFICIENT_PRIVILEGE) {
             (
                 Kind::Auth,
-                format!(
-                    "once() needs the use of the schema, and: {}",
-                    schema.grants_in_one_line()
-                ),
+                format!("jobs need the use of the schema, and: {}", schema.grants_in_one_line()),
                 None,
             )
         } else {

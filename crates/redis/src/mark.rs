@@ -71,7 +71,7 @@ pub async fn clear(client: &Client, id: &str) -> Result<()> {
 
 fn with_advice(mut error: Error) -> Error {
     if error.kind == Kind::Auth {
-        error.message += "; once() needs ~*lock.IPC-Mutex-rpm* +eval +evalsha +get +set";
+        error.message += "; jobs need ~*lock.IPC-Mutex-rpm* +eval +evalsha +get +set";
     }
     error
 }
