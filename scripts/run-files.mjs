@@ -39,7 +39,7 @@ export async function runFiles (paths, environmentOf = () => ({}), node = proces
         const path = queue.shift()
         const begun = Date.now()
         busy++
-        const counts = await runFile(path, join(folder, `${path.replace(/[/\\:]/g, "-")}.json`), environmentOf(path), node)
+        const counts = await runFile(path, join(folder, `${path.replace(/[/\\:]/g, "-")}.json`), { variables: environmentOf(path), node })
         busy--
         durations.push({ path, ms: Date.now() - begun })
         for (const key of Object.keys(sum))
@@ -72,13 +72,26 @@ async function idleness (ms) {
     return (idleNow - idle) / (allNow - all)
 }
 
-async function runFile (path, countFile, variables, node) {
+/**
+ * Runs one file, prints its result, and resolves with its counts.
+ * @param {string} path from the top folder
+ * @param {string} countFile a new file for the reporter that counts
+ * @param {object} options
+ * @param {NodeJS.ProcessEnv} [options.variables]
+ * @param {string} [options.node]
+ * @param {string[]} [options.patterns] only tests whose titles match one of these run, and the file may have none
+ * @param {AbortSignal} [options.signal] ends the file; the call then prints nothing, and resolves with undefined
+ */
+export async function runFile (path, countFile, { variables, node = process.execPath, patterns, signal: stop }) {
     const reporters = [
         "--test-reporter", "spec", "--test-reporter-destination", "stdout",
         "--test-reporter", pathToFileURL(join(root, "scripts/test-counter.mjs")).href, "--test-reporter-destination", countFile
     ]
-    const started = Date.now()
-    const { code, signal, output, expired } = await execute(node, [ ...reporters, path ], variables, deadlines(path, countFile))
+    const choice = patterns?.map((pattern) => `--test-name-pattern=${pattern}`) ?? []
+    const started = Date.now(), whyExpired = deadlines(path, countFile)
+    const { code, signal, output, expired } = await execute(node, [ ...reporters, ...choice, path ], variables, () => stop?.aborted || whyExpired())
+    if (stop?.aborted)
+        return undefined
     const seconds = ((Date.now() - started) / 1000).toFixed(1)
     const counts = readCounts(countFile)
     const ok = code === 0 && counts.failed === 0
@@ -87,7 +100,7 @@ async function runFile (path, countFile, variables, node) {
         counts.failed++
         counts.failures.push({ name: counts.running.join(" > ") || "the file", reason })
     }
-    if (ok && counts.passed === 0 && counts.skipped.length === 0) {
+    if (ok && patterns === undefined && counts.passed === 0 && counts.skipped.length === 0) {
         const failures = [ { name: "the file", reason: "contains no test" } ]
         return report(`FAILED  ${path}: contains no test`, output, { passed: 0, failed: 1, skipped: 0, failures })
     }

@@ -7,7 +7,11 @@
 //   node scripts/test.mjs --quick               lint, typings and the short test files that need no server
 //   node scripts/test.mjs --packets             the files that drop real packets, on the addon that is there; a skipped test fails the run
 //   node scripts/test.mjs --long                random walks and bursts at their full length
-//   node scripts/test.mjs --list                the names of all steps and files; with --extended, --quick or --packets, of that run
+//   node scripts/test.mjs --since <commit> --repeat <n>
+//                                               the tests that are new or changed since the commit, n times beside busy processes,
+//                                               up to the first failure. Names the tests that have vanished. --only narrows the files.
+//   node scripts/test.mjs --list                the names of all steps and files; with --main (npm test), --extended, --quick,
+//                                               --packets or --since, of that run
 //   node scripts/test.mjs --without-servers     leaves out what starts a server
 //   node scripts/test.mjs --without-rust        leaves out the lint and the tests of the Rust code
 // __test__/support/selection.mjs assigns the files to the runs, and systems.mjs beside it says what macOS and Windows leave out.
@@ -28,12 +32,27 @@ import { cargoEnvironment, root } from "./cargo.mjs"
 import { runFiles } from "./run-files.mjs"
 import { whyNotWith } from "./toolchain.mjs"
 
-const { values: options } = parseArgs({
-    options: {
-        only: { type: "string", multiple: true }, list: { type: "boolean" }, quick: { type: "boolean" }, long: { type: "boolean" },
-        extended: { type: "boolean" }, packets: { type: "boolean" }, "without-servers": { type: "boolean" }, "without-rust": { type: "boolean" }
+const OPTIONS = {
+    only: { type: "string", multiple: true }, list: { type: "boolean" }, quick: { type: "boolean" }, long: { type: "boolean" },
+    extended: { type: "boolean" }, packets: { type: "boolean" }, "without-servers": { type: "boolean" }, "without-rust": { type: "boolean" },
+    main: { type: "boolean" }, since: { type: "string" }, repeat: { type: "string" }
+}
+
+/** Returns what `read` makes of the command line. A mistake there ends the process with its message. */
+function orExit (read) {
+    try {
+        return read()
     }
-})
+    catch (error) {
+        console.error(error.message)
+        process.exit(1)
+    }
+}
+
+const options = orExit(() => parseArgs({ options: OPTIONS }).values)
+const repeats = options.since !== undefined || options.repeat !== undefined
+/** Whether the command line chooses steps or files, in place of a whole run. */
+const isChoice = options.only !== undefined || repeats
 
 if (options.long)
     process.env.IPC_MUTEX_TEST_LONG = "1"
@@ -47,11 +66,11 @@ process.env.TZ = "UTC"
 // Many tests in Rust wait for a lease to end.
 process.env.RUST_TEST_THREADS ??= "4"
 // Incremental builds make the first one slower. They pay in the short runs between two edits.
-if (!options.only && !options.quick)
+if (!isChoice && !options.quick)
     process.env.CARGO_INCREMENTAL ??= "0"
 
 // A test that is assigned to the wrong run then fails, and installs nothing.
-if (!options.extended && !options.packets && !options.only)
+if (!options.extended && !options.packets && !isChoice)
     process.env.IPC_MUTEX_TEST_EXCLUDE = EXTENDED_SERVERS.join()
 
 const node = process.execPath
@@ -138,8 +157,8 @@ function runOn (software) {
     return runFiles(files, () => ({ PATH: `${dirname(program)}${delimiter}${process.env.PATH}`, IPC_MUTEX_TEST_PART: "short" }), program)
 }
 
-/** `--only` and `--list` cover every step and file, unless an option names a run. */
-const coversAll = thisRun === "standard"
+/** `--only`, `--since` and `--list` cover every step and file, unless an option names a run. */
+const coversAll = thisRun === "standard" && !options.main
 const knownSteps = (coversAll ? allPhases : phases).flat(2)
 const knownFiles = () => testFiles().filter((path) => coversAll || isInThisRun(path))
 
@@ -155,7 +174,7 @@ async function provideServers (steps) {
     if (needed.length === 0)
         return []
     // A whole run also has single tests on servers that their files can do without.
-    const servers = options.only || options.packets ? needed : wantedSoftware()
+    const servers = isChoice || options.packets ? needed : wantedSoftware()
     console.log(`=== servers: ${servers.join(", ")} ===`)
     return await provide(servers)
 }
@@ -251,8 +270,16 @@ function counted (output, ok) {
     return sum
 }
 
-/** What `--only` asks for, one after another. The first phase is empty, because it does not wait for the servers. */
+/** Loads repeat.mjs only now, because it needs ESLint's parser. */
+async function repeatedStep () {
+    const { repeatStep } = await import("./repeat.mjs")
+    return orExit(() => repeatStep(options, knownFiles()))
+}
+
+/** What `--only` or `--since` asks for, one after another. The first phase is empty, because it does not wait for the servers. */
 function chosen () {
+    if (repeated)
+        return [ [], [ [ repeated ] ] ]
     if (!options.only)
         return phases
     const found = options.only.flatMap((text) => {
@@ -269,10 +296,10 @@ function chosen () {
     return [ [], [ [ ...new Set(found) ] ] ]
 }
 
-/** Whether `--only` has chosen test files, which would otherwise pass on the addon of earlier sources. */
+/** Whether `--only` or `--since` has chosen test files, which would otherwise pass on the addon of earlier sources. */
 function buildsFirst (plan) {
     const isAddonGiven = options.packets || process.env.IPC_MUTEX_NATIVE
-    return options.only && !isAddonGiven && plan.flat(2).some(({ files }) => files?.().some((path) => whyNotHere(path) === undefined))
+    return isChoice && !isAddonGiven && plan.flat(2).some(({ files }) => files?.().some((path) => whyNotHere(path) === undefined))
 }
 
 /** The first lines of a text that may be long, such as the output of a program. */
@@ -303,12 +330,12 @@ async function main () {
         return
     }
     const runLane = async (lane) => {
-        for (const { name, component, files, run: runStep } of lane) {
+        for (const { name, component, files, run: runStep, runFiles: runAll = runFiles } of lane) {
             if (!admit(name, component))
                 continue
             console.log(`\n=== ${name} ===`)
             const begun = Date.now()
-            const counts = await (files ? runFiles(files().filter((path) => admit(path)), environmentOf) : runStep())
+            const counts = await (files ? runAll(files().filter((path) => admit(path)), environmentOf) : runStep())
             rows.push({ name, ...counts, ms: Date.now() - begun })
         }
     }
@@ -325,6 +352,8 @@ async function main () {
         rows.push({ name: "nothing is skipped or left out", passed: 0, failed: notRun, ms: 0 })
     for (const [ reason, names ] of leftOut)
         console.log([ `\nleft out: ${reason}`, ...names ].join("\n    "))
+    for (const note of repeated?.notes ?? [])
+        console.log(`\n${note}`)
     printSlowest(rows.flatMap(({ durations }) => durations ?? []))
     console.log(`\n=== summary after ${clock(Date.now() - started)} ===`)
     for (const { name, passed, failed, skipped, ms } of rows) {
@@ -340,7 +369,10 @@ async function main () {
     process.exitCode = sum("failed") > 0 || sum("passed") === 0 ? 1 : 0
 }
 
-if (options.list)
+const repeated = repeats ? await repeatedStep() : undefined
+if (repeated && (options.list || repeated.plan.length === 0))
+    console.log([ ...repeated.plan, ...repeated.notes ].join("\n"))
+else if (options.list)
     console.log([ ...knownSteps.map(({ name }) => name), ...knownFiles() ].join("\n"))
 else
     await main()

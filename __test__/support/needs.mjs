@@ -2,6 +2,7 @@
 import { existsSync, readFileSync } from "node:fs"
 import { EXTENDED_SERVERS, isStandard } from "./selection.mjs"
 
+const TOP = new URL("../../", import.meta.url).href
 const SERVERS = new URL("./servers.mjs", import.meta.url).href
 const HOSTS = new URL("./hosts.mjs", import.meta.url).href
 const MYSQL = process.env.IPC_MUTEX_TEST_MYSQL || "mariadb"
@@ -53,11 +54,19 @@ export function dropsPackets (path) {
     return importedFrom(HOSTS, path).some((name) => name === "onHosts" || name === "*")
 }
 
+/** A module and those that it imports, directly or through others, as paths from the top folder. It leaves out what only servers.mjs imports. */
+export function modulesOf (path) {
+    return [ ...followImports(SERVERS, path).modules ].map((module) => decodeURIComponent(module.slice(TOP.length)))
+}
+
 /** The names that a file and its modules import from the module at the URL `source`; "*" stands for all. */
 function importedFrom (source, name) {
-    if (!name.startsWith("__test__/"))
-        return []
-    const names = [], modules = new Set([ new URL(`../../${name}`, import.meta.url).href ])
+    return name.startsWith("__test__/") ? followImports(source, name).names : []
+}
+
+/** The URLs of a file and its modules up to the module at `source`, and the names that they import from that one. */
+function followImports (source, name) {
+    const names = [], modules = new Set([ new URL(name, TOP).href ])
     for (const module of modules)
         for (const [ , list, path ] of readFileSync(new URL(module), "utf8").matchAll(/(?:(?:\{([^{}]*)\} )?from |await import\()"(\.[^"]*\.mjs)"/g)) {
             const url = new URL(path, module)
@@ -67,5 +76,5 @@ function importedFrom (source, name) {
             else if (existsSync(url))
                 modules.add(url.href)
         }
-    return names
+    return { names, modules }
 }

@@ -11,7 +11,7 @@ const STANDARD_FILES = [
     /^__test__\/(architecture|package\/(protocol|releases|version))\./,
     /^__test__\/model\/(churn-map|transitions)\./,
     /^__test__\/(testing|url)\//,
-    /^__test__\/adapters\/(advisory-lock-v2|proper-lockfile)\./,
+    /^__test__\/adapters\/(advisory-lock-v2|prometheus|proper-lockfile|shutdown)\.test\./,
     /^__test__\/schedules\/(calls|first-run|gaps|intervals|reports|steering)\./,
     /^__test__\/clients\/(postgres|redis)\./,
     /^__test__\/frameworks\/(nestjs|node-cron)\./,

@@ -29,6 +29,27 @@ test("the extended run has exactly the files that npm test does not run whole", 
     assert.deepEqual(files().filter((path) => isStandard(path) && /mysql|kubernetes/.test(path)), [])
 })
 
+test("--list --main names the files of npm test, with those of ipc-mutex/shutdown and ipc-mutex/prometheus", () => {
+    const files = (...args) => runner("--list", ...args).stdout.split("\n").filter((name) => name.startsWith("__test__/"))
+    const main = files("--main")
+    assert.deepEqual(main, files().filter(isStandard))
+    for (const entry of [ "shutdown", "prometheus" ])
+        assert.ok(main.includes(`__test__/adapters/${entry}.test.mjs`), entry)
+})
+
+test("a file and its children do not get FORCE_COLOR", async (t) => {
+    const folder = mkdtempSync(join(tmpdir(), "ipc-mutex-runner-"))
+    t.after(() => rmSync(folder, { recursive: true, force: true }))
+    const path = join(folder, "colors.mjs")
+    writeFileSync(path, `import assert from "node:assert/strict"
+        import { execFileSync } from "node:child_process"
+        import { test } from "node:test"
+        test("plain", () => assert.equal(String(execFileSync(process.execPath, [ "--eval", "console.log(1)" ])), "1\\n"))`)
+    t.mock.method(console, "log", () => {})
+    const { passed, failures } = await runFiles([ path ], () => ({ FORCE_COLOR: "1" }))
+    assert.deepEqual([ passed, failures ], [ 1, [] ])
+})
+
 test("a server that the run excludes is refused, also if it is installed", async (t) => {
     const { env } = process
     t.after(() => { process.env = env })
