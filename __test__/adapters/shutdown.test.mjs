@@ -48,7 +48,7 @@ test("the deadline is the option, or else the variable as it is at the call", on
     for (const call of [ "onShutdown(never, { timeout: 7 })", "process.env.SHUTDOWN_TIMEOUT = 7; onShutdown(never)" ]) {
         const { code, stderr } = await run(`${call}; signal()`)
         assert.equal(code, 1)
-        assert.match(stderr, /^ipc-mutex: the shutdown has not ended within 7 ms/)
+        assert.match(stderr, /^ipc-mutex: the shutdown has not ended within 7 ms/m)
     }
 })
 

@@ -1,9 +1,11 @@
 /**
- * Calls `stop` at SIGTERM, SIGINT or SIGUSR2, awaits its result, and exits the process with code 0. Further signals are ignored.
+ * Calls `stop` at SIGTERM, SIGINT or SIGUSR2, awaits its result, and exits the process with `process.exitCode`, or else 0. Further signals are ignored.
  * If `stop` fails or passes its deadline, the process prints that to stderr and exits with code 1. Only the main thread receives signals.
  *
  * A further call adds its function. All functions start together, and the process exits when each has ended or passed its deadline.
  * So put steps that need an order into one function. A function that is added during the shutdown starts at once.
+ *
+ * In the primary of `node:cluster`, `stop` must signal the workers and await their exit, because they end with the primary.
  *
  * @example
  * const closeServer = serverCloser(server)
@@ -15,13 +17,15 @@
 export function onShutdown (stop: () => unknown, options?: OnShutdownOptions): void
 
 export interface OnShutdownOptions {
-    /** The deadline of `stop`, in milliseconds. Default: the environment variable `SHUTDOWN_TIMEOUT`, or 25,000. */
+    /** The deadline of `stop`, in milliseconds. Default: the environment variable `SHUTDOWN_TIMEOUT`, or 25,000. A variable below 1,000 warns of its unit. */
     timeout?: number | undefined
 }
 
 /**
  * Returns a function that closes the server, and resolves when its requests are answered. Unlike `server.close()`, that function does not wait
- * for clients that send nothing.
+ * for clients that send nothing: a new connection has 1 s for its first request. A response that has already ended has 5 s to reach its client.
+ *
+ * Call it as soon as you have the server. It also closes a server of `node:http2`, which you must cast to {@link HttpServer}.
  */
 export function serverCloser (server: HttpServer): () => Promise<void>
 

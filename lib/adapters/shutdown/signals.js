@@ -23,7 +23,7 @@ class Stops {
     #timeouts = new Map()
     #hasBegun = false
     #running = 0
-    #exitCode = 0
+    #hasFailed = false
 
     /**
      * @param {() => unknown} stop
@@ -55,10 +55,23 @@ class Stops {
     async #run (stop, timeout) {
         this.#running++
         if (!await succeeds(stop, timeout))
-            this.#exitCode = 1
-        if (--this.#running === 0)
-            process.exit(this.#exitCode) // an exit releases the locks
+            this.#hasFailed = true
+        if (--this.#running > 0)
+            return
+        reportRunningWorkers()
+        // An exit releases the locks. Without a code, it would give 13 if a module still awaits at its top level.
+        process.exit(this.#hasFailed ? 1 : process.exitCode ?? 0)
     }
+}
+
+/**
+ * Node.js ends the connected workers of a cluster when their primary exits. Waiting for them would hang if only the primary has got the
+ * signal, or if it replaces them. So the exit only reports them.
+ */
+function reportRunningWorkers () {
+    const { workers = {} } = /** @type {import("node:cluster").Cluster} */ (/** @type {unknown} */ (require("node:cluster")))
+    if (Object.values(workers).some((worker) => worker?.isConnected() && !worker.isDead()))
+        console.error("ipc-mutex: the primary exits before its workers, which ends their work; in onShutdown(), signal them and await their exit")
 }
 
 /**
@@ -84,6 +97,8 @@ function succeeds (stop, timeout) {
 /** A wrong value only warns, because the variable may be meant for another program. */
 function defaultTimeout () {
     const timeout = Number(process.env.SHUTDOWN_TIMEOUT?.trim() || DEFAULT_TIMEOUT)
+    if (timeout > 0 && timeout < 1000)
+        warnOnce(`SHUTDOWN_TIMEOUT is in milliseconds, so the shutdown has only ${timeout} ms; raise it, or pass a timeout to onShutdown()`)
     if (timeout >= 0)
         return timeout
     warnOnce(`SHUTDOWN_TIMEOUT is ignored: it must be a number of milliseconds, such as ${DEFAULT_TIMEOUT}`)

@@ -1,0 +1,90 @@
+// @ts-check
+"use strict"
+
+/*
+ * Ends the HTTP/1 connections of a closing server after their responses.
+ *
+ * No public property leads from a socket to its response, and recording each response would cost every request time. So this file reads two
+ * fields of Node.js, and only during a close: `_httpMessage` is the oldest unsent response, and `parser.incoming` the newest request.
+ * Where they are missing, a connection ends by its keep-alive timeout.
+ */
+
+/** @typedef {import("node:http").IncomingMessage} Request */
+/** @typedef {import("node:http").ServerResponse} Response */
+/** @typedef {import("node:net").Socket & { _httpMessage?: Response | null, parser?: { incoming?: Request | null } | null }} Socket */
+
+/** @type {WeakMap<Socket, Response>} the response that `announceClose()` has made the last of its connection */
+const lastResponses = new WeakMap()
+
+/**
+ * Lets the newest response of `socket` say `Connection: close`, unless it has sent its headers. An earlier response must not say so, because
+ * Node.js would drop the responses that are pipelined behind it.
+ *
+ * `setHeader()` would not do: after it, a route's `writeHead()` with a list of headers throws, or loses repeated ones.
+ * @param {Socket} socket
+ */
+function announceClose (socket) {
+    const response = socket._httpMessage
+    if (!response)
+        return
+    if (response.req !== socket.parser?.incoming)
+        response.once("finish", () => announceClose(socket))
+    else if (response.shouldKeepAlive && !response.headersSent) {
+        response.shouldKeepAlive = false
+        lastResponses.set(socket, response)
+    }
+}
+
+/**
+ * Makes a request that arrives during the close the last of its connection, in place of the one that was running.
+ * @param {Request} request
+ * @param {Response} response
+ */
+function answerAsLast ({ socket }, response) {
+    const running = lastResponses.get(socket)
+    if (running?.headersSent === false)
+        running.shouldKeepAlive = true
+    response.shouldKeepAlive = false
+}
+
+/** @param {Socket} socket */
+function destroyAfterResponses (socket) {
+    if (socket._httpMessage)
+        socket._httpMessage.once("finish", () => destroyAfterResponses(socket))
+    else
+        socket.destroySoon()
+}
+
+/**
+ * Calls `closeIdle`, and keeps it from destroying two kinds of sockets that Node.js counts as idle: those whose response has ended but is not
+ * sent yet, and since version 26 the new ones. The first kind is destroyed once it has sent its responses.
+ *
+ * Only Node.js knows whether the headers of a request have begun to arrive, and it offers only to destroy all idle sockets.
+ * So `destroy()` of the two kinds is replaced during the call.
+ * @param {Iterable<Socket>} sockets
+ * @param {() => void} closeIdle
+ * @returns {Socket[]} the sockets that were kept for their responses
+ */
+function spareUnfinished (sockets, closeIdle) {
+    const spared = [ ...sockets ].filter((socket) => socket.bytesRead === 0 || socket._httpMessage?.writableEnded)
+    const originals = new Map(spared.map((socket) => [ socket, socket.destroy ]))
+    /** @type {Set<Socket>} */
+    const idle = new Set()
+    for (const socket of spared)
+        socket.destroy = () => {
+            idle.add(socket)
+            return socket
+        }
+    try {
+        closeIdle()
+    }
+    finally {
+        for (const [ socket, destroy ] of originals)
+            socket.destroy = destroy
+    }
+    const sending = [ ...idle ].filter((socket) => socket._httpMessage)
+    sending.forEach(destroyAfterResponses)
+    return sending
+}
+
+module.exports = { announceClose, answerAsLast, spareUnfinished }
