@@ -38,7 +38,10 @@ const rows = (type) => [ ...section(type).matchAll(/^\| `(\w+)\(.*?\)` \|(.*?)\|
 const documented = (type) =>
     Object.fromEntries([ ...listed(type).map((name) => [ name, [] ]), ...[ ...rows(type), ...methods(type) ].map(({ name, options }) => [ name, options ]) ])
 
-const typings = [ "index.d.ts", "lib/testing/index.d.ts" ].map((path) => join(root, path))
+/** The sections for entries that export only functions, each with its typings. */
+const ENTRIES = { Shutdown: "lib/adapters/shutdown/index.d.ts", Prometheus: "lib/adapters/prometheus/index.d.ts" }
+
+const typings = [ "index.d.ts", "lib/testing/index.d.ts", ...Object.values(ENTRIES) ].map((path) => join(root, path))
 const program = typescript.createProgram(typings, { lib: [ "lib.es5.d.ts" ], types: [], noResolve: true })
 const checker = program.getTypeChecker()
 const statements = typings.flatMap((path) => program.getSourceFile(path).statements)
@@ -87,6 +90,15 @@ test("each method has a signature, and an example of its type calls it", () => {
             assert.ok(examples.includes(call(type, name)), `${type}: an example of ${name}`)
     }
 })
+
+for (const [ heading, path ] of Object.entries(ENTRIES))
+    test(`${heading}: the page has the functions, parameters and options of the typings`, () => {
+        const functions = program.getSourceFile(join(root, path)).statements.filter(typescript.isFunctionDeclaration)
+        const signatures = captures(section(heading), /^```typescript\n(.*)/gm).map((line) => line.match(/^\w+|(?<=\(|, )\w+/g))
+        assert.deepEqual(signatures, functions.map((each) => [ each, ...each.parameters ].map(({ name }) => name.text)))
+        const options = functions.flatMap((each) => parameter(each, "options") ?? [])
+        assert.deepEqual(listed(heading), sorted(options.flatMap((each) => propertiesOf(checker.getTypeAtLocation(each)))))
+    })
 
 test("fromRedis() refuses the option that the page leaves out", async () => {
     const { default: Redis } = await import("ioredis")

@@ -1,0 +1,59 @@
+// examples/cluster/main.mjs, as a whole: its primary exits after its workers, whose locked work finishes.
+import assert from "node:assert/strict"
+import { once } from "node:events"
+import { request } from "node:http"
+import { text } from "node:stream/consumers"
+import { test } from "node:test"
+import { startChild, waitFor } from "../support/children.mjs"
+import { watchLeaks } from "../support/leaks.mjs"
+import { onUnix } from "../support/systems.mjs"
+
+watchLeaks()
+
+async function startCluster (t, deadline = 600_000) {
+    const env = { IPC_MUTEX_URL: "mpm:", PORT: "0", SHUTDOWN_TIMEOUT: String(deadline) }
+    const primary = await startChild(t, new URL("../../examples/cluster/main.mjs", import.meta.url), [], { env })
+    /** Resolves with the ids of the workers that have printed `words`, once there are `count`. */
+    const said = (words, count) => waitFor(() => {
+        const pids = primary.stdout.match(new RegExp(`^\\d+(?= ${words})`, "gm")) ?? []
+        return pids.length >= count && pids.map(Number)
+    }, { timeout: 120_000, what: () => `${count} times "${words}": ${primary.stdout}${primary.stderr}` })
+    const workers = await said("listens", 2)
+
+    /** Resolves with a request whose worker holds the lock until the request ends. */
+    async function beginNote () {
+        const note = request({ host: "127.0.0.1", port: primary.stdout.match(/port (\d+)/)[1], method: "POST", agent: false })
+        t.after(() => note.destroy())
+        note.on("error", () => {}).write("a ")
+        await said("takes a note", 1)
+        return note
+    }
+    return { primary, workers, said, beginNote }
+}
+
+for (const [ signal, receivers ] of [ [ "SIGTERM", "the primary" ], [ "SIGINT", "all processes" ] ])
+    test(`after ${signal} to ${receivers}, a worker finishes its locked work`, onUnix, async (t) => {
+        const { primary, workers, said, beginNote } = await startCluster(t), note = await beginNote()
+        for (const pid of [ ...receivers === "all processes" ? workers : [], primary.pid ])
+            process.kill(pid, signal)
+        await said("stops", 2)
+        const [ answer ] = await once(note.end("note"), "response")
+        assert.equal(await text(answer), "noted: a note\n")
+        await primary.success()
+        assert.equal(primary.stderr, "")
+    })
+
+test("a worker that has died is replaced, but not during the shutdown", onUnix, async (t) => {
+    const { primary, workers, said } = await startCluster(t)
+    process.kill(workers[0], "SIGKILL")
+    await said("listens", 3)
+    assert.deepEqual(await primary.kill("SIGTERM"), { code: 0, signal: null })
+    assert.deepEqual([ (await said("listens", 3)).length, primary.stderr ], [ 3, "" ])
+})
+
+test("the primary fails if a worker's work hangs", onUnix, async (t) => {
+    const { primary, beginNote } = await startCluster(t, 1)
+    await beginNote()
+    assert.deepEqual(await primary.kill("SIGTERM"), { code: 1, signal: null })
+    assert.match(primary.stderr, /the shutdown has not ended within/)
+})

@@ -1,0 +1,63 @@
+// A service on node:cluster. Node.js ends the workers when their primary exits, even in the middle of a lock.
+// So the primary passes the signal on, and exits last.
+//
+//     node main.mjs
+//     curl --data "a note" localhost:3000
+import { LockManager } from "ipc-mutex"
+import { onShutdown, serverCloser } from "ipc-mutex/shutdown"
+import cluster from "node:cluster"
+import { once } from "node:events"
+import { createServer } from "node:http"
+import { text } from "node:stream/consumers"
+
+const WORKERS = 2
+const WORKER_DEADLINE = Number(process.env.SHUTDOWN_TIMEOUT) || 25_000 // the default of onShutdown(), in milliseconds
+
+const locks = new LockManager(process.env.IPC_MUTEX_URL ?? "mpm:") // with mpm:, the primary keeps the workers' locks
+
+if (cluster.isPrimary)
+    supervise()
+else
+    serve()
+
+function supervise () {
+    let isStopping = false
+    cluster.on("listening", (worker, { port }) => {
+        console.log(`${worker.process.pid} listens on port ${port}`)
+        worker.once("exit", () => isStopping || cluster.fork())
+    })
+
+    onShutdown(async () => {
+        isStopping = true
+        await Promise.all(Object.values(cluster.workers).filter((worker) => !worker.isDead()).map(stop))
+        await locks.shutdown()
+    }, { timeout: WORKER_DEADLINE + 2000 })
+
+    for (let count = 0; count < WORKERS; count++)
+        cluster.fork()
+}
+
+async function stop (worker) {
+    worker.process.kill("SIGTERM") // Docker signals only the primary. After Ctrl+C, the worker ignores this second signal
+    const [ code ] = await once(worker, "exit")
+    if (code)
+        process.exitCode = code
+}
+
+function serve () {
+    const server = createServer((request, response) => {
+        locks.withLock("notes", { timeout: 20_000 }, async () => {
+            console.log(`${process.pid} takes a note`)
+            return `noted: ${await text(request)}\n` // your work
+        }).then((answer) => response.end(answer), () => response.writeHead(500).end())
+    })
+    const closeServer = serverCloser(server)
+
+    onShutdown(async () => {
+        console.log(`${process.pid} stops`)
+        await closeServer()
+        await locks.shutdown()
+    })
+
+    server.listen(Number(process.env.PORT ?? 3000), "127.0.0.1")
+}
