@@ -237,6 +237,47 @@ for (const [ method, isAnswer ] of Object.entries({ jobStatus: (status) => statu
         await waitFor(() => monitor[method]("watched").then(isAnswer, ({ code }) => assert.equal(code, "ERR_CONNECT")), { timeout: 60_000, what: "an answer" })
     })
 
+for (const [ method, ask ] of Object.entries({
+    leader: (locks) => locks.leader("polled"),
+    isLocked: (locks) => locks.isLocked("polled"),
+    query: (locks) => locks.query()
+}))
+    test(`a refused jobStatus() leaves the connections that ${method}() uses, also in another manager`, async (t) => {
+        await limitedTo(t, 10)
+        const [ monitor, poller ] = [ 1, 2 ].map(() => manager(t, server, { connect_timeout: 30, idle_timeout: 3600 }))
+        const answer = await ask(poller)
+        await setLimit(0)
+        for (const locks of [ monitor, poller ]) {
+            await assert.rejects(locks.jobStatus("bill"), { code: "ERR_CONNECT" })
+            assert.deepEqual(await ask(poller), answer)
+        }
+        assert.equal(await poller.withLock("order", { token: false }, () => "ran"), "ran")
+    })
+
+test("with one connection, a monitor gets one answer after another about a job that is running", async (t) => {
+    await limitedTo(t, 10)
+    // The job's sessions belong to another role, so they do not count against the limit.
+    await server.admin.query(`CREATE ROLE watcher LOGIN PASSWORD 'watcher' CONNECTION LIMIT 1 IN ROLE "${server.user}"`)
+    const url = Object.assign(new URL(server.url("", { idle_timeout: 3600, connect_timeout: 30 })), { username: "watcher", password: "watcher" })
+    const monitor = new LockManager(url.href)
+    atEnd(t, () => monitor.close())
+    await manager(t, server).once("long", { at: new Date(1000), record: true }, async () => {
+        // A login can be faster than the end of the session that has made room.
+        const isRunning = () => monitor.lastRun("long").then(({ state }) => state === "running", ({ code }) => assert.equal(code, "ERR_CONNECT"))
+        for (let round = 0; round < 3; round++)
+            await waitFor(isRunning, { timeout: 60_000, what: "an answer" })
+    })
+})
+
+test("a schedule whose records get no connection gives back those that leader() uses", async (t) => {
+    const locks = await limitedTo(t, 10)
+    await locks.leader("polled")
+    await setLimit(0)
+    const call = locks.schedule("stuck", { cron: "0 3 * * *", onError () {} }, () => {})
+    await waitFor(async () => await sessionCount() === 0, { timeout: 60_000, what: "the end of its sessions" })
+    await Promise.all([ locks.shutdown(), call ])
+})
+
 test("a refused hourly read leaves once() its connections", async (t) => {
     const locks = await limitedTo(t, 10), clock = steerClock(t, "2030-03-01T12:30Z")
     const call = locks.schedule("sleeping", { cron: "0 3 * * *", timeZone: "UTC" }, () => {})

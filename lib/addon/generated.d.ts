@@ -293,7 +293,7 @@ export declare function parseUrl(text: string, role: 'lock' | 'namespace' | 'eit
 /** See `PROTOCOL` in `src/binding/copies.rs`. */
 export declare function protocol(): number
 
-/** A version 4 UUID of the kernel's random numbers. The generator of Node.js repeats itself in processes that were restored from one memory image. */
+/** A version 4 UUID of two [`random_word`]s. The generator of Node.js repeats itself in processes that were restored from one memory image. */
 export declare function randomUuid(): string
 
 /** Returns the name by which a URL refers to this certificate or key. */
@@ -337,6 +337,9 @@ export declare function remoteMakeRoomForQuery(env: number, call: number, mutex:
 
 /** Tells that the mutex's manager calls `once()`. */
 export declare function remoteNoteOnce(mutex: number): void
+
+/** Tells that the application asks who holds a lock. `remoteMakeRoomForQuery` then closes nothing for the URL's `idle_timeout`. */
+export declare function remoteNoteQuery(mutex: number): void
 
 /**
  * Returns the mutex's number; `call` is answered when it is open. `provider`, if it is not 0, receives questions for credentials.

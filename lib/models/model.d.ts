@@ -47,6 +47,8 @@ export interface Model {
      * The addon of 2.1.0 has no function for this, and reads all waiters. The models of a test server that 2.1.0 has made lack the method.
      */
     queryInBackground? (): Promise<object>
+    /** As `query()`, as a step of a query about a job. It does not count as a use of the connections, which would refuse room to the next such query. */
+    queryForJob? (): Promise<object>
     /** Lists all locks of the coordinator. `ids` are those in use here, for a server that knows locks only by number. */
     queryAll (ids: string[]): Promise<Array<[ id: string, seen: object ]>>
 
@@ -58,7 +60,7 @@ export interface Model {
     ownsMark? (id: string, receipts: string[]): Promise<boolean>
     /** Gives a full server back the connections that only serve schedules. Undefined with an addon before 2.8.0. */
     makeRoom? (): Promise<unknown> | undefined
-    /** As `makeRoom()`, unless a model of any thread with that URL has called `noteOnce()`. Whether a connection was closed; never with an addon before 2.9.0. */
+    /** As `makeRoom()`, unless a model of any thread with that URL has called `noteOnce()`, or has lately queried locks. Whether a connection was closed; never with an addon before 2.9.0. */
     makeRoomForQuery? (): Promise<boolean>
     /** Keeps the connections from `makeRoomForQuery()` until this model closes. */
     noteOnce? (): void

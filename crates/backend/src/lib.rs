@@ -209,10 +209,17 @@ impl Identity {
     }
 }
 
-/// Comes from the kernel, because a generator inside the process would be part of a memory image.
+/// A random number for an id that tells holders apart. A shorter id must keep the low bits, in which the clock differs.
+///
+/// It comes from the kernel, because a generator inside the process would be part of a memory image. Clones of a virtual machine also share the
+/// kernel's generator until it reseeds, so the nanoseconds of a clock are mixed in.
+pub fn try_random_word() -> Result<u64, getrandom::Error> {
+    Ok(getrandom::u64()? ^ ipc_mutex_core::clock::now().0)
+}
+
+/// As [`try_random_word`]. Without a source of randomness, process and time still tell instances of one machine apart.
 pub fn random_word() -> u64 {
-    // Without a source of randomness, process and time still tell instances of one machine apart.
-    getrandom::u64().unwrap_or_else(|_| ipc_mutex_core::clock::now().0 ^ u64::from(std::process::id()))
+    try_random_word().unwrap_or_else(|_| ipc_mutex_core::clock::now().0 ^ u64::from(std::process::id()))
 }
 
 /// What the runtime lends to a backend.
@@ -245,6 +252,15 @@ impl Context {
             error: Error { cause, ..error },
         });
     }
+}
+
+/// What a full server has refused a connection for.
+#[derive(Debug, Clone, Copy)]
+pub enum RoomFor {
+    /// A job that may be due. Instances that kept their connections for queries could block each other's jobs forever.
+    Schedule,
+    /// A query about a job, or `unschedule()`. Neither may take the connections that queries of locks use.
+    Query,
 }
 
 /// One server, as a lock needs it. See the module documentation for the order of calls.
@@ -358,8 +374,11 @@ pub trait Backend {
         Ok(false)
     }
 
+    /// The application asks who holds a lock, and may soon ask again. See [`RoomFor::Query`].
+    fn note_query(&self) {}
+
     /// The server is full. Closes the connections that no lock or run needs, and returns whether there were any.
-    async fn make_room(&self) -> bool {
+    async fn make_room(&self, _purpose: RoomFor) -> bool {
         false
     }
 

@@ -132,6 +132,8 @@ pub enum Command {
     MakeRoomForQuery { mutex: MutexId, call: Call },
     /// The mutex's manager calls `once()`.
     NoteOnce { mutex: MutexId },
+    /// See [`ipc_mutex_backend::Backend::note_query`]. No answer.
+    NoteQuery { mutex: MutexId },
     /// See [`ipc_mutex_backend::Backend::list_marks`]: `Marks` or `Failed`.
     ListMarks { mutex: MutexId, call: Call },
     /// See [`ipc_mutex_backend::Backend::survey`]: `Survey`, `Done` if the store takes none, or `Failed`.

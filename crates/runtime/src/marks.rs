@@ -4,7 +4,7 @@ use super::commands::{Call, Notice};
 use super::query::{repeat_if, repeat_if_cut, still_open};
 use super::server::{RemoteServer, no_answer};
 use ipc_mutex_backend::survey::Scope;
-use ipc_mutex_backend::{Receipt, catch_panic};
+use ipc_mutex_backend::{Receipt, RoomFor, catch_panic};
 use ipc_mutex_core::error::{Condition, Error, Kind, Result};
 use ipc_mutex_core::reservation::{Operation, Space};
 use std::sync::Arc;
@@ -55,8 +55,8 @@ pub async fn clear(server: &RemoteServer, id: Arc<str>) -> Result<Notice> {
 }
 
 /// Not [`bounded`], whose success counts as an answer of the server.
-pub async fn make_room(server: &RemoteServer) -> bool {
-    let has_closed = tokio::time::timeout(server.timeout(), server.backend.make_room()).await;
+pub async fn make_room(server: &RemoteServer, purpose: RoomFor) -> bool {
+    let has_closed = tokio::time::timeout(server.timeout(), server.backend.make_room(purpose)).await;
     has_closed.unwrap_or(false)
 }
 

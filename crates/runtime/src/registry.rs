@@ -10,7 +10,7 @@ use super::request::{Caller, Phase, Request};
 use super::server::{Process, RemoteServer, no_answer};
 use super::{lifecycle, limits, marks, query, stall};
 use ipc_mutex_backend::url::Remote;
-use ipc_mutex_backend::{Background, LockRequest, Owner};
+use ipc_mutex_backend::{Background, LockRequest, Owner, RoomFor};
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind};
 use ipc_mutex_core::spread::BuildSpread;
@@ -142,13 +142,18 @@ impl Registry {
                 self.answer(lock, call, async |server, id| marks::read(server, id).await)
             }
             Command::MakeRoom { mutex, call } => self.answer(mutex.into(), call, async |server, _| {
-                marks::make_room(server).await;
+                marks::make_room(server, RoomFor::Schedule).await;
                 Ok(Notice::Done)
             }),
             Command::MakeRoomForQuery { mutex, call } => self.make_room_for_query(mutex, call),
             Command::NoteOnce { mutex } => {
                 if let Some(open) = self.mutexes.borrow().get(&mutex) {
                     open.calls_once.set(true);
+                }
+            }
+            Command::NoteQuery { mutex } => {
+                if let Some(open) = self.mutexes.borrow().get(&mutex) {
+                    open.server.backend.note_query();
                 }
             }
             Command::ListMarks { mutex, call } => {
@@ -394,7 +399,7 @@ impl Registry {
         let this = self.clone();
         self.answer(mutex.into(), call, async move |server, _| {
             let callers = this.mutexes_where(|open| open.calls_once.get() && Rc::ptr_eq(&open.server, server));
-            let has_closed = callers.is_empty() && marks::make_room(server).await;
+            let has_closed = callers.is_empty() && marks::make_room(server, RoomFor::Query).await;
             Ok(Notice::Mark(has_closed.into()))
         });
     }

@@ -51,7 +51,7 @@ use crate::session::group::Purpose;
 use async_trait::async_trait;
 use ipc_mutex_backend::url::Server;
 use ipc_mutex_backend::{
-    AcquireError, Attempt, Backend, Grant, LockRequest, Owner, Receipt, Released, Snapshot, Snapshots, Stage,
+    AcquireError, Attempt, Backend, Grant, LockRequest, Owner, Receipt, Released, RoomFor, Snapshot, Snapshots, Stage,
 };
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind, Result};
@@ -294,8 +294,12 @@ impl Backend for Direct {
         self.marks.owns(id, receipts).await
     }
 
-    async fn make_room(&self) -> bool {
-        self.usage.make_room(&self.locks).await
+    fn note_query(&self) {
+        self.usage.note_query();
+    }
+
+    async fn make_room(&self, purpose: RoomFor) -> bool {
+        self.usage.make_room(&self.locks, purpose).await
     }
 
     async fn list_marks(&self) -> Result<Vec<Listed>> {

@@ -5,7 +5,7 @@
 
 use super::locks::Locks;
 use crate::client::budget::Shortage;
-use ipc_mutex_backend::{Attempt, LockRequest};
+use ipc_mutex_backend::{Attempt, LockRequest, RoomFor};
 use std::cell::{Cell, RefCell};
 use std::collections::HashSet;
 use std::rc::Rc;
@@ -19,6 +19,8 @@ const MAX_ANNOUNCED: usize = 4096;
 #[derive(Default)]
 pub struct Usage {
     last_work: Cell<Option<Instant>>,
+    /// When the application last asked who holds a lock.
+    last_query: Cell<Option<Instant>>,
     /// The jobs that have written their mark, and not yet released their lock.
     running: RefCell<HashSet<Arc<str>>>,
     /// The jobs of a copy of the package before 2.8.0 that shares this addon. It raises a mark to 0, and then tries that lock without `is_job`.
@@ -32,6 +34,10 @@ impl Usage {
         if self.running.borrow_mut().remove(&request.id) || !is_job {
             self.last_work.set(Some(Instant::now()));
         }
+    }
+
+    pub fn note_query(&self) {
+        self.last_query.set(Some(Instant::now()));
     }
 
     /// The period 0 announces a job.
@@ -53,18 +59,18 @@ impl Usage {
         loop {
             Shortage::Records.reported().await;
             if !self.announced.borrow().is_empty() {
-                self.make_room(&locks).await;
+                self.make_room(&locks, RoomFor::Schedule).await;
             }
         }
     }
 
     /// Closes the sessions, unless work has used them within `idle_timeout`. Returns whether it has closed one.
-    pub async fn make_room(&self, locks: &Locks) -> bool {
-        if !self.needs_sessions(locks) {
+    pub async fn make_room(&self, locks: &Locks, purpose: RoomFor) -> bool {
+        if !self.needs_sessions(locks, purpose) {
             // The login for a mark may still be under way.
             locks.control.await_commits().await;
         }
-        if self.needs_sessions(locks) {
+        if self.needs_sessions(locks, purpose) {
             return false;
         }
         let has_session = || {
@@ -79,8 +85,12 @@ impl Usage {
         had_session && !has_session()
     }
 
-    fn needs_sessions(&self, locks: &Locks) -> bool {
-        let has_worked_within = |longest| self.last_work.get().is_some_and(|work| work.elapsed() < longest);
+    fn needs_sessions(&self, locks: &Locks, purpose: RoomFor) -> bool {
+        let last_use = match purpose {
+            RoomFor::Schedule => self.last_work.get(),
+            RoomFor::Query => self.last_work.get().max(self.last_query.get()),
+        };
+        let has_worked_within = |longest| last_use.is_some_and(|used| used.elapsed() < longest);
         locks.idle_timeout().is_none_or(has_worked_within) || Rc::strong_count(&locks.queries) > 1
     }
 }
