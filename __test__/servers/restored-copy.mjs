@@ -15,6 +15,7 @@ let locks, lock
 const calls = {
     lock: async () => (lock = await (locks ??= new LockManager(url)).tryLock("job")) !== null,
     reserve: async () => await (locks ??= new LockManager(url)).tryReserve("seat", 3_600_000) !== null,
+    close: () => locks.close().then(() => true),
     isHeld: async () => !lock.signal.aborted && (await locks.query()).held.length === 1
 }
 process.on("message", async (name) => process.send({ answer: await calls[name]() }))

@@ -1,4 +1,4 @@
-// Two processes that were started from one memory image: they have drawn the same random numbers before the restore, and draw their own after it.
+// Two processes that were started from one memory image: they have drawn the same random numbers before the restore, and draw their own once their kernels have reseeded.
 import assert from "node:assert/strict"
 import { fork } from "node:child_process"
 import { once } from "node:events"
@@ -26,7 +26,7 @@ const SAME_NUMBERS = `#include <stdint.h>
     }`
 
 /** Returns for each copy a function that makes a call of restored-copy.mjs. */
-async function restoreTwice (t, url, first) {
+async function restoreTwice (t, url, first, { isReseeded = true } = {}) {
     const folder = lockFolder(t), copies = []
     const env = { ...process.env, LD_PRELOAD: sharedLibrary(folder, "same.so", SAME_NUMBERS), RESTORED: join(folder, "restored") }
     while (copies.length < 2) {
@@ -40,7 +40,8 @@ async function restoreTwice (t, url, first) {
             return (await next())[0].answer
         })
     }
-    writeFileSync(env.RESTORED, "")
+    if (isReseeded)
+        writeFileSync(env.RESTORED, "")
     return copies
 }
 
@@ -55,7 +56,19 @@ for (const name of Object.keys(servers))
             assert.deepEqual([ await one("lock"), await other("lock"), await one("isHeld") ], [ true, false, true ])
         })
 
+for (const name of Object.keys(servers))
+    test(`${name}: clones whose kernels have not reseeded exclude each other`, onLinux, async (t) => {
+        const server = await servers[name](t)
+        const [ one, other ] = await restoreTwice(t, server.url(""), "closed", { isReseeded: false })
+        assert.deepEqual([ await one("lock"), await other("lock"), await other("close"), await one("isHeld") ], [ true, false, true, true ])
+    })
+
 test("the default owners of reservations differ after a restore", onLinux, async (t) => {
     const [ one, other ] = await restoreTwice(t, `lpm:?dir=${encodeURIComponent(lockFolder(t))}`, "closed")
+    assert.deepEqual([ await one("reserve"), await other("reserve") ], [ true, false ])
+})
+
+test("the default owners of reservations differ between clones whose kernels have not reseeded", onLinux, async (t) => {
+    const [ one, other ] = await restoreTwice(t, `lpm:?dir=${encodeURIComponent(lockFolder(t))}`, "closed", { isReseeded: false })
     assert.deepEqual([ await one("reserve"), await other("reserve") ], [ true, false ])
 })

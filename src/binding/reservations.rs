@@ -15,7 +15,7 @@ static CLUSTER: Mutex<Reservations> = Mutex::new(Reservations::new());
 static LOCAL_RUNS: Mutex<Reservations> = Mutex::new(Reservations::new());
 static CLUSTER_RUNS: Mutex<Reservations> = Mutex::new(Reservations::new());
 
-/// A version 4 UUID of the kernel's random numbers. The generator of Node.js repeats itself in processes that were restored from one memory image.
+/// A version 4 UUID of two [`random_word`]s. The generator of Node.js repeats itself in processes that were restored from one memory image.
 #[napi]
 pub fn random_uuid() -> guard::Result<String> {
     guard::run(|| {

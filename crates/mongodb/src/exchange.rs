@@ -9,6 +9,7 @@ use crate::client::session::{ReadConcern, Session};
 use crate::document::{CLOCK, COLLECTION, Stored, id_of};
 use crate::{barrier, commands};
 use bson::{RawDocument, RawDocumentBuf};
+use ipc_mutex_backend::try_random_word;
 use ipc_mutex_core::error::{Error, Kind, Result};
 use ipc_mutex_records::store::{Key, Operation, Seen, Space, Swap};
 use std::collections::HashMap;
@@ -69,7 +70,7 @@ pub async fn perform(session: &mut Session, operations: &[Operation]) -> Result<
 
 /// `None` if the swap has not taken place, and its answer needs a read.
 async fn swap_alone(session: &mut Session, key: &Key, swap: &Swap) -> Result<Option<Seen>, Failure> {
-    let Ok(write) = getrandom::u64().map(u64::cast_signed) else {
+    let Ok(write) = try_random_word().map(u64::cast_signed) else {
         return Ok(None);
     };
     let reply = match session.write(commands::swap(key, swap, write)).await {

@@ -31,3 +31,18 @@ impl Owners {
         Owner(text.into())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ipc_mutex_core::clock;
+    use ipc_mutex_core::time::Moment;
+
+    #[test]
+    fn names_differ_although_the_clock_stands_still() {
+        clock::stop_at(Moment(1));
+        let [one, other] = [(); 2].map(|()| Owners::new(Arc::new(Identity::of_this_process("host".into()))));
+        assert_ne!(one.identity.instance, other.identity.instance);
+        assert_ne!(one.mutex, other.mutex);
+    }
+}

@@ -14,6 +14,7 @@ use crate::client::link::Link;
 use crate::client::login::Connection;
 use crate::client::reads::probe;
 use etcd_client::{LeaseGrantOptions, LeaseTimeToLiveOptions, ResponseHeader};
+use ipc_mutex_backend::try_random_word;
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind};
 use ipc_mutex_core::time::Moment;
@@ -146,11 +147,10 @@ impl Purpose {
             LAST_NUMBER.set(Some(number));
             return Ok(number + i64::from(self == Self::Common));
         }
-        let mut bytes = [0; 8];
-        getrandom::fill(&mut bytes).map_err(|error| {
+        let random = try_random_word().map_err(|error| {
             Fault::Refused(Error::new(Kind::Server, "the system has no random numbers").because(error))
         })?;
-        let even = i64::from_le_bytes(bytes) & (i64::MAX - 1);
+        let even = (random << 1).cast_signed() & i64::MAX;
         Ok(even.max(2) + i64::from(self == Self::Common))
     }
 }

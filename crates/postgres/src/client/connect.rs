@@ -13,6 +13,7 @@ use futures_util::{FutureExt, TryFutureExt};
 use ipc_mutex_backend::net::bounded::BytesRead;
 use ipc_mutex_backend::net::endpoints::{ConnectError, Severity};
 use ipc_mutex_backend::net::socket::{Socket, SocketHandle};
+use ipc_mutex_backend::random_word;
 use ipc_mutex_backend::url::Address;
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind, Result};
@@ -203,9 +204,8 @@ async fn meet(
         pooler::check(login, address, deadline, link, &introduction).await?;
         login.is_pooled.set(true);
     }
-    let random = getrandom::u32().unwrap_or_else(|_| std::process::id());
     // Not negative, so that `pg_locks` shows the same number.
-    introduction.id.marker = Some((random >> 1).cast_signed());
+    introduction.id.marker = Some(random_word() as i32 & i32::MAX);
     Ok(introduction)
 }
 
