@@ -1,7 +1,11 @@
 // @ts-check
 "use strict"
 
-/* The metrics in one registry. Those of calls have no name as a label: with one lock per record, that would be one series per record. */
+/*
+ * The metrics in one registry. Those of calls have no name as a label: with one lock per record, that would be one series per record.
+ *
+ * prom-client's `clusterMetrics()` adds up the workers' values by default. That suits counts, so every other gauge names its `aggregator`.
+ */
 
 const { NamedMetrics } = require("./named.js")
 
@@ -60,6 +64,7 @@ class Metrics {
         this.#losses = create("Counter", "lost_holds_total", "holds that ended before their release")
         this.named = new NamedMetrics(create, activity)
         const oldest = create("Gauge", "oldest_hold_seconds", "age of the oldest hold, without terms of lead()", {
+            aggregator: "max",
             collect: () => oldest.set(activity.ageOfOldestHold)
         })
         this.#stopListening = activity.listen(this)
@@ -97,9 +102,12 @@ class Metrics {
         this.unregister()
     }
 
-    /** @param {{ model: string, mode: string, waitTime: number, granted: boolean, error?: unknown }} call */
-    waitEnded ({ model, mode, waitTime, granted, error }) {
-        this.#waits.observe({ model, mode, outcome: granted ? "granted" : error === undefined ? "busy" : codeOf(error) }, waitTime / 1000)
+    /** @param {{ model: string, mode: string, waitTime: number, granted: boolean, error?: unknown, ahead?: true }} call */
+    waitEnded ({ model, mode, waitTime, granted, error, ahead }) {
+        const outcome = granted ? "granted" : error === undefined ? "busy" : codeOf(error)
+        // A try ahead that finds its lock held is no answer: the call goes on to wait, and that wait is counted.
+        if (!(ahead && outcome === "busy"))
+            this.#waits.observe({ model, mode, outcome }, waitTime / 1000)
     }
 
     /** @param {{ model: string, mode: string, holdTime: number, error?: any }} hold */
