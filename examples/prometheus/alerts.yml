@@ -24,8 +24,11 @@ groups:
         annotations:
           summary: "the last run of job {{ $labels.id }} has failed"
 
+      # With clusterMetrics(), one instance shows each health that one of its workers reads.
       - alert: JobHasNoStatus
-        expr: min by (job, id) (ipc_mutex_job_health{health="unknown"}) == 1
+        expr: |
+          min by (job, id) (ipc_mutex_job_health{health="unknown"}) == 1
+          unless on (job, id) ipc_mutex_job_health{health!="unknown"} == 1
         for: 5m
         annotations:
           summary: "job {{ $labels.id }} has no schedule, or no instance can read its status"

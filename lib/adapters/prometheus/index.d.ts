@@ -6,6 +6,8 @@ import Mutex = require("../../../index.js")
  * A further call for the same registry keeps the counts, and counts nothing twice. Its manager and names replace those of an earlier call with
  * the same prefix, as a hot reload needs. With another prefix, they are added.
  *
+ * The registry's `resetMetrics()` sets the counts back, and keeps the leaders and the jobs with their times.
+ *
  * @param client the application's module `prom-client`
  * @returns a function that undoes this call, unless a later call has replaced it. The registry loses the metrics when no call is left
  *

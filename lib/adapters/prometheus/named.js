@@ -10,7 +10,12 @@ const { printFailure } = require("../../messages/failure.js")
 
 /** How many milliseconds a scrape waits for the store. Prometheus waits 10 s by default. */
 const READ_TIMEOUT = 5000
+/** The same in a worker of a cluster. After 5 s, prom-client's `clusterMetrics()` rejects, and so loses the metrics of all workers. */
+const READ_TIMEOUT_OF_WORKER = 4000
 const HEALTHS = [ "ok", "failing", "overdue", "unknown" ]
+
+/** node:cluster is slow to load, and only a process with a channel to its parent can be a worker. */
+const isWorker = () => process.send !== undefined && /** @type {{ isWorker?: boolean }} */ (require("node:cluster")).isWorker
 
 /**
  * In an outage of the store, the scrape still delivers the other metrics.
@@ -29,7 +34,7 @@ async function readAll (jobs, read) {
             printFailure(`the metrics cannot read the job ${JSON.stringify(id)}`, error)
         }
     })
-    await Promise.race([ Promise.all(reads), sleep(READ_TIMEOUT, undefined, { ref: false, signal: done.signal }) ])
+    await Promise.race([ Promise.all(reads), sleep(isWorker() ? READ_TIMEOUT_OF_WORKER : READ_TIMEOUT, undefined, { ref: false, signal: done.signal }) ])
     done.abort()
     return answers
 }
@@ -59,17 +64,22 @@ class NamedMetrics {
     constructor (create, activity) {
         const labelNames = [ "id" ]
         this.#activity = activity
-        this.#leader = create("Gauge", "leader", "1 while this process leads", { labelNames })
+        /**
+         * Makes a gauge that is the only record of a fact. The fact is still true after the registry's `resetMetrics()`, so the gauge ignores that.
+         * @type {(name: string, help: string, more: { aggregator: "sum" | "min" | "max", collect?: () => Promise<void> }) => any}
+         */
+        const lasting = (name, help, more) => Object.assign(create("Gauge", name, help, { labelNames, ...more }), { reset () {} })
+        this.#leader = lasting("leader", "1 while this process leads", { aggregator: "sum" })
         this.#health = create("Gauge", "job_health",
             "1 for the health that jobStatus() reports; unknown if the job has no schedule, or its status cannot be read",
-            { labelNames: [ "id", "health" ], collect: () => this.#readHealth() })
-        this.#skips = create("Counter", "job_skips_total", "warnings about one or more skipped runs", { labelNames })
+            { labelNames: [ "id", "health" ], aggregator: "max", collect: () => this.#readHealth() })
+        this.#skips = create("Counter", "job_skips_total", "warnings about one or more skipped runs", { labelNames, collect: () => this.#showSkips() })
         // An instance often warns at its start, before the first scrape, and increase() would miss that.
-        this.#lastSkip = create("Gauge", "job_last_skip_timestamp_seconds", "when the job last warned of skipped runs", { labelNames })
-        this.#lastSuccess = create("Gauge", "job_last_success_timestamp_seconds", "when the job last succeeded",
-            { labelNames, collect: () => this.#readSuccesses() })
-        this.#expectedSince = create("Gauge", "job_expected_since_timestamp_seconds", "since when this process expects the job", { labelNames })
-        this.#maxAge = create("Gauge", "job_max_age_seconds", "time that may pass between two successes", { labelNames })
+        this.#lastSkip = lasting("job_last_skip_timestamp_seconds", "when the job last warned of skipped runs", { aggregator: "max" })
+        this.#lastSuccess = lasting("job_last_success_timestamp_seconds", "when the job last succeeded",
+            { aggregator: "max", collect: () => this.#readSuccesses() })
+        this.#expectedSince = lasting("job_expected_since_timestamp_seconds", "since when this process expects the job", { aggregator: "min" })
+        this.#maxAge = lasting("job_max_age_seconds", "time that may pass between two successes", { aggregator: "max" })
     }
 
     /**
@@ -87,8 +97,6 @@ class NamedMetrics {
         const { led } = this.#activity
         for (const id of [ ...leaders, ...led ])
             this.#leader.set({ id }, Number(led.has(id)))
-        for (const id of schedules.keys())
-            this.#skips.inc({ id }, 0)
         for (const [ id, { seconds } ] of jobs) {
             this.#maxAge.set({ id }, seconds)
             if (!this.#jobs.has(id))
@@ -98,6 +106,7 @@ class NamedMetrics {
         this.#leaders = leaders
         this.#schedules = schedules
         this.#jobs = jobs
+        this.#showSkips()
     }
 
     /** @param {string} id of a term that has begun or ended */
@@ -118,6 +127,12 @@ class NamedMetrics {
             this.#skips.inc({ id })
             this.#lastSkip.setToCurrentTime({ id })
         }
+    }
+
+    /** Gives each listed schedule a count, also after a reset, so that increase() sees its first skip. */
+    #showSkips () {
+        for (const id of this.#schedules.keys())
+            this.#skips.inc({ id }, 0)
     }
 
     async #readHealth () {
