@@ -7,7 +7,7 @@ import { startChild } from "../support/children.mjs"
 import { lockFolder } from "../support/lock-folder.mjs"
 import { blocks, page, pagesIn, root, whole } from "./blocks.mjs"
 
-const TYPED_PACKAGES = [ "@nestjs", "@opentelemetry", "@types", "croner", "fastify", "ioredis", "node-cron" ]
+const TYPED_PACKAGES = [ "@nestjs", "@opentelemetry", "@types", "croner", "fastify", "ioredis", "node-cron", "prom-client" ]
 
 /** The manual tells its reader to copy these files. */
 const LINKED_EXAMPLES = [
