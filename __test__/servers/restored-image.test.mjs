@@ -1,4 +1,4 @@
-// Two processes that were started from one memory image: they have drawn the same random numbers before the restore, and draw their own once their kernels have reseeded.
+// Two processes that were started from one memory image: they draw the same random numbers until their kernels have reseeded.
 import assert from "node:assert/strict"
 import { fork } from "node:child_process"
 import { once } from "node:events"
