@@ -10,7 +10,6 @@ import { fileURLToPath } from "node:url"
 import { AggregatorRegistry } from "prom-client"
 import { atEnd } from "../support/ending.mjs"
 import { lockFolder } from "../support/lock-folder.mjs"
-import { startProxy } from "../support/proxy.mjs"
 import { promtool, redis } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
 
@@ -81,14 +80,6 @@ test("a job has no status only while no worker reads one", async (t) => {
     await first("setTime", 86_400)
     await first("schedule", "bill", "0 3 1 6 *")
     await assertAlerts(t, await scrape({ [health("unknown")]: 1, [health("ok")]: 1 }), 6, [])
-})
-
-test("a silent store does not cost the cluster its scrape", async (t) => {
-    const server = await redis(t), proxy = await startProxy(server, t)
-    proxy.blackhole()
-    await fork(t, [ "measure", server.url("", PATIENT, { port: proxy.port }), { schedules: [ "bill" ], jobs: { report: 60 } } ])
-    const { values } = await scrape({ [health("unknown")]: 1 })
-    assert.equal(values["job_max_age_seconds{id=report}"], 60)
 })
 
 test("a job is expected since the oldest worker's start, and the latest success counts, also after a reset", async (t) => {

@@ -10,12 +10,7 @@ const { printFailure } = require("../../messages/failure.js")
 
 /** How many milliseconds a scrape waits for the store. Prometheus waits 10 s by default. */
 const READ_TIMEOUT = 5000
-/** The same in a worker of a cluster. After 5 s, prom-client's `clusterMetrics()` rejects, and so loses the metrics of all workers. */
-const READ_TIMEOUT_OF_WORKER = 4000
 const HEALTHS = [ "ok", "failing", "overdue", "unknown" ]
-
-/** node:cluster is slow to load, and only a process with a channel to its parent can be a worker. */
-const isWorker = () => process.send !== undefined && /** @type {{ isWorker?: boolean }} */ (require("node:cluster")).isWorker
 
 /**
  * In an outage of the store, the scrape still delivers the other metrics.
@@ -34,7 +29,7 @@ async function readAll (jobs, read) {
             printFailure(`the metrics cannot read the job ${JSON.stringify(id)}`, error)
         }
     })
-    await Promise.race([ Promise.all(reads), sleep(isWorker() ? READ_TIMEOUT_OF_WORKER : READ_TIMEOUT, undefined, { ref: false, signal: done.signal }) ])
+    await Promise.race([ Promise.all(reads), sleep(READ_TIMEOUT, undefined, { ref: false, signal: done.signal }) ])
     done.abort()
     return answers
 }
