@@ -2,7 +2,7 @@
 
 use super::codes::event;
 use super::raw::{Js, Value};
-use super::reservations::answer_json;
+use super::record_json::answer_json;
 use ipc_mutex_core::error::Error;
 use ipc_mutex_core::mark::Listed;
 use ipc_mutex_core::reservation::Answer;

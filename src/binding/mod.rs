@@ -36,9 +36,12 @@ mod memberships;
 mod operator;
 mod parse;
 mod questions;
+mod random;
 mod raw;
+mod record_json;
 mod remote;
 mod reservations;
+mod storage;
 mod table;
 mod thread;
 #[cfg(any(target_os = "linux", target_os = "macos", windows))]

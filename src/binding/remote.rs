@@ -15,7 +15,6 @@ use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind};
 use ipc_mutex_runtime::express::{Departure, Express, Way};
 use ipc_mutex_runtime::stores;
-use ipc_mutex_runtime::survey::Scope;
 use ipc_mutex_runtime::{Ask, Call, Command, MaxHold, MutexId, Wanted};
 use napi::Env;
 use napi::bindgen_prelude::{Either, Undefined};
@@ -41,7 +40,7 @@ fn call(js: Js, env: Value, number: Value) -> Call {
     }
 }
 
-fn wanted(mutex: u32, id: Option<String>) -> Wanted {
+pub fn wanted(mutex: u32, id: Option<String>) -> Wanted {
     Wanted {
         mutex: MutexId(mutex),
         id: id.map(Into::into),
@@ -319,144 +318,6 @@ pub fn remote_list(env: u32, call: u32, mutex: u32, ids: String) -> guard::Resul
         if let Some(runtime) = environment::running() {
             let ids = ids.split_whitespace().map(Into::into).collect();
             runtime.express.list(MutexId(mutex), Call { env, cookie: call }, ids);
-        }
-    })
-}
-
-/// Gives a full server back the connections that only serve schedules.
-#[napi]
-pub fn remote_make_room(env: u32, call: u32, mutex: u32) -> guard::Result<()> {
-    guard::run(|| {
-        if let Some(runtime) = environment::running() {
-            let (mutex, call) = (MutexId(mutex), Call { env, cookie: call });
-            runtime.send(Command::MakeRoom { mutex, call });
-        }
-    })
-}
-
-/// As `remoteMakeRoom`, unless an open mutex of that server has called `remoteNoteOnce`. `call` receives "1" if a connection was closed.
-#[napi]
-pub fn remote_make_room_for_query(env: u32, call: u32, mutex: u32) -> guard::Result<()> {
-    guard::run(|| {
-        if let Some(runtime) = environment::running() {
-            let (mutex, call) = (MutexId(mutex), Call { env, cookie: call });
-            runtime.send(Command::MakeRoomForQuery { mutex, call });
-        }
-    })
-}
-
-/// Tells that the mutex's manager calls `once()`.
-#[napi]
-pub fn remote_note_once(mutex: u32) -> guard::Result<()> {
-    guard::run(|| {
-        if let Some(runtime) = environment::running() {
-            runtime.send(Command::NoteOnce { mutex: MutexId(mutex) });
-        }
-    })
-}
-
-/// Tells that the application asks who holds a lock. `remoteMakeRoomForQuery` then closes nothing for the URL's `idle_timeout`.
-#[napi]
-pub fn remote_note_query(mutex: u32) -> guard::Result<()> {
-    guard::run(|| {
-        if let Some(runtime) = environment::running() {
-            runtime.send(Command::NoteQuery { mutex: MutexId(mutex) });
-        }
-    })
-}
-
-/// `call` receives the mark, in decimal. Unlike `remoteRaiseMark` with a period of 0, this does not announce the try of a job.
-#[napi]
-pub fn remote_read_mark(env: u32, call: u32, mutex: u32, id: String) -> guard::Result<()> {
-    guard::run(|| {
-        if let Some(runtime) = environment::running() {
-            runtime.send(Command::ReadMark {
-                lock: wanted(mutex, Some(id)),
-                call: Call { env, cookie: call },
-            });
-        }
-    })
-}
-
-/// `call` receives the marks of all locks, as JSON.
-#[napi]
-pub fn remote_list_marks(env: u32, call: u32, mutex: u32) -> guard::Result<()> {
-    guard::run(|| {
-        if let Some(runtime) = environment::running() {
-            runtime.send(Command::ListMarks {
-                mutex: MutexId(mutex),
-                call: Call { env, cookie: call },
-            });
-        }
-    })
-}
-
-/// `call` receives the JSON `[marks, { locks, runs, reservations }]` of the ids with one of the `prefixes`, or nothing from a store with an index.
-#[napi]
-pub fn remote_survey(env: u32, call: u32, mutex: u32, prefixes: Vec<String>, reads_marks: bool) -> guard::Result<()> {
-    guard::run(|| {
-        if let Some(runtime) = environment::running() {
-            runtime.send(Command::Survey {
-                mutex: MutexId(mutex),
-                call: Call { env, cookie: call },
-                scope: Scope { prefixes, reads_marks },
-            });
-        }
-    })
-}
-
-/// Stores the larger of `period` and the mark. `call` receives the previous mark, in decimal.
-#[napi]
-pub fn remote_raise_mark(env: u32, call: u32, mutex: u32, id: String, period: f64) -> guard::Result<()> {
-    guard::run(|| {
-        if let Some(runtime) = environment::running() {
-            runtime.send(Command::RaiseMark {
-                lock: wanted(mutex, Some(id)),
-                call: Call { env, cookie: call },
-                period: period as u64,
-            });
-        }
-    })
-}
-
-/// As `remoteRaiseMark`. Before `call` is answered, `receipt` receives the write's receipt, if the store gives one.
-#[napi]
-pub fn remote_claim_mark(env: u32, call: u32, mutex: u32, id: String, period: f64, receipt: u32) -> guard::Result<()> {
-    guard::run(|| {
-        if let Some(runtime) = environment::running() {
-            runtime.send(Command::ClaimMark {
-                lock: wanted(mutex, Some(id)),
-                call: Call { env, cookie: call },
-                period: period as u64,
-                receipt: Call { env, cookie: receipt },
-            });
-        }
-    })
-}
-
-/// `call` receives "1" if a write with one of these receipts has set the mark, and nobody else has tried to write it since; else "0".
-#[napi]
-pub fn remote_owns_mark(env: u32, call: u32, mutex: u32, id: String, receipts: Vec<String>) -> guard::Result<()> {
-    guard::run(|| {
-        if let Some(runtime) = environment::running() {
-            runtime.send(Command::OwnsMark {
-                lock: wanted(mutex, Some(id)),
-                call: Call { env, cookie: call },
-                receipts,
-            });
-        }
-    })
-}
-
-/// Removes the mark, and then answers `call`.
-#[napi]
-pub fn remote_clear_mark(env: u32, call: u32, mutex: u32, id: String) -> guard::Result<()> {
-    guard::run(|| {
-        if let Some(runtime) = environment::running() {
-            runtime.send(Command::ClearMark {
-                lock: wanted(mutex, Some(id)),
-                call: Call { env, cookie: call },
-            });
         }
     })
 }

@@ -26,6 +26,7 @@ mod request;
 pub mod schema;
 pub mod secret;
 pub mod shortage;
+pub mod storage;
 pub mod survey;
 pub mod task;
 pub mod url;
@@ -34,12 +35,9 @@ use async_trait::async_trait;
 pub use ipc_mutex_core::attempt::Attempt;
 use ipc_mutex_core::error::{Condition, Error, Kind, Result};
 use ipc_mutex_core::lease::LeaseConfig;
-use ipc_mutex_core::mark::Listed;
 use ipc_mutex_core::mode::Mode;
-use ipc_mutex_core::reservation::{Answer, Operation, Space};
 use ipc_mutex_core::time::Moment;
 use serde::{Deserialize, Serialize};
-use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -49,13 +47,11 @@ use tokio::sync::mpsc;
 pub use descriptor::{Capabilities, Descriptor, OtherUrl};
 pub use limit::{Extension, Limit, MaxHold};
 pub use request::{LockRequest, Owner, Stage};
+pub use storage::{Receipt, RoomFor, Storage};
 pub use task::background::{Background, SingleFlight};
 pub use task::batcher::{Batcher, Exchange, Part};
 pub use task::catch_panic::catch_panic;
 pub use task::latch::Latch;
-
-/// Names one write of a mark; see [`Backend::claim_mark`].
-pub type Receipt = Rc<Cell<Option<String>>>;
 
 /// A grant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -254,15 +250,6 @@ impl Context {
     }
 }
 
-/// What a full server has refused a connection for.
-#[derive(Debug, Clone, Copy)]
-pub enum RoomFor {
-    /// A job that may be due. Instances that kept their connections for queries could block each other's jobs forever.
-    Schedule,
-    /// A query about a job, or `unschedule()`. Neither may take the connections that queries of locks use.
-    Query,
-}
-
 /// One server, as a lock needs it. See the module documentation for the order of calls.
 #[async_trait(?Send)]
 pub trait Backend {
@@ -352,53 +339,8 @@ pub trait Backend {
     /// locks by something else than their ids tells of these.
     async fn list(&self, known: BTreeSet<Arc<str>>) -> Result<Snapshots>;
 
-    /// Stores the larger of `period` and the [mark](ipc_mutex_core::mark) of lock `id`, atomically and without expiry. Returns the previous mark, or 0.
-    /// So a period of 0 only reads. The answer tells `once()` whether this call has raised the mark, so a write that may have met an earlier copy
-    /// of itself fails with `Connect`. Concurrent calls share round trips. Bounded by the caller; must be safe to drop.
-    async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64>;
-
-    /// Reads the mark. JavaScript before 2.8.0 announces a job's try by [`Backend::raise_mark`] with a period of 0; this announces nothing.
-    async fn read_mark(&self, id: Arc<str>) -> Result<u64> {
-        self.raise_mark(id, 0).await
-    }
-
-    /// [`Backend::raise_mark`] for a caller that may lose the lock meanwhile. A store that can tell the write's fate later fills in `receipt` before
-    /// the write leaves.
-    async fn claim_mark(&self, id: Arc<str>, period: u64, _receipt: Receipt) -> Result<u64> {
-        self.raise_mark(id, period).await
-    }
-
-    /// Whether a write with one of these `receipts` has set the present mark of lock `id`, and nobody else has tried to write it since.
-    /// `false` if that is unknown. Bounded by the caller; must be safe to drop.
-    async fn owns_mark(&self, _id: Arc<str>, _receipts: Vec<String>) -> Result<bool> {
-        Ok(false)
-    }
-
-    /// The application asks who holds a lock, and may soon ask again. See [`RoomFor::Query`].
-    fn note_query(&self) {}
-
-    /// The server is full. Closes the connections that no lock or run needs, and returns whether there were any.
-    async fn make_room(&self, _purpose: RoomFor) -> bool {
-        false
-    }
-
-    /// The marks of all locks, each once, in no order. Each exchange is bounded by `connect_timeout`.
-    async fn list_marks(&self) -> Result<Vec<Listed>>;
-
-    /// `None`, without a request, from a store whose listings use an index. Each exchange is bounded by `connect_timeout`.
-    async fn survey(&self, _scope: &survey::Scope) -> Result<Option<survey::Survey>> {
-        Ok(None)
-    }
-
-    /// Makes the mark of lock `id` read as 0. Bounded by the caller; must be safe to drop.
-    async fn clear_mark(&self, id: Arc<str>) -> Result<()>;
-
-    /// Reads, swaps or lists the records of [reservations](ipc_mutex_core::reservation). Concurrent calls share round trips. The caller bounds a read
-    /// and a swap, and the store each exchange of a listing, as in [`Backend::list`]. Must be safe to drop.
-    /// A store that [hashes names](Capabilities::order_key) keeps none: JavaScript turns to the table beside it.
-    async fn reservations(&self, _space: Space, _operation: Operation) -> Result<Answer> {
-        Err(Error::new(Kind::Server, "this kind of URL keeps no reservations"))
-    }
+    /// What outlives a lock at this server.
+    fn storage(&self) -> &dyn Storage;
 
     /// Takes over an ask that was granted on the express lane, where the question for it was sent at `sent`: from now on it is
     /// looked after like any hold.

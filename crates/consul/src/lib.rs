@@ -53,12 +53,11 @@ use client::route::Priority;
 use ipc_mutex_backend::url::Server;
 use ipc_mutex_backend::{
     AcquireError, Backend, Capabilities, Context, Descriptor, Grant, LockRequest, Owner, Released, Snapshot, Snapshots,
+    Storage,
 };
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::Result;
 use ipc_mutex_core::lease::LeaseConfig;
-use ipc_mutex_core::mark::Listed;
-use ipc_mutex_core::reservation::{Answer, Operation, Space};
 use mutex::state::Mutexes;
 use mutex::{acquire, legacy, permits, query, release, renewal, watch};
 use session::api;
@@ -160,20 +159,8 @@ impl Backend for Consul {
         query::one(&self.mutexes, &id).await
     }
 
-    async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64> {
-        mark::raise(&self.plain_keys, &id, period).await
-    }
-
-    async fn list_marks(&self) -> Result<Vec<Listed>> {
-        mark::list(&self.link).await
-    }
-
-    async fn clear_mark(&self, id: Arc<str>) -> Result<()> {
-        mark::clear(&self.plain_keys, &id).await
-    }
-
-    async fn reservations(&self, space: Space, operation: Operation) -> Result<Answer> {
-        reservation::perform(&self.plain_keys, space, operation).await
+    fn storage(&self) -> &dyn Storage {
+        &self.plain_keys
     }
 
     async fn list(&self, _known: BTreeSet<Arc<str>>) -> Result<Snapshots> {

@@ -42,16 +42,14 @@ use futures_util::stream::{self, StreamExt};
 use ipc_mutex_backend::url::Server;
 use ipc_mutex_backend::{
     AcquireError, Backend, Capabilities, Context, Descriptor, Grant, LockRequest, Owner, Released, Snapshot, Snapshots,
+    Storage,
 };
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind, Result};
 use ipc_mutex_core::lease::LeaseConfig;
-use ipc_mutex_core::mark::Listed;
-use ipc_mutex_core::reservation::{Answer, Operation, Space};
 use mark::Marks;
 use mutex::state::Mutexes;
 use mutex::{acquire, permits, query, release, renewal};
-use reservation::Reservations;
 use session::manager::SessionManager;
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -77,7 +75,6 @@ pub struct Etcd {
     session: Rc<SessionManager>,
     mutexes: Rc<Mutexes>,
     marks: Marks,
-    reservations: Reservations,
 }
 
 impl Etcd {
@@ -87,7 +84,6 @@ impl Etcd {
         let mutexes = Mutexes::new(&session, context);
         Rc::new(Self {
             marks: Marks::new(cluster.clone()),
-            reservations: Reservations::new(cluster.clone()),
             cluster,
             session,
             mutexes,
@@ -163,20 +159,8 @@ impl Backend for Etcd {
         query::one(&self.cluster, &id).await
     }
 
-    async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64> {
-        self.marks.raise(&id, period).await
-    }
-
-    async fn list_marks(&self) -> Result<Vec<Listed>> {
-        mark::list(&self.cluster).await
-    }
-
-    async fn clear_mark(&self, id: Arc<str>) -> Result<()> {
-        self.marks.clear(&id).await
-    }
-
-    async fn reservations(&self, space: Space, operation: Operation) -> Result<Answer> {
-        self.reservations.perform(space, operation).await
+    fn storage(&self) -> &dyn Storage {
+        &self.marks
     }
 
     async fn list(&self, _known: BTreeSet<Arc<str>>) -> Result<Snapshots> {

@@ -7,13 +7,17 @@ use super::client::cluster::Cluster;
 use super::client::fault::Fault;
 use super::client::flat::until_answered;
 use super::client::kv::{PROBE, delete, every, pair, pairs};
+use super::reservation::Reservations;
+use async_trait::async_trait;
 use etcd_client::{Compare, CompareOp, KeyValue, Txn, TxnOp};
-use ipc_mutex_backend::{Batcher, Exchange, Part};
+use ipc_mutex_backend::{Batcher, Exchange, Part, Storage};
 use ipc_mutex_core::error::{Error, Kind, Result};
 use ipc_mutex_core::mark::{self, Listed};
+use ipc_mutex_core::reservation::{Answer, Operation, Space};
 use std::collections::HashSet;
 use std::mem::take;
 use std::rc::Rc;
+use std::sync::Arc;
 
 /// etcd takes 128 operations in one transaction by default.
 const MOST: usize = 128;
@@ -22,7 +26,10 @@ const AT_ONCE: usize = 4;
 const SUFFIX: &str = "-period";
 const PAGE: u32 = 1000;
 
-pub struct Marks(Rc<Batcher<Updates>>);
+pub struct Marks {
+    updates: Rc<Batcher<Updates>>,
+    reservations: Reservations,
+}
 
 struct Updates(Rc<Cluster>);
 
@@ -38,39 +45,50 @@ enum Change {
 
 impl Marks {
     pub fn new(cluster: Rc<Cluster>) -> Self {
-        Self(Batcher::new(Updates(cluster), AT_ONCE))
-    }
-
-    pub async fn raise(&self, id: &str, period: u64) -> Result<u64> {
-        self.update(id, Change::Raise(period)).await
-    }
-
-    pub async fn clear(&self, id: &str) -> Result<()> {
-        self.update(id, Change::Clear).await.map(drop)
+        Self {
+            updates: Batcher::new(Updates(cluster.clone()), AT_ONCE),
+            reservations: Reservations::new(cluster),
+        }
     }
 
     async fn update(&self, id: &str, change: Change) -> Result<u64> {
         let key = format!("{PROBE}{id}{SUFFIX}");
-        let answer = self.0.submit(Update { key, change }).await;
-        answer.map_err(|_| self.0.exchange.0.closed())?
+        let answer = self.updates.submit(Update { key, change }).await;
+        answer.map_err(|_| self.updates.exchange.0.closed())?
     }
 }
 
-pub async fn list(cluster: &Cluster) -> Result<Vec<Listed>> {
-    let listed = |pair: &KeyValue| {
-        let id = pair.key_str().ok()?.strip_prefix(PROBE)?.strip_suffix(SUFFIX)?;
-        (!id.contains('/')).then(|| Listed::new(id, pair.value()))
-    };
-    let (mut marks, mut from) = (Vec::new(), PROBE.as_bytes().to_vec());
-    loop {
-        let answer = cluster.read(Txn::new().and_then([every(from, 0, PAGE)])).await?;
-        let answers = answer.response.op_responses();
-        let found = pairs(&answers, 0);
-        marks.extend(found.iter().filter_map(listed));
-        match found.get(PAGE as usize - 1) {
-            Some(last) => from = [last.key(), b"\0"].concat(),
-            None => return Ok(marks),
+#[async_trait(?Send)]
+impl Storage for Marks {
+    async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64> {
+        self.update(&id, Change::Raise(period)).await
+    }
+
+    async fn clear_mark(&self, id: Arc<str>) -> Result<()> {
+        self.update(&id, Change::Clear).await.map(drop)
+    }
+
+    async fn list_marks(&self) -> Result<Vec<Listed>> {
+        let cluster = &self.updates.exchange.0;
+        let listed = |pair: &KeyValue| {
+            let id = pair.key_str().ok()?.strip_prefix(PROBE)?.strip_suffix(SUFFIX)?;
+            (!id.contains('/')).then(|| Listed::new(id, pair.value()))
+        };
+        let (mut marks, mut from) = (Vec::new(), PROBE.as_bytes().to_vec());
+        loop {
+            let answer = cluster.read(Txn::new().and_then([every(from, 0, PAGE)])).await?;
+            let answers = answer.response.op_responses();
+            let found = pairs(&answers, 0);
+            marks.extend(found.iter().filter_map(listed));
+            match found.get(PAGE as usize - 1) {
+                Some(last) => from = [last.key(), b"\0"].concat(),
+                None => return Ok(marks),
+            }
         }
+    }
+
+    async fn reservations(&self, space: Space, operation: Operation) -> Result<Answer> {
+        self.reservations.perform(space, operation).await
     }
 }
 

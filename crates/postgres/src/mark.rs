@@ -14,12 +14,13 @@ use super::client::fault;
 use super::client::login::Login;
 use super::session::pool::{Pool, closed};
 use crate::options::Options;
+use async_trait::async_trait;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use ipc_mutex_backend::Receipt;
 use ipc_mutex_backend::options::{Credentials, RemoteOptions};
 use ipc_mutex_backend::schema::Schema;
 use ipc_mutex_backend::task::batcher::{Batcher, Exchange, Part};
+use ipc_mutex_backend::{Receipt, Storage};
 use ipc_mutex_core::error::{Condition, Error, Kind, Result};
 use ipc_mutex_core::mark::Listed;
 use serde_json::json;
@@ -95,8 +96,8 @@ impl<D: Database> Marks<D> {
         }
     }
 
-    /// See [`ipc_mutex_backend::Backend::claim_mark`]. Earlier releases know no digests, so a digest replaces only an id that the index refuses.
-    pub async fn raise(&self, id: Arc<str>, period: u64, receipt: Option<Receipt>) -> Result<u64> {
+    /// Earlier releases know no digests, so a digest replaces only an id that the index refuses.
+    async fn raise(&self, id: Arc<str>, period: u64, receipt: Option<Receipt>) -> Result<u64> {
         if id.len() <= INDEXABLE {
             return self.raise_row(id, period, receipt).await;
         }
@@ -110,21 +111,36 @@ impl<D: Database> Marks<D> {
         self.raise_row(digest, period, receipt).await
     }
 
-    /// See [`ipc_mutex_backend::Backend::owns_mark`].
-    pub async fn owns(&self, id: Arc<str>, receipts: Vec<String>) -> Result<bool> {
+    async fn raise_row(&self, id: Arc<str>, period: u64, receipt: Option<Receipt>) -> Result<u64> {
+        let raise = Raise { id, period, receipt };
+        let raised = async { self.raises.submit(raise).await.map_err(closed)? };
+        self.raises.exchange.0.login().budget.with_priority(raised).await
+    }
+}
+
+#[async_trait(?Send)]
+impl<D: Database> Storage for Marks<D> {
+    async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64> {
+        self.raise(id, period, None).await
+    }
+
+    async fn claim_mark(&self, id: Arc<str>, period: u64, receipt: Receipt) -> Result<u64> {
+        self.raise(id, period, Some(receipt)).await
+    }
+
+    async fn owns_mark(&self, id: Arc<str>, receipts: Vec<String>) -> Result<bool> {
         self.checks.submit(Check { id, receipts }).await.map_err(closed)?
     }
 
     /// Sets the mark to 0, because a role need not have the right to delete.
-    pub async fn clear(&self, id: &str) -> Result<()> {
+    async fn clear_mark(&self, id: Arc<str>) -> Result<()> {
         let table = &self.raises.exchange;
-        let (name, id, digest) = (table.name(), text(id), text(&digest(id)));
+        let (name, id, digest) = (table.name(), text(&id), text(&digest(&id)));
         let sql = format!("UPDATE {name} SET period = 0 WHERE id IN ({id}, {digest})");
         table.execute(&sql).await.map(drop)
     }
 
-    /// See [`ipc_mutex_backend::Backend::list_marks`].
-    pub async fn list(&self) -> Result<Vec<Listed>> {
+    async fn list_marks(&self) -> Result<Vec<Listed>> {
         let mut marks = Vec::<Listed>::new();
         loop {
             let page = self
@@ -142,12 +158,6 @@ impl<D: Database> Marks<D> {
                 return Ok(marks);
             }
         }
-    }
-
-    async fn raise_row(&self, id: Arc<str>, period: u64, receipt: Option<Receipt>) -> Result<u64> {
-        let raise = Raise { id, period, receipt };
-        let raised = async { self.raises.submit(raise).await.map_err(closed)? };
-        self.raises.exchange.0.login().budget.with_priority(raised).await
     }
 }
 

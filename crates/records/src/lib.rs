@@ -40,7 +40,7 @@ use async_trait::async_trait;
 use futures_util::future::{join, join_all};
 use ipc_mutex_backend::options::RemoteOptions;
 use ipc_mutex_backend::{
-    AcquireError, Backend, Context, Grant, LockRequest, Owner, Released, Snapshot, Snapshots, random_word,
+    AcquireError, Backend, Context, Grant, LockRequest, Owner, Released, Snapshot, Snapshots, Storage, random_word,
 };
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind, Result};
@@ -215,6 +215,25 @@ impl Backend for Engine {
         Ok(snapshots)
     }
 
+    fn storage(&self) -> &dyn Storage {
+        self
+    }
+
+    async fn close(&self) {
+        self.chores.abort();
+        // Without tickets, a renewal deletes the heartbeat.
+        let tidy = join(self.session.tickets.renew(), self.session.background.done());
+        tokio::select! {
+            biased;
+            _ = tidy => {}
+            () = clock::sleep(self.session.timeout / 2) => {}
+        }
+        self.session.store.close().await;
+    }
+}
+
+#[async_trait(?Send)]
+impl Storage for Engine {
     async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64> {
         let _use = self.session.activity.begin();
         let previous = mark::raise(&self.session.work, id.clone(), period).await?;
@@ -249,18 +268,6 @@ impl Backend for Engine {
     async fn reservations(&self, space: Space, operation: Operation) -> Result<Answer> {
         let _use = self.session.activity.begin();
         reservation::perform(&self.session, space, operation).await
-    }
-
-    async fn close(&self) {
-        self.chores.abort();
-        // Without tickets, a renewal deletes the heartbeat.
-        let tidy = join(self.session.tickets.renew(), self.session.background.done());
-        tokio::select! {
-            biased;
-            _ = tidy => {}
-            () = clock::sleep(self.session.timeout / 2) => {}
-        }
-        self.session.store.close().await;
     }
 }
 

@@ -12,24 +12,20 @@ use self::client::Client;
 use self::mutex::Locks;
 use async_trait::async_trait;
 use ipc_mutex_backend::express::{Name, Router};
-use ipc_mutex_backend::survey::{Scope, Survey};
 use ipc_mutex_backend::url::Server;
 use ipc_mutex_backend::{
     AcquireError, Backend, Capabilities, Context, Descriptor, Event, Grant, LockRequest, Owner, Released, Snapshot,
-    Snapshots,
+    Snapshots, Storage,
 };
 use ipc_mutex_core::clock;
-use ipc_mutex_core::error::{Kind, Result};
+use ipc_mutex_core::error::Result;
 use ipc_mutex_core::lease::LeaseConfig;
-use ipc_mutex_core::mark::Listed;
-use ipc_mutex_core::reservation::{Answer, Operation, Space};
 use ipc_mutex_core::time::Moment;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio::time::Instant;
 #[cfg(feature = "testing")]
 pub use {client::keyspace::Keyspace, mutex::express};
 
@@ -56,21 +52,6 @@ pub async fn connect(server: &Server, context: Context) -> Result<Rc<dyn Backend
     Ok(Locks::new(client, terms, context, pushed))
 }
 
-/// Repeats an idempotent call once if it fails early on a connection that was already open. That connection may have died unnoticed, which says nothing about
-/// the server.
-async fn again_if_cut<T>(locks: &Locks, call: impl AsyncFn() -> Result<T>) -> Result<T> {
-    let was_connected = locks
-        .client
-        .nodes()
-        .iter()
-        .any(|node| node.foreground.current().is_some());
-    let early = Instant::now() + locks.client.peer.timeout() / 2;
-    match call().await {
-        Err(error) if error.kind == Kind::Connect && was_connected && Instant::now() < early => call().await,
-        outcome => outcome,
-    }
-}
-
 #[async_trait(?Send)]
 impl Backend for Locks {
     fn terms(&self) -> LeaseConfig {
@@ -86,7 +67,7 @@ impl Backend for Locks {
         let peer = &self.client.peer;
         let pinged = tokio::time::timeout(
             peer.timeout(),
-            again_if_cut(self, async || Ok(self.client.ping().await?)),
+            self.client.again_if_cut(async || Ok(self.client.ping().await?)),
         )
         .await;
         pinged.map_err(|_| peer.silent())?
@@ -126,38 +107,15 @@ impl Backend for Locks {
     }
 
     async fn query(&self, id: Arc<str>) -> Result<Snapshot> {
-        again_if_cut(self, async || mutex::query(self, &id).await).await
+        self.client.again_if_cut(async || mutex::query(self, &id).await).await
     }
 
-    async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64> {
-        let raise = async || mark::raise(&self.client, &id, period).await;
-        match period {
-            0 => again_if_cut(self, raise).await,
-            // A repeated write would take its own mark for another process's.
-            _ => raise().await,
-        }
-    }
-
-    async fn list_marks(&self) -> Result<Vec<Listed>> {
-        again_if_cut(self, async || mark::list(self).await).await
-    }
-
-    async fn survey(&self, scope: &Scope) -> Result<Option<Survey>> {
-        again_if_cut(self, async || survey::take(self, scope).await)
-            .await
-            .map(Some)
-    }
-
-    async fn clear_mark(&self, id: Arc<str>) -> Result<()> {
-        again_if_cut(self, async || mark::clear(&self.client, &id).await).await
-    }
-
-    async fn reservations(&self, space: Space, operation: Operation) -> Result<Answer> {
-        mutex::reservation::perform(self, space, operation).await
+    fn storage(&self) -> &dyn Storage {
+        self
     }
 
     async fn list(&self, _known: BTreeSet<Arc<str>>) -> Result<Snapshots> {
-        again_if_cut(self, async || mutex::list(self).await).await
+        self.client.again_if_cut(async || mutex::list(self).await).await
     }
 
     /// After a reconnect since `sent`, the hold may be gone with the server's data.

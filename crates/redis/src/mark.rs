@@ -3,28 +3,60 @@
 use super::client::Client;
 use super::client::scan;
 use super::client::script::Script;
-use super::mutex::{Locks, main_key, write_keys};
+use super::mutex::{Locks, main_key, reservation, write_keys};
+use super::survey;
+use async_trait::async_trait;
 use futures_util::future::try_join_all;
+use ipc_mutex_backend::Storage;
+use ipc_mutex_backend::survey::{Scope, Survey};
 use ipc_mutex_core::error::{Error, Kind, Result};
 use ipc_mutex_core::mark::{self, Listed};
+use ipc_mutex_core::reservation::{Answer, Operation, Space};
 use redis::{Cmd, Value};
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 static RAISE: LazyLock<Script> = LazyLock::new(|| Script::new(include_str!("mark.lua")));
 /// An empty value reads as no mark, and needs no permission beyond those of `RAISE`. The key then expires.
 static CLEAR: LazyLock<Script> = LazyLock::new(|| Script::new("return redis.call('SET', KEYS[2], '', 'PX', 1)"));
 
-pub async fn raise(client: &Client, id: &str, period: u64) -> Result<u64> {
-    let previous = raise_value(client, id, period).await?;
-    mark::decode(&previous, &format!("the Redis key {{{}}}:period", main_key(id)))
+#[async_trait(?Send)]
+impl Storage for Locks {
+    async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64> {
+        let raise = async || raise_value(&self.client, &id, period).await;
+        let previous = match period {
+            0 => self.client.again_if_cut(raise).await?,
+            // A repeated write would take its own mark for another process's.
+            _ => raise().await?,
+        };
+        mark::decode(&previous, &format!("the Redis key {{{}}}:period", main_key(&id)))
+    }
+
+    /// Reads by the script of `once()`, and so needs no other permission than that and `SCAN`.
+    async fn list_marks(&self) -> Result<Vec<Listed>> {
+        let list = async || read_all(&self.client, &self.ids_with("period").await?).await;
+        self.client.again_if_cut(list).await
+    }
+
+    async fn survey(&self, scope: &Scope) -> Result<Option<Survey>> {
+        let take = async || survey::take(self, scope, async |ids| read_all(&self.client, ids).await).await;
+        self.client.again_if_cut(take).await.map(Some)
+    }
+
+    async fn clear_mark(&self, id: Arc<str>) -> Result<()> {
+        let write = |command: &mut Cmd| write_keys(&id, &["period"], command.arg(2));
+        let clear = async || {
+            let reply = self.client.call(&main_key(&id), |_| CLEAR.call(write)).await;
+            reply.map(drop).map_err(|fault| with_advice(fault.into()))
+        };
+        self.client.again_if_cut(clear).await
+    }
+
+    async fn reservations(&self, space: Space, operation: Operation) -> Result<Answer> {
+        reservation::perform(self, space, operation).await
+    }
 }
 
-/// Reads by the script of `once()`, and so needs no other permission than that and `SCAN`.
-pub async fn list(locks: &Locks) -> Result<Vec<Listed>> {
-    read_all(&locks.client, &locks.ids_with("period").await?).await
-}
-
-pub async fn read_all(client: &Client, ids: &[String]) -> Result<Vec<Listed>> {
+async fn read_all(client: &Client, ids: &[String]) -> Result<Vec<Listed>> {
     let mut marks = Vec::new();
     for ids in ids.chunks(scan::PAGE) {
         marks.extend(try_join_all(ids.iter().map(|id| listed(client, id))).await?);
@@ -61,12 +93,6 @@ async fn raise_value(client: &Client, id: &str, period: u64) -> Result<Vec<u8>> 
         Value::BulkString(value) => Ok(value),
         _ => Err(reply.node.peer.unexpected()),
     }
-}
-
-pub async fn clear(client: &Client, id: &str) -> Result<()> {
-    let write = |command: &mut Cmd| write_keys(id, &["period"], command.arg(2));
-    let reply = client.call(&main_key(id), |_| CLEAR.call(write)).await;
-    reply.map(drop).map_err(|fault| with_advice(fault.into()))
 }
 
 fn with_advice(mut error: Error) -> Error {

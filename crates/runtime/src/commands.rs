@@ -2,14 +2,15 @@
 
 use super::adoption::{Adoption, Presence};
 pub use super::call::{Call, EnvId, MutexId};
-use ipc_mutex_backend::survey::{Scope, Survey};
+use ipc_mutex_backend::storage::Operation;
+use ipc_mutex_backend::survey::Survey;
 use ipc_mutex_backend::url::Remote;
 use ipc_mutex_backend::{Attempt, MaxHold, Owner, Snapshot, Snapshots, Warning};
 use ipc_mutex_core::error::Error;
 use ipc_mutex_core::lease::Lease;
 use ipc_mutex_core::mark::Listed;
 use ipc_mutex_core::mode::Mode;
-use ipc_mutex_core::reservation::{Answer, Operation, Space};
+use ipc_mutex_core::reservation::Answer;
 use ipc_mutex_core::time::Moment;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
@@ -107,44 +108,18 @@ pub enum Command {
         /// Locks to look at besides those that the server or the process knows of.
         ids: Vec<Arc<str>>,
     },
-    /// See [`ipc_mutex_backend::Backend::raise_mark`]: `Mark` or `Failed`.
-    RaiseMark { lock: Wanted, call: Call, period: u64 },
-    /// See [`ipc_mutex_backend::Backend::claim_mark`]: `Mark` or `Failed`. Before either, `receipt` hears the write's `Receipt`, if there is one.
-    ClaimMark {
+    /// An operation on marks or records. `marks::perform` has the answer to each; all may hear `Failed` instead.
+    Storage {
         lock: Wanted,
         call: Call,
-        period: u64,
-        receipt: Call,
+        operation: Operation,
     },
-    /// See [`ipc_mutex_backend::Backend::owns_mark`]: `Mark` of 1 or 0, or `Failed`.
-    OwnsMark {
-        lock: Wanted,
-        call: Call,
-        receipts: Vec<String>,
-    },
-    /// See [`ipc_mutex_backend::Backend::clear_mark`]: `Done` or `Failed`.
-    ClearMark { lock: Wanted, call: Call },
-    /// See [`ipc_mutex_backend::Backend::read_mark`]: `Mark` or `Failed`.
-    ReadMark { lock: Wanted, call: Call },
-    /// See [`ipc_mutex_backend::Backend::make_room`]: `Done` or `Failed`.
-    MakeRoom { mutex: MutexId, call: Call },
-    /// As `MakeRoom`, unless an open mutex of that server has `NoteOnce`: `Mark` of 1 if a connection was closed and else of 0, or `Failed`.
+    /// As [`Operation::MakeRoom`], unless an open mutex of that server has `NoteOnce`: `Mark` of 1 if a connection was closed and else of 0, or `Failed`.
     MakeRoomForQuery { mutex: MutexId, call: Call },
     /// The mutex's manager calls `once()`.
     NoteOnce { mutex: MutexId },
-    /// See [`ipc_mutex_backend::Backend::note_query`]. No answer.
+    /// See [`ipc_mutex_backend::Storage::note_query`]. No answer.
     NoteQuery { mutex: MutexId },
-    /// See [`ipc_mutex_backend::Backend::list_marks`]: `Marks` or `Failed`.
-    ListMarks { mutex: MutexId, call: Call },
-    /// See [`ipc_mutex_backend::Backend::survey`]: `Survey`, `Done` if the store takes none, or `Failed`.
-    Survey { mutex: MutexId, call: Call, scope: Scope },
-    /// See [`ipc_mutex_backend::Backend::reservations`]: `Reservations` or `Failed`.
-    Reservations {
-        mutex: MutexId,
-        call: Call,
-        space: Space,
-        operation: Box<Operation>,
-    },
     /// The mutex's event loop has turned. Its holds are lost unless the next heartbeat comes within `limit`. No answer.
     Heartbeat { mutex: MutexId, limit: Duration },
     /// Withdraws and frees everything of the mutex; its requests hear no more. `Done` comes within `connect_timeout` and a

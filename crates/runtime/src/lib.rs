@@ -45,10 +45,10 @@ pub use commands::{Ask, Call, Command, EnvId, MutexId, Notice, Sink, Wanted};
 use ipc_mutex_backend::net::tls;
 pub use ipc_mutex_backend::net::tls::system::complete as complete_roots;
 use ipc_mutex_backend::options::Tls;
-/// What the words of a call and its answer mean; whoever makes calls need not know the backends for that.
-pub use ipc_mutex_backend::survey;
 use ipc_mutex_backend::url::Server;
 pub use ipc_mutex_backend::{Attempt, Info, MaxHold, Snapshot, Snapshots, Warning, random_word};
+/// What the words of a call and its answer mean; whoever makes calls need not know the backends for that.
+pub use ipc_mutex_backend::{storage, survey};
 
 use express::Express;
 use std::sync::Arc;

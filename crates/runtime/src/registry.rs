@@ -121,29 +121,8 @@ impl Registry {
                 let answer = timeout(server.timeout(), query::one(server, id, most_inside)).await;
                 answer.map_err(|_| no_answer(&server.url))?.map(Notice::Snapshot)
             }),
-            Command::RaiseMark { lock, call, period } => self.answer(lock, call, async move |server, id| {
-                marks::raise(server, id, period).await
-            }),
-            Command::ClaimMark {
-                lock,
-                call,
-                period,
-                receipt,
-            } => self.answer(lock, call, async move |server, id| {
-                marks::claim(server, id, period, receipt).await
-            }),
-            Command::OwnsMark { lock, call, receipts } => {
-                self.answer(lock, call, async |server, id| marks::owns(server, id, receipts).await)
-            }
-            Command::ClearMark { lock, call } => {
-                self.answer(lock, call, async |server, id| marks::clear(server, id).await)
-            }
-            Command::ReadMark { lock, call } => {
-                self.answer(lock, call, async |server, id| marks::read(server, id).await)
-            }
-            Command::MakeRoom { mutex, call } => self.answer(mutex.into(), call, async |server, _| {
-                marks::make_room(server, RoomFor::Schedule).await;
-                Ok(Notice::Done)
+            Command::Storage { lock, call, operation } => self.answer(lock, call, async move |server, id| {
+                marks::perform(server, id, call, operation).await
             }),
             Command::MakeRoomForQuery { mutex, call } => self.make_room_for_query(mutex, call),
             Command::NoteOnce { mutex } => {
@@ -153,23 +132,9 @@ impl Registry {
             }
             Command::NoteQuery { mutex } => {
                 if let Some(open) = self.mutexes.borrow().get(&mutex) {
-                    open.server.backend.note_query();
+                    open.server.backend.storage().note_query();
                 }
             }
-            Command::ListMarks { mutex, call } => {
-                self.answer(mutex.into(), call, async |server, _| marks::list(server).await)
-            }
-            Command::Survey { mutex, call, scope } => {
-                self.answer(mutex.into(), call, async |server, _| marks::survey(server, scope).await)
-            }
-            Command::Reservations {
-                mutex,
-                call,
-                space,
-                operation,
-            } => self.answer(mutex.into(), call, async move |server, _| {
-                marks::reservations(server, space, *operation).await
-            }),
             Command::Heartbeat { mutex, limit } => {
                 if let Some(open) = self.mutexes.borrow().get(&mutex) {
                     open.watchdog

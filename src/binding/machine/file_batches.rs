@@ -3,7 +3,7 @@
 use super::find_session;
 use crate::binding::environment::find;
 use crate::binding::event::Event;
-use crate::binding::reservations;
+use crate::binding::record_json;
 use ipc_mutex_core::error::{Error, Kind, Result};
 use ipc_mutex_core::reservation::Space;
 use ipc_mutex_local::shared_table::{MarkChange, Member, change_marks, list_marks, perform_on_reservations};
@@ -62,7 +62,7 @@ pub fn runs(member: &Member, calls: &[Value]) -> Vec<Event> {
 }
 
 fn records(member: &Member, space: Space, calls: &[Value]) -> Vec<Event> {
-    let answers = perform_on_reservations(member, space, calls.iter().map(reservations::operation).collect());
+    let answers = perform_on_reservations(member, space, calls.iter().map(record_json::operation).collect());
     events(calls, answers, |number, answer| {
         Event::Reservations(number, Box::new(answer))
     })
@@ -70,7 +70,7 @@ fn records(member: &Member, space: Space, calls: &[Value]) -> Vec<Event> {
 
 fn events<T>(calls: &[Value], results: Vec<Result<T>>, answered: fn(u32, T) -> Event) -> Vec<Event> {
     let event = |(call, result): (&Value, Result<T>)| {
-        let number = reservations::number_of(call);
+        let number = record_json::number_of(call);
         result.map_or_else(|error| Event::Failed(number, error), |answer| answered(number, answer))
     };
     calls.iter().zip(results).map(event).collect()

@@ -40,7 +40,7 @@ use ipc_mutex_backend::Context;
 use ipc_mutex_backend::express::Name;
 use ipc_mutex_backend::url::Server;
 use ipc_mutex_core::clock;
-use ipc_mutex_core::error::Kind;
+use ipc_mutex_core::error::{Error, Kind};
 use ipc_mutex_core::lease::LeaseConfig;
 use ipc_mutex_core::time::Moment;
 use redis::{ServerError, Value};
@@ -311,6 +311,17 @@ impl Client {
     /// Resolves when any primary answers.
     pub async fn ping(&self) -> Result<(), Fault> {
         self.any_node(async |node| node.foreground.ping().await).await.map(drop)
+    }
+
+    /// Repeats an idempotent call once if it fails early on a connection that was already open. That connection may have died unnoticed, which says
+    /// nothing about the server.
+    pub async fn again_if_cut<T>(&self, call: impl AsyncFn() -> Result<T, Error>) -> Result<T, Error> {
+        let was_connected = self.nodes().iter().any(|node| node.foreground.current().is_some());
+        let early = Instant::now() + self.peer.timeout() / 2;
+        match call().await {
+            Err(error) if error.kind == Kind::Connect && was_connected && Instant::now() < early => call().await,
+            outcome => outcome,
+        }
     }
 
     /// The first primary on which `attempt` succeeds. Connected ones begin first.

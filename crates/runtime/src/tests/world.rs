@@ -9,12 +9,11 @@ use crate::{Attempt, renew};
 use async_trait::async_trait;
 use ipc_mutex_backend::url::Target;
 use ipc_mutex_backend::{
-    AcquireError, Backend, Event, Grant, Identity, LockRequest, MaxHold, Owner, Released, Snapshot, Snapshots,
+    AcquireError, Backend, Event, Grant, Identity, LockRequest, MaxHold, Owner, Released, Snapshot, Snapshots, Storage,
 };
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind, Result};
 use ipc_mutex_core::lease::LeaseConfig;
-use ipc_mutex_core::mark::Listed;
 use ipc_mutex_core::mode::Mode;
 use ipc_mutex_core::time::Moment;
 use parking_lot::Mutex;
@@ -144,15 +143,7 @@ impl Backend for Server {
         Ok(Snapshot::default())
     }
 
-    async fn raise_mark(&self, _id: Arc<str>, _period: u64) -> Result<u64> {
-        unreachable!("these tests use no marks")
-    }
-
-    async fn list_marks(&self) -> Result<Vec<Listed>> {
-        Ok(Vec::new())
-    }
-
-    async fn clear_mark(&self, _id: Arc<str>) -> Result<()> {
+    fn storage(&self) -> &dyn Storage {
         unreachable!("these tests use no marks")
     }
 

@@ -52,6 +52,7 @@ use async_trait::async_trait;
 use ipc_mutex_backend::url::Server;
 use ipc_mutex_backend::{
     AcquireError, Attempt, Backend, Grant, LockRequest, Owner, Receipt, Released, RoomFor, Snapshot, Snapshots, Stage,
+    Storage,
 };
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind, Result};
@@ -136,6 +137,44 @@ impl Direct {
         self.semaphores.show_waiters(&mut own);
         let table = LockTable::new(rows, own, &locks.group.login.context.identity);
         Ok(table.snapshots(wanted))
+    }
+}
+
+/// Tells [`Usage`] which calls are work.
+#[async_trait(?Send)]
+impl Storage for Direct {
+    async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64> {
+        self.usage.note_mark(&id, period);
+        self.marks.raise_mark(id, period).await
+    }
+
+    async fn read_mark(&self, id: Arc<str>) -> Result<u64> {
+        self.marks.read_mark(id).await
+    }
+
+    async fn claim_mark(&self, id: Arc<str>, period: u64, receipt: Receipt) -> Result<u64> {
+        self.usage.note_mark(&id, period);
+        self.marks.claim_mark(id, period, receipt).await
+    }
+
+    async fn owns_mark(&self, id: Arc<str>, receipts: Vec<String>) -> Result<bool> {
+        self.marks.owns_mark(id, receipts).await
+    }
+
+    fn note_query(&self) {
+        self.usage.note_query();
+    }
+
+    async fn make_room(&self, purpose: RoomFor) -> bool {
+        self.usage.make_room(&self.locks, purpose).await
+    }
+
+    async fn list_marks(&self) -> Result<Vec<Listed>> {
+        self.marks.list_marks().await
+    }
+
+    async fn clear_mark(&self, id: Arc<str>) -> Result<()> {
+        self.marks.clear_mark(id).await
     }
 }
 
@@ -276,38 +315,8 @@ impl Backend for Direct {
         Ok(self.snapshots(wanted).await?.pop().unwrap_or_default().1)
     }
 
-    async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64> {
-        self.usage.note_mark(&id, period);
-        self.marks.raise(id, period, None).await
-    }
-
-    async fn read_mark(&self, id: Arc<str>) -> Result<u64> {
-        self.marks.raise(id, 0, None).await
-    }
-
-    async fn claim_mark(&self, id: Arc<str>, period: u64, receipt: Receipt) -> Result<u64> {
-        self.usage.note_mark(&id, period);
-        self.marks.raise(id, period, Some(receipt)).await
-    }
-
-    async fn owns_mark(&self, id: Arc<str>, receipts: Vec<String>) -> Result<bool> {
-        self.marks.owns(id, receipts).await
-    }
-
-    fn note_query(&self) {
-        self.usage.note_query();
-    }
-
-    async fn make_room(&self, purpose: RoomFor) -> bool {
-        self.usage.make_room(&self.locks, purpose).await
-    }
-
-    async fn list_marks(&self) -> Result<Vec<Listed>> {
-        self.marks.list().await
-    }
-
-    async fn clear_mark(&self, id: Arc<str>) -> Result<()> {
-        self.marks.clear(&id).await
+    fn storage(&self) -> &dyn Storage {
+        self
     }
 
     async fn list(&self, known: BTreeSet<Arc<str>>) -> Result<Snapshots> {

@@ -19,12 +19,11 @@ use crate::session::pool::Pool;
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use ipc_mutex_backend::{
-    AcquireError, Attempt, Backend, Grant, LockRequest, Owner, Receipt, Released, Snapshot, Snapshots,
+    AcquireError, Attempt, Backend, Grant, LockRequest, Owner, Released, Snapshot, Snapshots, Storage,
 };
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind, Result};
 use ipc_mutex_core::lease::LeaseConfig;
-use ipc_mutex_core::mark::Listed;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -186,24 +185,8 @@ impl Backend for Pooled {
         Ok(self.snapshots(wanted).await?.pop().unwrap_or_default().1)
     }
 
-    async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64> {
-        self.marks.raise(id, period, None).await
-    }
-
-    async fn claim_mark(&self, id: Arc<str>, period: u64, receipt: Receipt) -> Result<u64> {
-        self.marks.raise(id, period, Some(receipt)).await
-    }
-
-    async fn owns_mark(&self, id: Arc<str>, receipts: Vec<String>) -> Result<bool> {
-        self.marks.owns(id, receipts).await
-    }
-
-    async fn list_marks(&self) -> Result<Vec<Listed>> {
-        self.marks.list().await
-    }
-
-    async fn clear_mark(&self, id: Arc<str>) -> Result<()> {
-        self.marks.clear(&id).await
+    fn storage(&self) -> &dyn Storage {
+        &self.marks
     }
 
     async fn list(&self, known: BTreeSet<Arc<str>>) -> Result<Snapshots> {

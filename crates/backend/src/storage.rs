@@ -1,0 +1,87 @@
+//! What a server keeps beyond a hold: the marks of jobs, and the records of reservations and runs.
+
+use crate::survey::{Scope, Survey};
+use async_trait::async_trait;
+use ipc_mutex_core::error::{Error, Kind, Result};
+use ipc_mutex_core::mark::Listed;
+use ipc_mutex_core::reservation::{self, Answer, Space};
+use std::cell::Cell;
+use std::rc::Rc;
+use std::sync::Arc;
+
+/// Names one write of a mark; see [`Storage::claim_mark`].
+pub type Receipt = Rc<Cell<Option<String>>>;
+
+/// What a full server has refused a connection for.
+#[derive(Debug, Clone, Copy)]
+pub enum RoomFor {
+    /// A job that may be due. Instances that kept their connections for queries could block each other's jobs forever.
+    Schedule,
+    /// A query about a job, or `unschedule()`. Neither may take the connections that queries of locks use.
+    Query,
+}
+
+/// A call of a [`Storage`], as it travels to the runtime's thread. `Claim` has the number under which the caller hears the [`Receipt`].
+#[derive(Debug)]
+pub enum Operation {
+    Raise(u64),
+    Read,
+    Claim { period: u64, listener: u32 },
+    Owns(Vec<String>),
+    MakeRoom,
+    List,
+    Survey(Scope),
+    Clear,
+    Reservations(Space, Box<reservation::Operation>),
+}
+
+#[async_trait(?Send)]
+pub trait Storage {
+    /// Stores the larger of `period` and the [mark](ipc_mutex_core::mark) of lock `id`, atomically and without expiry. Returns the previous mark, or 0.
+    /// So a period of 0 only reads. The answer tells `once()` whether this call has raised the mark, so a write that may have met an earlier copy
+    /// of itself fails with `Connect`. Concurrent calls share round trips. Bounded by the caller; must be safe to drop.
+    async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64>;
+
+    /// Reads the mark. JavaScript before 2.8.0 announces a job's try by [`Storage::raise_mark`] with a period of 0; this announces nothing.
+    async fn read_mark(&self, id: Arc<str>) -> Result<u64> {
+        self.raise_mark(id, 0).await
+    }
+
+    /// [`Storage::raise_mark`] for a caller that may lose the lock meanwhile. A store that can tell the write's fate later fills in `receipt` before
+    /// the write leaves.
+    async fn claim_mark(&self, id: Arc<str>, period: u64, _receipt: Receipt) -> Result<u64> {
+        self.raise_mark(id, period).await
+    }
+
+    /// Whether a write with one of these `receipts` has set the present mark of lock `id`, and nobody else has tried to write it since.
+    /// `false` if that is unknown. Bounded by the caller; must be safe to drop.
+    async fn owns_mark(&self, _id: Arc<str>, _receipts: Vec<String>) -> Result<bool> {
+        Ok(false)
+    }
+
+    /// The application asks who holds a lock, and may soon ask again. See [`RoomFor::Query`].
+    fn note_query(&self) {}
+
+    /// The server is full. Closes the connections that no lock or run needs, and returns whether there were any.
+    async fn make_room(&self, _purpose: RoomFor) -> bool {
+        false
+    }
+
+    /// The marks of all locks, each once, in no order. Each exchange is bounded by `connect_timeout`.
+    async fn list_marks(&self) -> Result<Vec<Listed>>;
+
+    /// `None`, without a request, from a store whose listings use an index. Each exchange is bounded by `connect_timeout`.
+    async fn survey(&self, _scope: &Scope) -> Result<Option<Survey>> {
+        Ok(None)
+    }
+
+    /// Makes the mark of lock `id` read as 0. Bounded by the caller; must be safe to drop.
+    async fn clear_mark(&self, id: Arc<str>) -> Result<()>;
+
+    /// Reads, swaps or lists the records of [reservations](ipc_mutex_core::reservation). Concurrent calls share round trips. The caller bounds a read
+    /// and a swap, and the store each exchange of a listing, as in [`crate::Backend::list`]. Must be safe to drop.
+    /// A store that [hashes names](crate::Capabilities::order_key) keeps none: JavaScript turns to the table beside it.
+    async fn reservations(&self, _space: Space, _operation: reservation::Operation) -> Result<Answer> {
+        Err(Error::new(Kind::Server, "this kind of URL keeps no reservations"))
+    }
+}
