@@ -1,6 +1,6 @@
 //! What a store does for reservations: it reads, swaps and lists one record per name. The rules are in `lib/reservations/`, and no store reads a body.
 //!
-//! The last runs of jobs are records too, in a [`Space`] of their own. Their rules are in `lib/jobs/run-record.js`.
+//! The last runs of jobs are records too, in a [`Space`] of their own. Their rules are in `lib/runs/run-record.js`.
 //!
 //! All times are milliseconds on the store's clock.
 
