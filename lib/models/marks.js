@@ -12,14 +12,16 @@ const isServerFull = (error) => error?.condition === "server-full"
 
 /**
  * Tries twice at a full server: the records give up their connection when the server refuses one to a mark.
+ * @param {() => Promise<number>} read
+ */
+const twiceIfFull = (read) => read().catch((error) => isServerFull(error) ? read() : Promise.reject(error))
+
+/**
  * @param {Model} model
  * @param {string} id
  * @returns {Promise<number>} 0 for no mark
  */
-function readMark (model, id) {
-    const read = () => model.readMark?.(id) ?? model.raiseMark(id, 0)
-    return read().catch((error) => isServerFull(error) ? read() : Promise.reject(error))
-}
+const readMark = (model, id) => twiceIfFull(() => model.readMark?.(id) ?? model.raiseMark(id, 0))
 
 /**
  * @param {Pick<Model, "listMarks">} model of a server or of `lpm:`
@@ -54,4 +56,4 @@ function digestLike (sample) {
     }
 }
 
-module.exports = { digestLike, isServerFull, listMarks, readMark }
+module.exports = { digestLike, isServerFull, listMarks, readMark, twiceIfFull }
