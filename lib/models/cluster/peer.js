@@ -4,6 +4,7 @@ const native = require("../../addon/native.js")
 const { TABLE, encodeRequest } = require("../../addon/codes.js")
 const port = require("../../addon/port.js")
 const { VERSION, ASK, ANSWER, SHARED, WAIT, STEAL, PERMITS, HAS_SEMAPHORES, isFenced } = require("./frames.js")
+const { answerTo } = require("./questions.js")
 
 const { UNKNOWN, GRANTED_ALREADY } = TABLE
 
@@ -51,7 +52,7 @@ class Peer {
                 case ASK.CANCEL:  this.#cancel(frame[at + 1]); at += 2; break
                 case ASK.OPEN:    this.#open(frame[at + 1], frame[at + 2], frame[at + 3], frame[at + 4]); at += 5; break
                 case ASK.CLOSE:   this.#close(frame[at + 1], frame[at + 2]); at += 3; break
-                case ASK.QUERY:   this.#query(frame[at + 1], frame[at + 2]); at += 3; break
+                case ASK.QUERY:   this.#answer([ ANSWER.SNAPSHOT, frame[at + 1], answerTo(frame[at + 2]) ]); at += 3; break
                 case ASK.HELLO:
                     this.#answer([ ANSWER.WELCOME, VERSION, HAS_SEMAPHORES ])
                     if (frame[at + 1] !== VERSION)
@@ -139,23 +140,6 @@ class Peer {
         this.#tickets.delete(request)
         this.#answer([ ANSWER.RELEASED, request ])
         this.#handOut(grants)
-    }
-
-    #query (call, id) {
-        if (typeof id === "string" && id.startsWith("{\""))
-            return this.#answer([ ANSWER.SNAPSHOT, call, native.localReservations(id, true) ])
-        if (typeof id === "string" && id.startsWith("runs {") && native.localRuns !== undefined)
-            return this.#answer([ ANSWER.SNAPSHOT, call, native.localRuns(id.slice("runs ".length), true) ])
-        const [ , marked, period ] = /^(\S+) (\d+|clear)$/.exec(id) ?? []
-        if (period === "clear")
-            return this.#answer([ ANSWER.SNAPSHOT, call, String(native.clusterClearMark(marked)) ])
-        if (marked !== undefined)
-            return this.#answer([ ANSWER.SNAPSHOT, call, String(native.clusterRaiseMark(marked, Number(period))) ])
-        const [ , held, pid ] = /^(\S+) holders (\d{1,10})$/.exec(id) ?? []
-        if (held !== undefined)
-            return this.#answer([ ANSWER.SNAPSHOT, call, native.localHolders?.(held, Number(pid), true) ?? native.clusterSnapshot(held) ])
-        // A frame may hold anything, and the addon throws at an id that is no string.
-        this.#answer([ ANSWER.SNAPSHOT, call, id === null ? native.clusterSnapshots() : native.clusterSnapshot(String(id)) ])
     }
 
     #handleOf (mutex) {
