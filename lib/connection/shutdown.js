@@ -8,21 +8,30 @@ const { Work } = require("./work.js")
 
 /** @typedef {import("./connection.js").Connection} Connection */
 
-/** A manager's states, in their order. Only `shutdown()` passes through "finishing", in which locks are still served. "closed" includes the drain. */
+/**
+ * A manager's states, in their order. Only `shutdown()` passes through "finishing", in which the manager still grants locks.
+ * "closed" begins when the manager refuses calls, so it includes the time in which `close()` waits for the remaining holds.
+ */
 /** @typedef {"serving" | "finishing" | "closed"} State */
 
-/** How many milliseconds `finish()` waits for the records of runs that have ended. */
+/** The most milliseconds that `finish()` waits for `lastWrites`, which stores the outcomes of jobs' runs that have ended. */
 const LAST_WRITES = 2000
 
 /**
- * How far a manager's end has come. The first call of `close()` or `finish()` decides how it ends.
+ * Closes a manager, and keeps its `State`. `close()` implements the manager's `close()`, and `finish()` its `shutdown()`. Whichever is called first decides
+ * how the manager closes, and later calls get the same promise.
  *
- * This module loads with the constructor. A test runner may reset its modules before the first call, so only the connection touches holds and events.
+ * This module is loaded when a manager is constructed, and the connection's modules only at the manager's first call. A test runner may reset its module
+ * cache in between, so this module's imports may be other instances than the connection's. It therefore reaches holds and events only through the
+ * connection.
  */
 class Shutdown {
-    /** What `finish()` waits for. */
+    /** The calls and holds that `finish()` waits for. */
     work = new Work()
-    /** @type {(() => Promise<unknown> | undefined) | undefined} repeats the writes that the work has left behind, if there are any */
+    /**
+     * @type {(() => Promise<unknown> | undefined) | undefined} set by `RunStore`. Retries the records of jobs' runs that could not be written yet, and
+     *     returns undefined if there are none
+     */
     lastWrites
     #clock
     #errors
@@ -56,22 +65,22 @@ class Shutdown {
         return this.#state === "closed"
     }
 
-    /** Whether `shutdown()` has been called: `once()` and `lead()` then resolve, where after `close()` they reject. */
+    /** Whether `shutdown()` has been called. `once()` and `lead()` then resolve, whereas after `close()` they reject. */
     get isRequested () {
         return this.#isRequested
     }
 
-    /** Of the timeout of `shutdown()`, in milliseconds. Negative once it is over. */
+    /** How many milliseconds remain of the timeout of `shutdown()`. Negative once the timeout has passed. */
     get timeLeft () {
         return this.#deadline - this.#clock.now()
     }
 
-    /** Aborts when the leaders and the schedules must stop. */
+    /** Aborts when `close()` or `shutdown()` begins, which stops the calls of `lead()` and `schedule()`. */
     get leadersSignal () {
         return (this.#leaders ??= new realm.AbortController()).signal
     }
 
-    /** Why calls fail once the manager is closed. */
+    /** Creates the error with which calls fail once the manager is closed. */
     error = () => this.#isRequested ? this.#errors.shutDown() : this.#errors.managerClosed()
 
     /**
@@ -84,7 +93,7 @@ class Shutdown {
     }
 
     /**
-     * Serves locks until the present work has ended or `limit` milliseconds are over, and closes.
+     * Keeps granting locks until the calls and holds that exist now have ended or `limit` milliseconds are over, and then closes.
      * @param {Connection | undefined} connection undefined before the manager's first call
      * @param {number} limit
      */
@@ -96,13 +105,13 @@ class Shutdown {
     /**
      * Waits for the present holds and requests, as `finish()` does, but the manager goes on serving.
      * @param {Connection | undefined} connection undefined before the manager's first call
-     * @param {Set<unknown>} [exempt] names to leave out. Only a wait for all names warns if it takes long
+     * @param {Set<unknown>} [exempt] names not to wait for. With this argument, a long wait gives no warning
      */
     async presentHolds (connection, exempt) {
         if (connection === undefined)
             return
         const work = new Work(), { sessions } = connection, stopWarning = exempt ? undefined : warnIfSlow(() => sessions.all())
-        // Calls that wait for the opening become requests at its end.
+        // Calls that wait for the connection to open are in no session yet. They become requests once it is open.
         await connection.earlyCallsGone()
         sessions.endShortcut()
         for (const session of sessions.all().filter(({ name }) => !exempt?.has(name)))
@@ -133,7 +142,7 @@ class Shutdown {
         const { work } = this, { sessions } = connection, clock = this.#clock
         this.#state = "finishing"
         sessions.endShortcut()
-        // Calls that wait for the opening become requests at its end.
+        // Calls that wait for the connection to open are in no session yet. They become requests once it is open.
         const earlyCallsGone = connection.earlyCallsGone()
         if (earlyCallsGone !== undefined)
             work.during(() => earlyCallsGone)

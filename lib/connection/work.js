@@ -4,8 +4,9 @@
 /** @typedef {import("../core/hold.js").Hold} Hold */
 
 /**
- * The calls and holds from before `shutdown()`. Calls of several steps are counted as they come. Requests and holds are looked up only at
- * the shutdown, so that they cost nothing until then.
+ * Counts the calls and holds that `shutdown()` waits for: those that began before it. A call of several steps, such as `withLock()` or a query, registers
+ * itself with `enter()` or `during()`. Plain requests and holds do not register. `addSession()` collects them when the shutdown begins, so they cost
+ * nothing until then.
  */
 class Work {
     #count = 0
@@ -16,7 +17,7 @@ class Work {
         return this.#count === 0
     }
 
-    /** @returns {(() => void) | undefined} to call at the end of the call; undefined if it comes too late to count */
+    /** @returns {(() => void) | undefined} the function to call when the call ends; undefined after `finish()`, when new calls no longer count */
     enter () {
         if (this.#onFinished !== undefined)
             return undefined
@@ -73,7 +74,7 @@ class Work {
             this.#count++
     }
 
-    /** @returns {Promise<void>} when the last of the work ends. Later calls do not count. */
+    /** @returns {Promise<void>} resolves when the last counted call or hold ends. Calls that begin after this one are not counted. */
     finish () {
         return new Promise((resolve) => { this.#onFinished = resolve })
     }
