@@ -1,6 +1,8 @@
 // @ts-check
 "use strict"
 
+/* Waits with a time limit: for the holds of a mutex or manager that closes, or for any promise. */
+
 const { REAL_TIME } = require("../host/clock.js")
 
 /**
@@ -12,6 +14,7 @@ const { REAL_TIME } = require("../host/clock.js")
 const drain = (sessions, limit) => within(Promise.all(sessions.map((session) => session.drain())), limit, sessions[0]?.clock)
 
 /**
+ * Resolves when `end` does, or after `limit` milliseconds if that comes first.
  * @param {Promise<unknown>} end never rejects
  * @param {number} limit the longest wait for it, in milliseconds
  * @returns {Promise<void>}

@@ -1,14 +1,19 @@
 // @ts-check
 "use strict"
 
-/** The key of a hold that exists only in the lock's word. Other holds have a ticket of a lock table, or a request number at a server. */
+/*
+ * The fast path of `acquire()` without a server. Each lock has a word: 32 bits of shared memory, through which JavaScript takes and frees an uncontended
+ * lock without calling the addon. A fast hold is a hold that was taken this way and has no `Hold` object yet.
+ */
+
+/** The `key` of a hold that is recorded only in the lock's word. The key of any other hold is the number of its request in a lock table or at a server. */
 const BY_WORD = -1
 
-/** Stands in for the missing `Hold` when the model verifies a fast hold. */
+/** The argument of `model.verify()` for a fast hold, which has no `Hold` to pass. */
 const WORD = Object.freeze({ key: BY_WORD })
 
 /**
- * The hold of a plain `acquire()` that only changed the lock's word, and has no `Hold` object. A plain `release()` changes the word back.
+ * The fast hold of one session (an open mutex), if it has one. An `acquire()` without options sets the lock's word, and its `release()` resets the word.
  * Any other call that needs the hold runs `promote()` first, so a session deals only with `Hold` objects.
  */
 class FastHold {
@@ -27,7 +32,7 @@ class FastHold {
 
     /**
      * Records that the model has taken the word.
-     * @param {true | { hold?: import("./hold.js").Hold }} [taker] a request that waited; receives the `Hold` on promotion
+     * @param {true | { hold?: import("./hold.js").Hold }} [taker] the request, if the call had to wait. `promote()` sets its `hold`
      * @returns {true}
      */
     begin (taker = true) {
@@ -52,14 +57,18 @@ class FastHold {
             taker.hold = hold
     }
 
-    /** Ends the fast hold if it was lost without notice. Runs before each grant, so that the next `release()` reports the older hold. */
+    /**
+     * Ends the fast hold if the lock was taken from it and this thread has not been told yet. Runs before each grant to the session: the lost hold then
+     * stands before the new one in `session.unreleased`, so the next `release()` reports the loss.
+     */
     verify () {
         if (this.#taker !== undefined)
             this.#session.model.verify(WORD)
     }
 
     /**
-     * Ends every hold by the word, promoted or not. There may be two: an earlier theft can have gone unnoticed.
+     * Ends as lost every hold that was taken through the word, promoted or not. There may be two: a `steal` can take the lock from the first unnoticed, and
+     * the session can then take the word again.
      * @param {Error} error
      */
     lose (error) {

@@ -2,20 +2,28 @@
 "use strict"
 
 /*
- * `error.finished`. Programs compare a rejection with `lock.signal.reason` or with what their function threw, so no error is copied. One object
- * can therefore reject several calls: it passes through an outer call, or ends a hold that nested calls share. A property cannot tell which caller
- * reads it. So an error has `finished` only while exactly one call has rejected with it.
+ * Sets `error.finished`, which tells the caller of a rejected call, such as `withLock()`, that its function had returned, and with which value.
+ *
+ * Programs compare a rejection with `lock.signal.reason` or with what their function threw, so no error is copied. One error object can therefore reject
+ * several calls: an inner call's error passes through the outer call, and nested calls that share a hold get the same loss. A property cannot tell which
+ * caller reads it. So an error has `finished` only while exactly one call has rejected with it.
  */
 
 /** @typedef {{ value: unknown }} Finished */
 
-/** Marks the getter. A program may have a `finished` of its own, and an error may come from another copy of the package. */
+/**
+ * Marks the getter of `finished` as this package's, so that a program's own property of that name is never deleted. The symbol is registered, because the
+ * error may come from another copy of the package.
+ */
 const OURS = Symbol.for("ipc-mutex.finished")
 
 /** @type {WeakMap<object, Finished | undefined>} the errors with which a call has rejected */
 const rejections = new WeakMap()
 
-/** An accessor, because `util.inspect()` with `showHidden` prints the value of a data property. */
+/**
+ * The descriptor of `finished`. It is an accessor to keep the function's result out of logs: `util.inspect()` with `showHidden` prints the value of a data
+ * property.
+ */
 const PROPERTY = {
     configurable: true,
     get: Object.assign(/** @this {object} */ function () { return rejections.get(this) }, { [OURS]: true }),
@@ -29,11 +37,12 @@ const PROPERTY = {
 }
 
 /**
- * Prepares the error with which a call that takes a function rejects. Each such call passes each of its rejections through here, once.
+ * Adds or removes `finished` on an error with which a call is about to reject. Every call that takes a function must pass its error through here exactly
+ * once, because a second pass counts as a second call and removes the property.
  * @template T
  * @param {T} error
  * @param {Finished} [finished] if the call's function has returned
- * @returns {T} the same
+ * @returns {T} the same error
  */
 function rejection (error, finished) {
     const object = Object(error)

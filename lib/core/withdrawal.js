@@ -2,7 +2,8 @@
 "use strict"
 
 /**
- * Withdraws the requests of one call together. They take it as their `signal`, and aborts.js uses it as that signal's watch.
+ * A cheap internal substitute for an `AbortController` and its signal, which cancels the lock requests of one call together. The requests take it as their
+ * `signal`. For a real signal, aborts.js keeps the requests and listeners in a `Watch`; this class has the same methods, and serves as its own `Watch`.
  * An `AbortSignal` with a listener would cost more than the requests themselves. Users never see this object.
  */
 class Withdrawal {
@@ -17,14 +18,14 @@ class Withdrawal {
     #listeners
 
     /**
-     * Unlike `instanceof`, this runs no trap of a user's proxy.
+     * Whether `signal` is a `Withdrawal`. A user's signal may be a proxy, and unlike `instanceof`, this test runs none of its traps.
      * @param {object} signal
      */
     static is (signal) {
         return #requests in signal
     }
 
-    /** @param {unknown} reason only the first counts */
+    /** @param {unknown} reason ignored after the first call */
     abort (reason) {
         if (this.aborted)
             return
