@@ -1,7 +1,13 @@
 // @ts-check
 "use strict"
 
-/* A frame is the function of one `withLock()` on a re-entrant manager. Frames form a chain, from the innermost call of a flow to its outermost. */
+/*
+ * Tracks which `withLock()` calls enclose the running code, for the option `reentrant`. A frame stands for one running function of `withLock()`. Frames
+ * form a chain from the innermost call to the outermost, which `AsyncLocalStorage` carries across `await` and callbacks.
+ *
+ * A nested call for a name that is already held queues at the innermost frame that holds the name. That frame is the call's host, and the call is the
+ * frame's guest.
+ */
 
 const { AsyncLocalStorage } = require("node:async_hooks")
 const { Turnstile } = require("./turnstile.js")
@@ -11,7 +17,7 @@ const { Turnstile } = require("./turnstile.js")
 /** @type {AsyncLocalStorage<Frame>} one for all managers: before Node.js 24, each storage slows down every promise */
 const storage = new AsyncLocalStorage()
 
-/** An open frame takes nested calls. A draining one has ended its function, and waits for them. */
+/** The states of a frame. While it is open, its function runs and it accepts guests. It is draining when its function has ended but guests remain. */
 const OPEN = "open", DRAINING = "draining", ENDED = "ended"
 
 class Frame {
@@ -28,11 +34,11 @@ class Frame {
     #onDrained
 
     /**
-     * Made in the asynchronous context of the call.
-     * @param {object} owner stands for the manager
+     * Must be called in the asynchronous context of the `withLock()` call, because it takes its parent frame from there.
+     * @param {object} owner identifies the manager, because one chain may have frames of several managers
      * @param {Map<string, Grant>} grants by name
      * @param {boolean} isShared
-     * @param {Frame[]} [hosts] the frames at which a nested call has queued
+     * @param {Frame[]} [hosts] if this is the frame of a nested call, the frames at which that call has queued
      */
     constructor (owner, grants, isShared, hosts = []) {
         this.#owner   = owner
@@ -43,8 +49,9 @@ class Frame {
     }
 
     /**
-     * The frames of a manager at which the running flow may queue, innermost first. A draining frame counts for the calls that it waits for:
-     * their ordinary request would wait for its release.
+     * Returns the frames of a manager at which the running code may queue a nested call, innermost first. These are the open frames, and a draining frame
+     * if the code runs inside one of its guests. The draining frame keeps its lock until that guest ends, so an ordinary request from the guest would
+     * deadlock.
      * @param {object} owner
      */
     static around (owner) {
@@ -57,7 +64,10 @@ class Frame {
         return frames
     }
 
-    /** Drops ended frames from the chain, which would otherwise grow with each call that schedules the next. */
+    /**
+     * Returns the nearest enclosing frame that has not ended, and unlinks the ended ones. Otherwise the chain would grow without end if each call starts
+     * the next, as with a timer.
+     */
     #outer () {
         while (this.#parent !== undefined && this.#parent.#state === ENDED)
             this.#parent = this.#parent.#parent
@@ -81,7 +91,7 @@ class Frame {
     }
 
     /**
-     * Settles as the function does, but after its nested calls.
+     * Runs `fn` in this frame. Settles as `fn` does, but only after the frame's guests have ended.
      * @param {(lock: any) => unknown} fn
      * @param {object} handle
      */

@@ -1,14 +1,17 @@
 // @ts-check
 "use strict"
 
-/* The handles of re-entrant calls. They show the holds of the outermost calls, and cannot release them. */
+/*
+ * The lock objects that the function of a nested `withLock()` receives with the option `reentrant`. They pass on the signal, the token and `extend()` of
+ * the outer call that really holds the lock, but cannot release that lock.
+ */
 
 const { codeOf } = require("../errors.js")
 const aborts = require("../core/aborts.js")
 const { asyncDispose, detached } = require("../lock.js")
 
 /**
- * The `Lock` or `LockSet` of a call that has asked the coordinator.
+ * The `Lock` or `LockSet` of an outer call, which has really acquired its locks.
  * @typedef {object} Grant
  * @property {AbortSignal} signal
  * @property {bigint} [token]
@@ -18,7 +21,7 @@ const { asyncDispose, detached } = require("../lock.js")
 
 class NestedHandle {
     #grants
-    /** @type {AbortController | undefined} only for several grants */
+    /** @type {AbortController | undefined} combines the signals if there are several grants */
     #controller
     /** @type {Array<() => void>} */
     #unlisten = []
@@ -37,7 +40,7 @@ class NestedHandle {
     }
 
     get signal () {
-        // Each read checks a lease.
+        // Reading a grant's `signal` checks whether its lock is lost, and aborts the signal if so. So all are read, even if the controller's is returned.
         const signals = this.#grants.map(({ signal }) => signal)
         return this.#controller?.signal ?? signals[0]
     }
@@ -53,7 +56,7 @@ class NestedHandle {
         await Promise.all(this.#grants.map((grant) => grant.extend(ms)))
     }
 
-    /** Reports a loss, as every release does. */
+    /** Releases nothing. Like any other `release()`, it rejects if the lock was lost. */
     async release () {
         if (!(#grants in Object(this)))
             throw detached("release")

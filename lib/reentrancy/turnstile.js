@@ -1,9 +1,13 @@
 // @ts-check
 "use strict"
 
-/* The local queues of re-entrant calls. A call passes all of its turnstiles at once, so it blocks none while it waits for another. */
+/*
+ * With the option `reentrant`, the calls that are nested in one `withLock()` must still exclude each other. A turnstile is the in-memory readers-writer
+ * lock by which they do so. A call for several names needs a turnstile for each. It enters all of them at once or none, so it never occupies one while it
+ * waits for another.
+ */
 
-/** The nested calls for one name of one frame. */
+/** The running and the waiting nested calls for one name of one enclosing `withLock()`. */
 class Turnstile {
     /** @type {Set<Turn>} */
     inside = new Set()
@@ -26,7 +30,7 @@ class Turnstile {
     }
 }
 
-/** One call: waiting, then inside, then gone. */
+/** One nested call at its turnstiles. It waits, is inside them while its function runs, and then leaves. */
 class Turn {
     #turnstiles
     #onEnter
@@ -56,7 +60,7 @@ class Turn {
         this.#onEnter()
     }
 
-    /** Ends the wait, or the stay. */
+    /** Removes the call from its turnstiles, whether it waits or is inside, and admits the next waiters. */
     leave () {
         for (const { waiting, inside } of this.#turnstiles) {
             waiting.delete(this)
