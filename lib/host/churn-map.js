@@ -1,14 +1,15 @@
 // @ts-check
 "use strict"
 
-/** The fewest deletions between two copies. */
+/** The minimum number of deletions before the map is copied again. */
 const DELETIONS = 256
 
 /**
- * A map whose entries come and go with each call.
+ * A `Map` for short-lived entries, such as one for each lock call, that lets the garbage collector free them early.
  *
- * V8 replaces the table of a `Map` after some deletions. The old table keeps its entries and points to the new one. Once a table is in the old generation,
- * that chain carries all later entries there too. Copying the map now and then ends the chain.
+ * V8 replaces the hash table of a `Map` after some deletions. The replaced table keeps its entries and points to its successor. Once one table has reached
+ * the heap's old generation, it keeps all its successors and their entries alive, so they are promoted to the old generation too. A copy of the map starts
+ * with a table to which no earlier one points, so this class copies its map now and then.
  * @template Key, Value
  */
 class ChurnMap {
@@ -43,7 +44,7 @@ class ChurnMap {
         }
     }
 
-    /** Delete nothing during the iteration. */
+    /** Delete nothing during the iteration: `delete()` may replace the map, and the iterator would go on over the old one. */
     values () {
         return this.#map.values()
     }

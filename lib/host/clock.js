@@ -4,7 +4,7 @@
 const timing = require("./timing.js")
 
 /**
- * What counts the times that a caller gives, such as `timeout` and `maxHold`. All times are in milliseconds.
+ * A source of time and timers, which measures the durations that a caller gives, such as `timeout` and `maxHold`. All times are in milliseconds.
  * @typedef {object} Clock
  * @property {() => number} now
  * @property {(call: (argument: any) => void, delay: number, argument?: any) => any} setTimeout
@@ -15,7 +15,7 @@ const timing = require("./timing.js")
 const REAL_TIME = { now: timing.now, setTimeout: timing.setTimeout, clearTimeout: timing.clearTimeout }
 
 /**
- * @param {object} target what a URL means. Only that of a test server can have a clock of its own
+ * @param {object} target a parsed URL. Only the URL of a test server from `ipc-mutex/testing` can have a clock of its own
  * @returns {Clock}
  */
 const clockOf = (target) => /** @type {{ clock?: Clock }} */ (target).clock ?? REAL_TIME

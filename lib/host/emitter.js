@@ -3,11 +3,11 @@
 
 const { EventEmitter } = require("node:events")
 
-/** Names the method that runs before a listener is added. */
+/** The key of the method that runs before a listener is added. Subclasses override that method. */
 const beforeListener = Symbol("ipc-mutex: before a listener is added")
 
 /**
- * An emitter that notices its listeners, so that a subclass can leave the fast paths that emit no events.
+ * An emitter that tells its subclass when a listener is added. The fast paths of locking emit no events, so the subclass must then stop using them.
  * The event "newListener" cannot do this: `removeAllListeners()` would turn it off.
  */
 class ObservedEmitter extends EventEmitter {

@@ -9,10 +9,11 @@ function toJSON () {
 const PROPERTY = Object.freeze({ value: toJSON, configurable: true, writable: true })
 
 /**
- * Lets `JSON.stringify()` write the object's `token` as decimal text; it refuses a `bigint`. Enumerations and comparisons do not see the method.
+ * Adds a `toJSON()` that writes the object's fencing `token` as decimal text, because `JSON.stringify()` throws on a `bigint`. The method is not
+ * enumerable, so `Object.keys()` and deep comparisons do not see it.
  * @template {object} T
  * @param {T} object
- * @returns {T} the same
+ * @returns {T} the same object
  */
 const serializable = (object) => "token" in object ? Object.defineProperty(object, "toJSON", PROPERTY) : object
 

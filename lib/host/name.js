@@ -2,11 +2,12 @@
 "use strict"
 
 /*
- * Advisory locks show a long host in several spellings: without its domain, cut to its start, or as `<start>~<end>` with an end of any length.
- * crates/postgres/src/mutex/label.rs writes them.
+ * Compares host names that may be abbreviated. With PostgreSQL's advisory locks, a holder's host is part of its session's `application_name`, whose length
+ * is limited. A long host name therefore appears in several spellings: without its domain, cut to its start, or as `<start>~<end>` with an end of any
+ * length. crates/postgres/src/mutex/label.rs writes these spellings.
  */
 
-/** How many characters of its start a host always keeps. */
+/** How many leading characters of a host name every abbreviation keeps. */
 const START = 28
 
 /** @param {string} host */
@@ -22,8 +23,9 @@ function abbreviates (short, long) {
 }
 
 /**
- * Whether two names can stand for one host. Each is whole, or as a holder shows it.
- * A start without an end fits all pods of a service, whose pids are often equal too, so it matches none of them.
+ * Whether two names can stand for one host. Each may be complete or abbreviated.
+ * A name that is merely cut to its start does not match the longer name. The pods of one service share that start, and often have equal pids too, so a
+ * match could confuse one pod's process with another's.
  * @param {string | undefined} one
  * @param {string | undefined} other
  * @param {boolean} [isAdvisory] false for a store that shows whole names

@@ -2,7 +2,7 @@
 "use strict"
 
 /**
- * The pause that follows `pause` in a series of attempts: twice as long, up to `longest`.
+ * Exponential backoff: returns the pause that follows `pause` in a series of attempts. It is twice as long, up to `longest`.
  * @param {number} pause in milliseconds
  * @param {number} longest in milliseconds
  */
