@@ -1,7 +1,9 @@
 // @ts-check
 "use strict"
 
-/* The body of a reservation's record, and what a store's answer says about a name. docs/internals/formats.md has the format. */
+/*
+ * Encodes the JSON body of a reservation's stored record, and computes the reservation's state from a store's answer. docs/internals/formats.md has the format.
+ */
 
 /** @typedef {import("../models/model.js").RecordAnswer} Answer */
 /** @typedef {import("../models/model.js").StoredRecord} StoredRecord */
@@ -13,13 +15,19 @@
  * @property {bigint} token
  * @property {StoredRecord["version"]} version
  * @property {number} end on the store's clock: from then on, another owner may take the name
- * @property {number} expires on the caller's clock: until then, no other owner can
+ * @property {number} expires on the caller's clock: until then, no other owner can take the name
  * @property {boolean} isLive whether it had not ended when the store answered
  */
 
-/** @typedef {{ owner: string, ms: number, token?: bigint }} Terms without a token, the record's version is the token */
+/**
+ * @typedef {{ owner: string, ms: number, token?: bigint }} Terms the content of a record's body. Without `token`, the fencing token is the number of the
+ *     record's version
+ */
 
-/** @type {Terms} */
+/**
+ * Stands for a body that cannot be read. It counts as a reservation without an end, so that the name is not taken for free.
+ * @type {Terms}
+ */
 const UNREADABLE = { owner: "", ms: Infinity }
 
 /** @param {Terms} terms */
@@ -51,7 +59,8 @@ function decode (body) {
  */
 function stateOf ({ version, writtenAt, body }, { swapped, now, resolution }, sent) {
     const { owner, ms, token = BigInt(version.number) } = decode(body), end = writtenAt + ms + resolution
-    // The store dates a write no earlier than its request. Likewise, `now` was read after the request.
+    // The store reads its clock, for `writtenAt` and for `now`, no earlier than the request was sent.
+    // So counting the remaining time from `sent` gives an `expires` that may be early, but is not late.
     const expires = sent + (swapped ? ms : writtenAt + ms - now)
     return { owner, token, version, end, expires, isLive: now < end }
 }

@@ -2,15 +2,19 @@
 "use strict"
 
 /*
- * The rules of reservations, for all stores. Each write expects the version on which its decision rests, and a conflict shows the state to decide on anew.
- * So a write that is repeated or late cannot replace or delete a later reservation.
+ * The rules of reservations, for all stores. Each name has one stored record, and each write is a compare-and-swap (`turn.swap()`): it succeeds only if the
+ * record still has the version on which the decision was based. Otherwise the answer has the record's present state, and the rule decides again. So a write
+ * that is repeated or late cannot replace or delete a later reservation.
+ *
+ * A `Turn` is one call's access to the record. `turn.known` is an answer of the store that is recent enough for this call, if there is one.
  */
 
 /** @typedef {import("./record.js").State} State */
 /** @typedef {import("./turn.js").Turn} Turn */
 
 /**
- * Takes a name that is free, has ended, or is the same owner's. Assumes that the record is absent unless the turn knows better.
+ * Reserves a name that is free, whose reservation has ended, or that the same owner has. Without `turn.known`, it does not read first, but tries a write
+ * that expects no record.
  * @param {Turn} turn
  * @param {{ owner: string, ms: number }} wanted
  * @returns {Promise<{ state: State, isGranted: boolean, isNew: boolean }>} the state is the other owner's if the name is not granted
@@ -39,7 +43,8 @@ async function look (turn) {
 /**
  * @param {Turn} turn
  * @param {State} own the last state that the caller knows
- * @param {boolean} mayHaveEnded by the caller's estimate. A swap alone would bring it back
+ * @param {boolean} mayHaveEnded whether the reservation may have expired, by the caller's clock. If so, the record is read first: an expired record may
+ *     still be stored, and a swap alone would revive it
  * @param {number} ms
  * @returns {Promise<State | undefined>} undefined if the reservation has ended
  */
@@ -57,7 +62,8 @@ async function extend (turn, own, mayHaveEnded, ms) {
 /**
  * @param {Turn} turn
  * @param {State} own the last state that the caller knows
- * @param {boolean} mayHaveEnded by the caller's estimate, which decides the result if the reply to the deletion was lost
+ * @param {boolean} mayHaveEnded whether the reservation may have expired, by the caller's clock. If the deletion was retried and the record is gone, the
+ *     first attempt may have deleted it and lost its reply. This estimate then decides the result
  * @returns {Promise<boolean>} false if the reservation had ended
  */
 async function release (turn, own, mayHaveEnded) {
