@@ -32,12 +32,15 @@ const { warnOnce } = require("../messages/index.js")
  * @property {Set<{ name: string }>} terms the holds of the manager's running terms
  */
 
-/** The pause after a failed campaign or term, in milliseconds. It doubles from the first to the longest. */
+/** The pause after a failed request for the lock, or after a failed term, in milliseconds. It doubles from the first to the longest. */
 const FIRST_PAUSE = 1000, LONGEST_PAUSE = 30_000
-/** How long a function may outlast its loss unreported where locks have no `ttl`, in milliseconds. */
+/** In milliseconds. A leader's function that still runs a `ttl` after the loss of its lock is reported. This stands in where locks have no `ttl`. */
 const DEFAULT_TTL = 10_000
 
-/** @param {any} error may come from another copy of the package, after a test runner has reset its modules */
+/**
+ * Tests the code and not the class, because a test runner that resets its modules loads this package twice, each time with its own `MutexError`.
+ * @param {any} error
+ */
 const isLoss = (error) => error?.code === "ERR_LOCK_LOST"
 
 /**
@@ -50,15 +53,18 @@ const isAbort = (error, reason) => error === reason || error?.name === "AbortErr
 const termEnded = (name) =>
     new MutexError("ERR_NOT_ACQUIRED", `the term of lead(${JSON.stringify(name)}) has ended with its function: to stay the leader, wait for term.signal`)
 
-/** One call of `lead()`. See index.d.ts. */
+/**
+ * One call of `lead()`, which elects a leader by a lock. The candidate *campaigns* by waiting for the lock.
+ * It then serves a *term*: it runs the caller's function while it holds the lock. After a loss of the lock, it campaigns again.
+ */
 class Candidate {
     #election
     #signals
     #onError
     #retry
-    /** Aborts for the caller's signal and for `close()`. */
+    /** Aborts with the caller's signal, and at `close()` or `shutdown()`. */
     #stop = new realm.AbortController()
-    /** @type {{ value: unknown } | undefined} if the function of the latest term has returned */
+    /** @type {{ value: unknown } | undefined} the result of the latest term's function, if that has returned */
     #finished
 
     /**
@@ -80,7 +86,7 @@ class Candidate {
      */
     async run (fn) {
         const unlisten = follow(this.#stop, this.#signals), { clock = REAL_TIME } = this.#election
-        // A leader may wait for nothing but its signal.
+        // The leader's function may only be waiting for `term.signal`, which would not keep the process alive.
         port.keepAlive()
         try {
             for (let hold, pause = FIRST_PAUSE; (hold = await this.#campaign()) !== undefined;) {
@@ -177,14 +183,14 @@ class Candidate {
         finally {
             this.#election.terms.delete(hold)
             unlisten()
-            // Before the release: what the function has left running must not meet the next leader.
+            // Abort the term's signal before the lock is released. Work that the function has left running must stop before the next leader starts.
             if (!controller.signal.aborted)
                 controller.abort(hold.reason ?? termEnded(this.#election.name))
         }
     }
 
     /**
-     * Waits for a term, and reports a function that still runs a `ttl` after its loss. Rejects if `onError` throws.
+     * Waits for a term to end. Reports a function that still runs one `ttl` after the lock was lost. Rejects if `onError` throws.
      * @template T
      * @param {Hold} hold
      * @param {Promise<T>} term never rejects
@@ -209,7 +215,7 @@ class Candidate {
     }
 
     /**
-     * @param {string} conduct of the leader's function
+     * @param {string} conduct what the leader's function did after the loss, as the end of the message
      * @param {unknown} cause
      */
     #afterLoss (conduct, cause) {
@@ -235,7 +241,8 @@ class Candidate {
     }
 
     /**
-     * Credentials that never worked are a mistake in the configuration. Those that stop working are probably being replaced.
+     * Whether an error may be temporary, so that the campaign goes on. Credentials or certificates that never worked are a mistake in the configuration.
+     * If they stop working after a successful connection, they are probably being replaced.
      * @param {any} error
      */
     #mayPass (error) {
