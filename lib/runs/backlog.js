@@ -13,8 +13,8 @@ const FIRST_PAUSE = 100, LONGEST_PAUSE = 10_000
 const rounds = new Set()
 
 /**
- * The records of a manager that their jobs no longer wait for. Repeats their writes until the manager closes.
- * All writes go in rounds, and the pause between two rounds keeps no process alive.
+ * Retries the writes of run records that their jobs no longer wait for, until the manager closes.
+ * A *round* tries all pending writes together. The timer between two rounds does not keep the process alive.
  */
 class Backlog {
     /** @type {Map<string, Recording>} by job. A later run replaces an earlier one, as it does in the store */
@@ -41,7 +41,7 @@ class Backlog {
 
     /**
      * @param {Parameters<Recording["flush"]>[0]} [options]
-     * @returns {Promise<unknown> | undefined} the end of one round; undefined if all records are written
+     * @returns {Promise<unknown> | undefined} resolves when each pending write has been tried; undefined if no write is pending
      */
     write (options) {
         const unwritten = this.#unwritten()
@@ -77,7 +77,10 @@ class Backlog {
         this.#isRepeating = false
     }
 
-    /** Managers whose rounds filled each other's pauses would keep the process alive for the whole outage. */
+    /**
+     * Waits for the rounds of other managers, and then pauses. A round keeps the process alive, so the process can exit only while no manager has one.
+     * If each manager ran its round during the pause of another, the process would stay alive for the whole outage.
+     */
     async #pauseAfterOthers () {
         while (rounds.size > 0)
             await Promise.all(rounds)
@@ -85,7 +88,7 @@ class Backlog {
     }
 
     /**
-     * Counts real time, because a test that runs all its fake timers would never reach the last one.
+     * Uses a real timer. With a fake one, each round would set the next timer, so a test that runs all its fake timers would never end.
      * @param {number} pause
      */
     #sleep (pause) {

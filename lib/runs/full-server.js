@@ -1,7 +1,10 @@
 // @ts-check
 "use strict"
 
-/* Advisory locks need further connections for marks and records. At a full PostgreSQL server, a manager can give up its unused sessions for those. */
+/*
+ * On PostgreSQL's advisory locks, a scheduled job needs three connections: for its lock, for the mark of its last period, and for its run records.
+ * If the server has no free connection, the process can close the first two while they are unused, so that a query or another instance can connect.
+ */
 
 const { isServerFull } = require("../models/marks.js")
 
@@ -19,7 +22,8 @@ class FullServer {
     }
 
     /**
-     * Keeps the sessions from the queries of all managers, until this one closes.
+     * Notes that this manager calls `once()`, which needs the connections for locks and marks. All managers with this URL share those connections.
+     * So until this manager closes, `withRoom()` closes nothing in any of them.
      * @param {import("../models/model.js").Model} model the manager's
      */
     noteOnce (model) {
@@ -27,14 +31,15 @@ class FullServer {
             model.noteOnce?.()
     }
 
-    /** Closes the sessions that no lock or run has used lately. Never rejects. */
+    /** Closes the connections for locks and marks, unless a lock or run has used them within `idle_timeout`. Never rejects. */
     async makeRoom () {
         await this.#connection.withModel(async (model) => model.makeRoom?.()).catch(() => {})
     }
 
     /**
-     * Runs a step on the records for a query or `unschedule()`. If its login is refused, makes room, unless `once()` needs the sessions.
-     * Repeats the step only if a session was closed.
+     * Runs `step`, which accesses the run records for a query or `unschedule()`.
+     * If the server is full, closes the unused connections, unless `noteOnce()` or a recent query of locks forbids that.
+     * Repeats the step only if a connection was closed.
      * @template T
      * @param {() => Promise<T>} step
      */

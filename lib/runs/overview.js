@@ -2,8 +2,12 @@
 "use strict"
 
 /*
- * Reads the last runs of jobs, for `lastRun()` and the commands. Record, mark and lock are read at different moments, and a run may start or end
- * between them. So a record that seems interrupted or outdated is read again, after the mark and the lock.
+ * Reads the last runs of jobs, for `lastRun()` and the commands.
+ * A run's state follows from three things in the store: the run's record, the job's lock, and the job's *mark*, which is the latest period that counts as done.
+ * A record without an outcome shows an interrupted run, unless that run holds the lock. A record is outdated if the mark has a later period.
+ *
+ * The three are read at different moments, and a run may start or end in between.
+ * So a record that seems interrupted or outdated is read again, after the mark and the lock.
  */
 
 const { withoutTable } = require("../errors.js")
@@ -21,13 +25,14 @@ const { decode, describe, holdsLock, isOutdated } = require("./run-record.js")
 /** @typedef {{ records: () => Promise<Model>, hashesNames?: boolean }} Store `records` gives the open model that keeps the records */
 
 /**
- * A job with a mark, a run or a plan. `period` is 0 without a mark. `digest` is what the mark is stored under, if only a record has told the `id`.
+ * A job that has a mark, a recorded run, or a *plan*, which is its stored schedule. `period` is the mark, or 0 without one.
+ * Some stores keep a mark under a *digest*, a hash of the job's id. If a record has revealed the `id` behind such a hash, `digest` has the hash.
  * Only a job without a `run` has a `holder`. The `plan` of a removed schedule is null.
  * @template [Plan=unknown]
  * @typedef {import("../models/model.js").ListedMark & { digest?: string, run?: JobRun, holder?: LockInfo, plan?: Plan | null }} ListedJob
  */
 
-/** Beyond so many records, a listing replaces the single reads. */
+/** If more records than this must be read again, one listing of all records replaces the single reads. */
 const MOST_READS = 100
 
 /**
@@ -68,7 +73,8 @@ function afterFirstRead ({ hashesNames }, run, mark, holders) {
 }
 
 /**
- * A run that has started between the reads held the lock at that moment.
+ * Describes the run after its record was read again. Another token means that a new run has started between the two reads.
+ * That run held the lock when it started, so it counts as running and not as interrupted.
  * @param {RunRecord | undefined} first
  * @param {RunRecord | undefined} second
  * @param {number} mark
@@ -79,7 +85,7 @@ const afterSecondRead = (first, second, mark) =>
 /**
  * @param {Store} store
  * @param {string} id
- * @param {{ mark: () => Promise<number>, lock: () => Promise<{ held: LockInfo[] }> }} read those of the job
+ * @param {{ mark: () => Promise<number>, lock: () => Promise<{ held: LockInfo[] }> }} read functions that read the job's mark and lock
  * @returns {Promise<JobRun | null>}
  */
 async function lastRun (store, id, read) {
@@ -148,14 +154,15 @@ async function addStates (store, jobs, records, digestOf) {
  * @template Plan
  * @param {Store & { model: Model }} store `model` has the marks and the locks
  * @param {object} options
- * @param {(id: string) => boolean} [options.wanted] does not see digests
- * @param {boolean} [options.holders] if false, only a record can cause a listing of locks
+ * @param {(id: string) => boolean} [options.wanted] selects jobs by id. A job of which only the digest is known is always listed
+ * @param {boolean} [options.holders] if false, locks are read only to find the state of a recorded run, and not to name the holders of other jobs
  * @param {(stored: StoredRecord) => [ job: string, plan: Plan | null ] | undefined} [options.planOf] recognizes a plan among the records
- * @param {(error: any) => void} options.onError hears why runs or holders are missing
+ * @param {(error: any) => void} options.onError receives the error if the runs or the holders cannot be read
  * @returns {Promise<ListedJob<Plan>[]>}
  */
 async function listJobs (store, { wanted = () => true, holders = true, planOf, onError }) {
-    // The marks come first: the records may need another connection, and must not take the server's last one.
+    // The marks are read first, because the listing fails without them.
+    // The records may need a second connection, which could otherwise take the server's last free one.
     const marks = await listMarks(store.model).catch(withoutTable([]))
     /** @type {Map<string, Plan | null>} */
     const plans = new Map()
@@ -165,7 +172,7 @@ async function listJobs (store, { wanted = () => true, holders = true, planOf, o
             plans.set(...entry)
     }).catch((error) => {
         onError(error)
-        // Without its run, a job could seem overdue.
+        // Drop the plans too: a scheduled job whose run is unknown could be shown as overdue while it is running.
         plans.clear()
         return new Map()
     })

@@ -1,7 +1,10 @@
 // @ts-check
 "use strict"
 
-/* The record of a job's last run: its body, which run may replace it, and the state that it shows. No I/O. docs/internals/formats.md has the format. */
+/*
+ * The record of a job's last run: its JSON body, which run may replace it, and the state that it shows. No I/O. docs/internals/formats.md has the format.
+ * The job's *mark* is stored separately. It is the latest period that counts as done.
+ */
 
 /** @typedef {import("../../index.js").JobRun} JobRun */
 /** @typedef {import("../../index.js").LockInfo} LockInfo */
@@ -22,8 +25,8 @@
  * @property {number} [failures] how many runs in a row had failed before this one. Only schedules write this field and the following ones
  * @property {string} [timeZone]
  * @property {number} [offset] of that zone at `period`, by the rules of the job's host
- * @property {true} [retry] the period was unmarked at the start, and only a success marks it
- * @property {number} [stoppedAt] when the run gave up its time, because its schedule had ended in its process
+ * @property {true} [retry] the run has the option `retry` and began before its period was marked, so a mark for that period proves a success
+ * @property {number} [stoppedAt] when the run left its period to another instance, because its schedule was stopped in this process
  */
 
 /** In UTF-16 units. The stores limit the size of a record. */
@@ -37,7 +40,7 @@ const isCount = (value) => Number.isInteger(value) && value >= 0 && value < Numb
 
 /**
  * @param {RunRecord} run
- * @param {RunRecord | undefined} replaced passes its last success on
+ * @param {RunRecord | undefined} replaced the stored record. Its `lastSuccess` is kept, unless `run` has succeeded
  */
 function encode (run, replaced) {
     const lastSuccess = run.outcome === "succeeded" ? run.endedAt : replaced?.lastSuccess
@@ -46,7 +49,7 @@ function encode (run, replaced) {
 
 /**
  * @param {{ body: string } | undefined} stored
- * @returns {RunRecord | undefined} undefined also for a foreign body, which the next run replaces
+ * @returns {RunRecord | undefined} undefined also if the body is no valid record. The next run replaces such a body
  */
 function decode (stored) {
     if (stored === undefined)
@@ -67,8 +70,8 @@ function decode (stored) {
 }
 
 /**
- * Whether `stored` is of a later run than `own`. Tokens tell the order, but can begin anew on a restored server.
- * So a run that still holds the lock also replaces a larger token, if that run started before it.
+ * Whether `stored` belongs to a later run than `own`. A later run has a larger token, but a restored server can begin its tokens anew.
+ * So while `own` still holds the lock, a run with a larger token counts as later only if it did not start before `own`.
  * @param {RunRecord} stored
  * @param {RunRecord} own
  * @param {boolean} isHolding
@@ -86,7 +89,7 @@ const isOutdated = (run, mark) => mark > run.period
  * Whether the run is among the holders of the job's lock.
  * @param {RunRecord} run
  * @param {LockInfo[]} holders
- * @param {boolean} [isAdvisory] advisory locks show no token, and at most the pid and the start of the host's name
+ * @param {boolean} [isAdvisory] PostgreSQL's advisory locks show no token, so their holders are compared by pid and a prefix of the host's name
  */
 function holdsLock (run, holders, isAdvisory = false) {
     const letters = (/** @type {string} */ name) => name.replace(/[^a-z\d]/gi, "")
@@ -102,7 +105,7 @@ function holdsLock (run, holders, isAdvisory = false) {
  */
 const publicFields = ({ outcome, period, startedAt, endedAt, lastSuccess, host, pid, label, exitCode }, isHolding) => ({
     state: outcome ?? (isHolding ? "running" : "interrupted"),
-    // The period from 0, where fake clocks start, is stored as 1.
+    // Fake clocks start at 0, but a mark of 0 means that nothing has run. So the period 0 is stored as 1.
     period: new Date(period === 1 ? 0 : period),
     startedAt: new Date(startedAt),
     ...endedAt !== undefined && { endedAt: new Date(endedAt) },
@@ -113,7 +116,10 @@ const publicFields = ({ outcome, period, startedAt, endedAt, lastSuccess, host, 
     ...exitCode !== undefined && { exitCode }
 })
 
-/** @type {WeakMap<JobRun, RunRecord>} The result of `lastRun()` gets no further field, because users' tests compare it whole. */
+/**
+ * The full record behind each result of `lastRun()`. It is not a field of the result, because users' tests compare that object as a whole.
+ * @type {WeakMap<JobRun, RunRecord>}
+ */
 const records = new WeakMap()
 
 /** @type {typeof publicFields} */
@@ -126,21 +132,25 @@ function describe (record, isHolding) {
 /** @param {JobRun} run */
 const recordOf = (run) => records.get(run)
 
-/** @param {Pick<RunRecord, "stoppedAt" | "outcome">} run */
+/**
+ * Whether the run has stopped without a failure when its schedule was stopped, so that another instance can continue the period.
+ * @param {Pick<RunRecord, "stoppedAt" | "outcome">} run
+ */
 const isHandedOver = (run) => run.stoppedAt !== undefined && run.outcome === undefined
 
 /** @param {RunRecord} run */
 const hasEnded = (run) => run.outcome !== undefined || isHandedOver(run)
 
 /**
- * The mark proves the success of a run with `retry`, also if its process has died before it recorded the end.
+ * Whether the run has succeeded. With `retry`, only a success writes the mark.
+ * So the mark proves the success, even if the process died before it recorded the outcome.
  * @param {RunRecord} run
  * @param {number} mark
  */
 const hasSucceeded = (run, mark) => hasEnded(run) ? run.outcome === "succeeded" : run.retry === true && mark === run.period
 
 /**
- * The failures in a row, once this run is over.
+ * How many runs in a row have failed, including this one, which must be over. A run that was handed over adds no failure.
  * @param {RunRecord} run
  * @param {number} mark
  */

@@ -1,12 +1,18 @@
 // @ts-check
 "use strict"
 
-/* Warns if this thread exits while a job runs whose period is marked, or while a record is unwritten. The listener for the exit exists only so long. */
+/*
+ * Warns if this thread exits with unfinished work: a running job whose period already counts as done, or a run's record that is not yet written.
+ * The listener for the exit is installed only while there is such work.
+ */
 
 const { process } = require("../host/realm.js")
 const { escaped } = require("../messages/index.js")
 
-/** @typedef {{ name: string, isMarkKept: boolean, isShutDown: () => boolean }} RunningJob `isMarkKept`: whether the job's mark outlasts the process */
+/**
+ * `isMarkKept` says whether the job's mark, the stored note that its period is done, outlasts the process.
+ * @typedef {{ name: string, isMarkKept: boolean, isShutDown: () => boolean }} RunningJob
+ */
 
 /** @typedef {() => { message: string, code: string } | undefined} ExitWarning */
 
@@ -23,7 +29,10 @@ const cutJob = ({ name, isMarkKept, isShutDown }) => () => {
     return { message: `the process exits while job ${JSON.stringify(name)} runs, and ${consequence}: ${advice}`, code: "IPC_MUTEX_ONCE_EXIT" }
 }
 
-/** `emitWarning()` waits for a tick that never comes at an exit. The event reaches the same listeners, so `--no-warnings` and its relatives apply. */
+/**
+ * `emitWarning()` defers its warning to the next tick, which never comes during an exit. So this emits the event directly.
+ * The event reaches the same listeners, so `--no-warnings` and similar flags still apply.
+ */
 function warn () {
     for (const { message, code } of [ ...running ].flatMap((warning) => warning() ?? []))
         process.emit("warning", Object.assign(new Error(escaped(message)), { name: "MutexWarning", code }))
@@ -35,11 +44,11 @@ function warn () {
  */
 function listen () {
     const limit = process.getMaxListeners(), raised = limit === 0 ? 0 : limit + 1
-    // On Node.js, only this property tells that the limit follows `EventEmitter.defaultMaxListeners`.
+    // On Node.js, this property is undefined while the limit follows `EventEmitter.defaultMaxListeners`. `setMaxListeners()` cannot restore that.
     const own = Reflect.get(process, "_maxListeners")
-    // On Bun, this returns nothing.
+    // On Bun, `setMaxListeners()` returns nothing, so the next call cannot be chained to it.
     process.setMaxListeners(raised)
-    // Another listener may end the process at once.
+    // Run first, because another listener may end the process at once.
     process.prependListener("exit", warn)
     return () => {
         process.off("exit", warn)
