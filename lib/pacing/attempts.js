@@ -1,6 +1,8 @@
 // @ts-check
 "use strict"
 
+/* The retries and the time limit of a job's requests to the store. A *step* is one such request. */
+
 const aborts = require("../core/aborts.js")
 const { MutexError } = require("../errors.js")
 const { clearTimeout, now, setImmediate, setTimeout } = require("../host/timing.js")
@@ -11,15 +13,18 @@ const { withCallers } = require("../diagnostics/stacks.js")
 const FIRST_PAUSE = 10, LONGEST_PAUSE = 250
 /** At a server without a free connection, the pause doubles further, up to this. */
 const LONGEST_BACKOFF = 2000
-/** Puts the backoffs of a fleet out of step. The jobs of one process stay in step, and so share their logins. */
+/**
+ * A random factor for the backoff, so that processes retry at different times.
+ * It is drawn once per process, so the jobs of one process retry together and share one attempt to connect.
+ */
 const JITTER = 1 - Math.random() / 2
 
 /**
- * What the jobs of a manager know of their coordinator.
+ * What the jobs of a manager know of their store.
  * @typedef {object} Contact
  * @property {number | undefined} connectTimeout in milliseconds; undefined without a network
- * @property {import("../host/clock.js").Clock} clock counts the pauses
- * @property {number} answered when any job last got an answer
+ * @property {import("../host/clock.js").Clock} clock times the pauses between retries
+ * @property {number} answered when the store last answered any job of the manager, by `now()`
  */
 
 /** @param {any} error */
@@ -28,12 +33,14 @@ const isOutage = (error) => error?.code === "ERR_CONNECT"
 /**
  * Bounds the steps of one `once()` call by its `timeout` and `signal`.
  *
- * Only silence and the pauses after failures use up the time. While the server answers other jobs, a slow step is merely queued.
+ * The time limit is `timeout`, or else `connect_timeout`.
+ * Only two things use it up: the pauses after failures, and *silence*, in which the store answers no job of the manager.
+ * While the store answers other jobs, a slow step is merely waiting in a queue.
  */
 class Attempts {
     #contact
     #limits
-    /** Milliseconds. */
+    /** What remains of the time limit, in milliseconds. */
     #left
     #pause = FIRST_PAUSE
     #backoff = LONGEST_PAUSE
@@ -43,7 +50,7 @@ class Attempts {
     /**
      * @param {Contact} contact
      * @param {{ name: string, timeout?: number, signal?: AbortSignal, slack?: () => number }} limits
-     *     `slack` allows a backoff from a full server. It says in how many milliseconds the step would come too late
+     *     `slack` returns in how many milliseconds the step would be too late. With enough slack, the pauses at a full server grow to `LONGEST_BACKOFF`
      */
     constructor (contact, limits) {
         this.#contact = contact
@@ -51,11 +58,15 @@ class Attempts {
         this.#left    = limits.timeout ?? contact.connectTimeout ?? 0
     }
 
-    /** By default, a first failure is always repeated: a dead connection takes all of `connect_timeout` to show. */
+    /**
+     * Whether a failed step may be retried. Without `timeout`, the first failure on a server is always retried.
+     * A dead connection fails only after `connect_timeout`, so that failure alone would use up the time limit.
+     */
     get mayRepeat () {
         return this.#left > 0 || this.#lastFailure === undefined && this.#limits.timeout === undefined && this.#contact.connectTimeout !== undefined
     }
 
+    /** Whether `ask()` may stop waiting for a step that is still under way. */
     get mayAbandon () {
         return this.#limits.signal !== undefined || this.#limits.timeout !== undefined
     }
@@ -68,7 +79,7 @@ class Attempts {
     }
 
     /**
-     * Waits for a step to its end. The model bounds that by `connect_timeout`.
+     * Waits until a step settles, whatever `timeout` and `signal` say. The request has its own limit of `connect_timeout`.
      * @template T
      * @param {Promise<T>} step
      */
@@ -86,11 +97,11 @@ class Attempts {
     }
 
     /**
-     * Waits for a step, but abandons it at the signal or at an explicit timeout. The default abandons nothing, because a healthy server
-     * may withhold a lock for longer, as in a grace period.
+     * Waits for a step, but rejects when `signal` aborts, or when silence has used up an explicit `timeout`.
+     * The default time limit never ends this wait, because a healthy server may withhold a lock for longer, as Redis does in the grace period after a failover.
      * @template T
      * @param {Promise<T>} step
-     * @param {boolean} [mayQueue] whether the step may wait for the end of other jobs, which is no silence
+     * @param {boolean} [mayQueue] whether the step may have to wait until other jobs end. `timeout` then does not end the wait
      * @returns {Promise<T>}
      */
     async ask (step, mayQueue = false) {
@@ -155,7 +166,10 @@ class Attempts {
         return length
     }
 
-    /** After an outage, waits until the calls of other processes have repeated their steps too. Not counted against the timeout. */
+    /**
+     * If this call has met an outage, waits for two of the longest pauses, so that other processes can retry their pending writes first.
+     * The wait does not count against the timeout. `isKnownFromOthers` says that another job of the manager has just met an outage.
+     */
     async yieldAfterOutage (isKnownFromOthers = false) {
         if (this.#lastFailure === undefined && !isKnownFromOthers)
             return
@@ -197,7 +211,7 @@ class Attempts {
             else
                 listener()
         }
-        // After a blocked event loop, timers fire before the answers that came meanwhile are read.
+        // After the event loop was blocked, timers fire before the answers that arrived meanwhile are read. `setImmediate()` lets those be read first.
         const lookAfter = (/** @type {number} */ delay) => setTimeout(() => setImmediate(look), delay)
         let timer = lookAfter(Math.max(0, this.#left))
         return () => {

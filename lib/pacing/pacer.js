@@ -2,10 +2,12 @@
 "use strict"
 
 /*
- * Paces the bookkeeping of a manager's jobs. Locks share the event loop, the connection and the server with it, and would wait behind a burst.
+ * Limits how many tasks of a manager's jobs use the store at a time; `Kind` lists the tasks.
+ * The application's locks use the same event loop, connection and server, and would otherwise wait behind a burst of these tasks.
  *
- * A task takes a slot before its first request. The number of slots follows the distance of the server, which is the fastest read of the present burst.
- * Slower reads change nothing.
+ * A task takes a slot before its first request. A distant server gets more slots.
+ * Its round trip is estimated by the fastest read of the present burst, because a slower read may have waited in a queue.
+ * See "Pacing" in docs/internals/schedules.md.
  */
 
 const aborts = require("../core/aborts.js")
@@ -20,15 +22,18 @@ const { Turns } = require("./turns.js")
 /** @typedef {() => void} Slot call it to free the slot. A further call does nothing */
 /** @typedef {Member & { tick: number, start: (slot: Slot) => void, unlisten?: () => void }} Waiter */
 
-/** With fewer slots, a database spends most of a burst on the commits of small batches. */
+/** The limit for a nearby server. Concurrent requests share a commit, so with fewer slots a database would spend most of a burst on many small commits. */
 const MIN_SLOTS = 128
-/** Until a task has ended or stalled. The queue of more would look like distance. With fewer, a short program could exit before it has stored its plans. */
+/**
+ * The limit until the first task has ended or stalled. With more slots, the reads would queue up, and their delay would look like a distant server.
+ * With fewer, a short program could exit before its schedules have registered their jobs in the store.
+ */
 const FIRST_SLOTS = 64
-/** For each millisecond of a round trip. Without these, a burst on a distant server would spend its time waiting for answers. */
+/** The limit is this many slots per millisecond of the round trip, if that exceeds `MIN_SLOTS`. A distant server needs more requests in flight. */
 const SLOTS_PER_MILLISECOND = 10
-/** An idle read starts only while fewer tasks are under way. */
+/** A task of the kind "idle" starts only while fewer than this many slots are taken. */
 const IDLE_SLOTS = 2
-/** Enough to fill the stores' batches. This also bounds the schedules that have reached their deadline. */
+/** The most slots, and the most reads of schedules at a time, including reads that have started without a slot. It is enough to fill the stores' batches. */
 const MAX_READS = 1000
 /** In milliseconds: how often deadlines are checked, and after how long without progress all tasks count as stalled. */
 const CHECK_INTERVAL = 100, STALL = 1000
@@ -37,17 +42,21 @@ const CHECK_INTERVAL = 100, STALL = 1000
 const NO_SLOT = () => {}
 
 /**
- * Until when a run may wait for a slot. It keeps five seconds and three quarters of the rest, to get through an unpaced burst.
+ * The time at which a run stops waiting and starts without a slot. Many runs may then start together and slow each other down.
+ * So the wait sets five seconds of the slack aside, and takes only a quarter of the rest.
  * @param {number} now
- * @param {number} slack in how many milliseconds the run can expire
+ * @param {number} slack in how many milliseconds the run may be too late to start
  */
 const deadlineOf = (now, slack) => now + (slack - 5000) / 4
 
-/** @param {number} time of day */
+/**
+ * Deadlines are grouped into *ticks* of `CHECK_INTERVAL`. Returns the number of the tick that contains `time`.
+ * @param {number} time of day
+ */
 const tickOf = (time) => Math.floor(time / CHECK_INTERVAL)
 
 class Pacer {
-    /** A schedule reads the store in one of these turns. */
+    /** Limits how many schedules read their job's state at a time, with or without a slot. */
     reads = new Turns(MAX_READS)
     #clock
     #staggered = new StaggeredClock()
@@ -55,20 +64,20 @@ class Pacer {
     #floor = FIRST_SLOTS
     /** Whether the store has answered any read. */
     hasReachedStore = false
-    /** In milliseconds, since the pacer was last empty. A failover can move the server. */
+    /** In milliseconds. It is measured anew whenever no task has been running or waiting, because a failover can lead to a more distant server. */
     #fastestRead = Infinity
     /** @type {Set<Slot>} */
     #slots = new Set()
     /** @type {Record<Kind, Members>} */
     #waiters = { run: new Members(), start: new Members(), query: new Members(), idle: new Members() }
-    /** These take turns, so that a burst of one kind does not starve another. */
+    /** The queues that get free slots in turn, so that a burst of one kind of task does not starve another. */
     #rotation = [ this.#waiters.run, this.#waiters.start, this.#waiters.query ]
     #waiterCount = 0
     /** @type {Map<number, Set<Waiter>>} by the tick of their deadline */
     #deadlines = new Map()
-    /** No waiter has an earlier tick. */
+    /** No waiter's deadline lies in a tick before this one. */
     #firstTick = Infinity
-    /** The checks since a task last took a slot or a read was answered. Unlike a time, this count ignores a blocked event loop. */
+    /** The calls of `#check()` since a task last took a slot or a read was answered. Elapsed time would mistake a blocked event loop for stalled tasks. */
     #quietChecks = 0
     #failedAt = -Infinity
     #isFillPlanned = false
@@ -89,12 +98,12 @@ class Pacer {
         return this.#isOff ? this.#clock : this.#staggered
     }
 
-    /** Whether a read has met an outage within the last second. A task that waited for its slot has not seen that itself. */
+    /** Whether a read has met an outage within the last second. Tasks that were waiting for a slot sent nothing, and so have not seen the failure. */
     get hasJustFailed () {
         return !this.#isOff && timing.now() - this.#failedAt < STALL
     }
 
-    /** A test's fake clock would run on while a task waits for a turn of the event loop. */
+    /** Nothing is paced under a test's fake clock. A waiting task needs real turns of the event loop, and the fake time would run ahead meanwhile. */
     get #isOff () {
         return this.#clock !== REAL_TIME || timing.hasFakeTimers()
     }
@@ -103,7 +112,7 @@ class Pacer {
      * Takes a slot. Never rejects.
      * @param {Kind} kind
      * @param {number} [deadline] the time of day at which the task starts without a slot
-     * @param {AbortSignal} [signal] also ends the wait; has not aborted yet
+     * @param {AbortSignal} [signal] ends the wait without a slot. It must not have aborted yet
      * @returns {Slot | Promise<Slot>} a promise only if the task has to wait
      */
     enter (kind, deadline = Infinity, signal = undefined) {
@@ -127,7 +136,7 @@ class Pacer {
     }
 
     /**
-     * Notes the outcome of one read of an open store.
+     * Notes how long a read takes, or that it meets an outage. The connection must be open already, or its opening would count as round trip.
      * @template T
      * @param {Promise<T>} read
      */
@@ -170,7 +179,7 @@ class Pacer {
             timing.clearTimeout(this.#timer)
     }
 
-    /** Waits for a turn of the event loop, because a store in memory answers within microtasks. */
+    /** Fills the slots in the next turn of the event loop. A store in memory answers within microtasks, so filling at once would block the loop. */
     #planFill () {
         if (this.#isFillPlanned || this.#waiterCount === 0)
             return
@@ -199,13 +208,13 @@ class Pacer {
     }
 
     /**
-     * Starts the waiters that have reached their deadline. Stalled tasks lose their slots, so that a few blocked jobs do not block all.
-     * Queries then start too, or an outage would add up their timeouts.
+     * Starts the waiters that have reached their deadline. After a stall, frees all slots, so that a few blocked jobs do not block all others.
+     * All waiting queries then start at once. In an outage they thus time out together, and not one group after another.
      */
     #check () {
         const now = tickOf(this.#timeOfDay()), passed = now - this.#firstTick + 1, { query } = this.#waiters
         this.#planCheck()
-        // A step of the clock can pass any number of ticks.
+        // The system clock can jump by any number of ticks. So visit the ticks that have passed or those that have waiters, whichever are fewer.
         const ticks = passed > this.#deadlines.size ? this.#deadlines.keys() : Array.from({ length: passed }, (_, index) => this.#firstTick + index)
         for (const tick of ticks)
             if (tick <= now)

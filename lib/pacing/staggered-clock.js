@@ -5,11 +5,15 @@ const { REAL_TIME } = require("../host/clock.js")
 const { Line } = require("../host/line.js")
 const { clearTimeout, now, setImmediate } = require("../host/timing.js")
 
-/** A turn makes more calls after a long turn, or a busy application would delay the last ones by seconds. */
+/**
+ * One turn of the event loop runs up to `CALLS_PER_TURN` expired timers, or `CALLS_PER_MILLISECOND` for each millisecond that they waited for the turn, if that
+ * is more. A busy application has long turns, so a fixed number would delay the last timers by seconds.
+ */
 const CALLS_PER_TURN = 250, CALLS_PER_MILLISECOND = 10
 
 /**
- * Real time, but timers that expire together are spread over several turns of the event loop. Node.js would run them all before any I/O.
+ * A clock with real time, whose timers are spread over several turns of the event loop if many expire together.
+ * Node.js would run them all in one turn, and handle no I/O meanwhile.
  * A timer that has expired can no longer be cleared.
  */
 class StaggeredClock {
