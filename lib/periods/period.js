@@ -1,29 +1,35 @@
 // @ts-check
 "use strict"
 
-/* The periods of `once()`. A period is its start, in milliseconds since 1970. The mark of a name is the latest period that has run, or 0. */
+/*
+ * The periods of `once()`. A period is identified by its start, in milliseconds since 1970.
+ * The store keeps a *mark* for each job: the latest period that has run, or 0 if none has.
+ */
 
 const { isDate } = require("node:util").types
 const { outOfRange, wrongType, wrongValue } = require("../messages/argument-errors.js")
 const { warnOnce } = require("../messages/index.js")
 const { TimeZone } = require("./time-zone.js")
 
-/** How early a timer may fire, in milliseconds. */
+/** In milliseconds. A caller's timer can fire a little early, so a call up to this long before a period counts for that period. */
 const EARLY = 1000
 /** How far the clocks of a fleet may differ without a warning, in milliseconds. */
 const MAX_SKEW = 300_000
-/** The usual periods of `exec --once-every`, which takes seconds. */
+/** Values of `every` that are probably meant as seconds, because the command `exec --once-every` takes seconds. They cause a warning. */
 const IN_SECONDS = new Map([ [ 3600, "an hour" ], [ 43_200, "12 hours" ], [ 86_400, "a day" ], [ 604_800, "a week" ] ])
 
 // eslint-disable-next-line no-restricted-properties -- periods are times of day
 const timeOfDay = () => Date.now()
 
-/** @param {object} target what a URL means. The clock of a test server also follows fake timers that leave `Date` alone */
+/**
+ * The time of day, by the test server's clock if the URL has one. That clock also follows fake timers that do not replace `Date`.
+ * @param {object} target the parsed URL
+ */
 const timeOfDayAt = (target) => /** @type {{ clock?: import("../host/clock.js").Clock }} */ (target).clock?.now() ?? timeOfDay()
 
 /** @param {{ every?: unknown, at?: unknown, timeZone?: unknown }} options */
 function periodOf (options) {
-    // Fake clocks start at 0, which means "no mark".
+    // Fake clocks start at 0, but a mark of 0 means that nothing has run. So the period 0 is stored as 1.
     return Math.max(1, options.every === undefined ? plannedPeriod(options) : regularPeriod(options))
 }
 
@@ -34,7 +40,7 @@ function plannedPeriod ({ at, timeZone }) {
     if (timeZone !== undefined)
         throw wrongValue("\"options.timeZone\" needs \"options.every\"")
     const instant = instantOf(at)
-    // A time in the future is not the actual time, and has a warning of its own.
+    // Milliseconds suggest `at: new Date()`, which differs in each process. A future time cannot come from that, and `warnIfAhead()` covers it.
     if (instant % 1000 !== 0 && instant <= timeOfDay() + MAX_SKEW)
         warnOnce("option \"at\" of once() has milliseconds: if it is the actual time, each process runs the job; add \"every\"", "IPC_MUTEX_ONCE_AT")
     return instant
@@ -66,7 +72,7 @@ function instantOf (at) {
 }
 
 /**
- * Warns of a period that is further ahead than clocks differ. Its caller expects a delay.
+ * Warns of a period that lies further in the future than clock skew explains. The caller probably expects `once()` to wait until then, which it does not.
  * @param {{ name: string, period: number }} job
  * @param {number} now
  */
@@ -77,7 +83,7 @@ function warnIfAhead ({ name, period }, now) {
 }
 
 /**
- * Whether a mark covers a period. Warns if the mark can only come from a wrong clock or a wrong `at`.
+ * Whether a mark shows that a period is done. Warns of a mark so far in the future that it must come from a wrong clock or a wrong `at`.
  * @param {number} mark
  * @param {{ name: string, period: number }} job
  */

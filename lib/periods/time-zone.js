@@ -8,14 +8,14 @@ const { outOfRange } = require("../messages/argument-errors.js")
 const HOUR = 3_600_000, DAY = 24 * HOUR
 /** The range of a `Date`, before and after 1970. */
 const MAX_INSTANT = 8.64e15
-/** The size of each cache. `Intl` is too slow to ask for each call of a burst. */
+/** The size of each cache. Zones and offsets are cached because `Intl` is slow, and many jobs may need them at the same moment. */
 const MAX_CACHED = 512
 
 /** @type {Map<string, TimeZone>} */
 const zones = new Map()
 
 /**
- * Names what the reader of an env file may have left around a value.
+ * Advice for a zone's name with quotes or white space, which some readers of env files leave around a value.
  * @param {string} name of an unknown zone
  */
 function adviceForZone (name) {
@@ -26,7 +26,7 @@ function adviceForZone (name) {
 
 class TimeZone {
     #format
-    /** @type {Map<number, number>} by second */
+    /** @type {Map<number, number>} the offsets in milliseconds, by the instant in seconds */
     #offsets = new Map()
 
     /**
@@ -55,12 +55,13 @@ class TimeZone {
      */
     periodStart (instant, every) {
         const wall = Math.floor(this.#wallTime(instant) / every) * every
-        // These differ if the clock is changed near the start.
+        // The period's start by the offset of the day before, and by that of the day after. The two differ if the offset changes near the start.
         const before = wall - this.offset(wall - DAY), after = wall - this.offset(wall + DAY)
         const starts = [ before, after ].filter((start) => start <= instant && this.#wallTime(start) === wall)
         if (starts.length === 0)
             return this.#jumpOver(wall, after, before)
-        // A repeated hour has short periods of its own, but does not begin the day again.
+        // When the clock is set back, the wall time can occur twice. A period of up to an hour starts again at the second occurrence.
+        // A longer period, such as a day, does not.
         return every <= HOUR ? Math.max(...starts) : Math.min(...starts)
     }
 
