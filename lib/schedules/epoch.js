@@ -2,8 +2,9 @@
 "use strict"
 
 /*
- * A first run under a fake clock that starts at 0. No mark can stand for a time up to 0, so such a schedule gets the extra time 1.
- * `once()` stores the period from 0 in the same way, and users see both as 0.
+ * Makes the option `immediately` work under a test's fake clock that starts at 0. The first run is for the latest scheduled time, which is then 0 or earlier.
+ * The store cannot note such a time as done, because a stored 0 means that nothing has run. So the schedule gets an extra time, 1 ms after 0.
+ * `once()` also stores the period 0 as 1, and users see both as 0.
  */
 
 const { Pattern } = require("../cron/pattern.js")

@@ -2,7 +2,8 @@
 "use strict"
 
 /*
- * The option `immediately`. The plan of a new job begins just before the latest scheduled time, which is then due like any other.
+ * The option `immediately`. A job's stored *plan* has a time `since`, and only scheduled times after it run.
+ * For a new job, `since` is set just before the latest scheduled time, which is then due like any other.
  *
  * For an hourly job that is first scheduled at 10:20, `since` is 09:59:59.999, `firstDue` is 10:20, and the first run's period is 10:00.
  */
@@ -23,7 +24,7 @@ function needsFirstRun (policy, { found, mark, run, now }, own, calledAt) {
     const hasFallenDueSinceCall = policy.pattern.next(calledAt) <= now
     if (hasFallenDueSinceCall)
         return false
-    // A mark of `once()` may still cover the first run.
+    // The plan is stored even if `once()` has run this job before. If that run covers the first run's period, the other rules count the period as done.
     const hasNeverHadPlan = found.plan === undefined && !found.isRemoved
     if (hasNeverHadPlan)
         return true
@@ -38,7 +39,7 @@ function needsFirstRun (policy, { found, mark, run, now }, own, calledAt) {
 
 /**
  * @param {import("./state.js").Pattern} pattern
- * @param {Plan} plan begins at the call of `schedule()`
+ * @param {Plan} plan whose `since` is the time of the call of `schedule()`
  * @returns {Plan}
  */
 const withFirstRun = (pattern, plan) => ({ ...plan, since: pattern.latest(plan.since) - 1, firstDue: plan.since })

@@ -1,7 +1,10 @@
 // @ts-check
 "use strict"
 
-/* When a sleeping schedule reads the store. All instances read at the full hour, so that a database can sleep in between. */
+/*
+ * A schedule whose next run is far away reads the store now and then, to repair lost data. This file says when.
+ * All instances read at the full hour, so that a database that suspends itself when idle can do so in between.
+ */
 
 const HOUR = 3_600_000
 /** Each further thousand schedules of a manager adds an hour between two reads. */
@@ -9,7 +12,7 @@ const SCHEDULES_PER_HOUR = 1000
 
 /**
  * @param {number} now
- * @param {number} sleep how many milliseconds the schedule has nothing to run
+ * @param {number} sleep for how many milliseconds the schedule has nothing to run
  * @param {number} [scheduleCount] of its manager
  * @returns {number} Infinity if the sleep is too short to need a read
  */
