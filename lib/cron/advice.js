@@ -1,7 +1,10 @@
 // @ts-check
 "use strict"
 
-/* Words for a cron pattern that is wrong. The addon alone decides whether a pattern is valid. Fields are separated by single spaces. */
+/*
+ * Builds the messages and the advice for an invalid cron pattern. The native addon alone decides whether a pattern is valid.
+ * Fields are separated by single spaces.
+ */
 
 const { isDate } = require("node:util").types
 const native = require("../addon/native.js")
@@ -12,16 +15,19 @@ const { intervalFor } = require("./interval.js")
 const FIRST_RUN_ADVICE = "immediately: true runs a new job at once, in one instance; for work at each start, call your function yourself"
 const INTERVAL_ADVICE = "for an interval, write cron: \"@every 10m\""
 const DATE_ADVICE = "a schedule repeats; for a single run, let a schedule check the date, and call once(name, { at: date }, fn) when it has come"
-/** 2001 in milliseconds. A smaller number is a length of time. */
+/** A time in 2001, in milliseconds since 1970. A smaller number in `cron` is taken to mean an interval, and a larger one a date. */
 const LEAST_DATE = 1e12
 
 /**
- * The addon's messages name no field, so this asks about one field alone.
+ * What is wrong with one field. The addon's messages do not name the field, so this checks a pattern with `*` in all other fields.
  * @param {{ name: string, text: string }} field
  */
 const faultOfField = ({ name, text }) => native.cronFault(FIELDS.map((each) => each.name === name ? text : "*").join(" "))
 
-/** @param {string} cron a correction, which may have further faults */
+/**
+ * Suggests a corrected pattern, unless that is still invalid.
+ * @param {string} cron
+ */
 const adviceFor = (cron) => native.cronFault(cron) === undefined ? `; write ${JSON.stringify(cron)}` : ""
 
 /**
@@ -34,7 +40,7 @@ function faultOfQuotes (cron) {
 }
 
 /**
- * Finds the mistakes that shift the fields, after which the addon rejects a field that is right.
+ * Finds the mistakes that move fields to a wrong position, such as a prefix or a stray space. The addon would blame a field that is correct.
  * @param {string} cron is invalid
  */
 function faultOfLayout (cron) {
@@ -54,7 +60,8 @@ function faultOfLayout (cron) {
 }
 
 /**
- * Names the days of both readings. Advice in numbers would choose one reading, and its 0 would silence the warning about Quartz.
+ * Advice for a range of weekdays that wraps around, where 1 may mean Monday as in cron, or Sunday as in Quartz. It spells both readings with names.
+ * Advice in numbers would have to choose one reading. It would also contain a 0, which Quartz lacks, and so turn off the warning about Quartz in doubts.js.
  * @param {string} weekdays numbers from 1 to 7, with a range such as `6-2`
  */
 function readingsOfWrappedWeekdays (weekdays) {
@@ -113,7 +120,7 @@ function adviceForValue (cron) {
 }
 
 /**
- * Leaves the message as it is, because programs compare it.
+ * Attaches advice to an error as its `cause`. The error's message stays as it is, because programs compare it.
  * @param {Error} error
  * @param {string | undefined} text
  */

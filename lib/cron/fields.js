@@ -1,7 +1,7 @@
 // @ts-check
 "use strict"
 
-/* The fields of a cron pattern as text. Fields are separated by single spaces. */
+/* Reads and rewrites the fields of a cron pattern. Fields are separated by single spaces. */
 
 /** @typedef {{ name: string, first: number, last: number, text: string }} Field */
 
@@ -49,7 +49,7 @@ function valuesOf ({ name, first, last, text }) {
             continue
         const [ range, step ] = entry.split("/"), isOpen = /^[*?]?$/.test(range)
         const [ from, to = step ? Math.max(from, last) : from ] = isOpen ? [ first, isWeekdays ? 7 : last ] : range.split("-").map(numberOf)
-        // Only a range that ends with SUN can seem to run backwards.
+        // SUN is 0, so a range such as `FRI-SUN` ends below its start. No other valid range does, so such an end is read as 7.
         for (let value = from; value <= (to < from ? 7 : to); value += Number(step ?? 1))
             values.add(isWeekdays ? value % 7 : value)
     }
@@ -69,7 +69,8 @@ const withWeekdayNames = (text, sunday) => text
     .replace(/(?<![\d/#])0*([1-7])(?!\d)(L?)/gi, (_, number, isLast) => `${WEEKDAYS[(number - sunday) % 7]}${isLast && "#L"}`)
 
 /**
- * A `?` as the day suggests Quartz, which counts the weekdays from 1 for Sunday, and has no 0.
+ * Whether the weekdays may be numbered as in Quartz, where Sunday is 1. A `?` as the day of the month suggests Quartz.
+ * A 0 rules that out, because Quartz has no weekday 0. With names of weekdays, there is no doubt either.
  * @param {Field[]} fields
  */
 function mayHaveQuartzWeekdays (fields) {

@@ -1,13 +1,16 @@
 // @ts-check
 "use strict"
 
-/* Finds a time zone that a schedule's author may not have meant. Uses `Date` alone, because the first use of `Intl` takes megabytes. */
+/*
+ * Finds a time zone that a schedule's author may not have meant: an ambiguous abbreviation, or the default of UTC in a process with another local time.
+ * This file uses `Date` and not `Intl`, whose first use takes megabytes of memory.
+ */
 
 const { fieldsOf, hasAllValues, valuesOf } = require("./fields.js")
 
 const MINUTES_PER_DAY = 1440
 
-/** Abbreviations that `Intl` accepts: the zone that it takes, and then the zones that people also mean. */
+/** Ambiguous abbreviations that `Intl` accepts. The first zone is the one that `Intl` chooses, and the others are zones that people may mean instead. */
 const ABBREVIATIONS = new Map([
     [ "ACT", [ "Australia/Darwin", "Australia/Sydney", "America/Rio_Branco" ] ],
     [ "ART", [ "Africa/Cairo", "America/Argentina/Buenos_Aires" ] ],
@@ -59,7 +62,7 @@ function differsLocally (pattern) {
     const year = new Date().getUTCFullYear(), months = Array.from({ length: 12 }, (_, month) => Date.UTC(year, month))
     const shiftAt = (/** @type {number} */ instant) => new Date(instant).getTimezoneOffset()
     const shifts = [ ...new Set(months.map(shiftAt)) ].filter((shift) => isMovedBy(pattern.cron, shift))
-    // In London, a job that runs only in winter has the times of UTC.
+    // An offset matters only if the job runs while it applies. In London, for example, a job that runs only in winter has the same times as in UTC.
     return shifts.length > 0 && months.some((start) => [ pattern.next(start), pattern.latest(start) ].some((time) => shifts.includes(shiftAt(time))))
 }
 
