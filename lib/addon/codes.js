@@ -12,7 +12,8 @@ const LANE    = Object.freeze({ TOGETHER: 0, NO_LINE: 1, FENCED: 16, DEPARTING: 
 const REQUEST = Object.freeze({ SHARED: 1, WAIT: 2, STEAL: 4, FENCED: 8, DEFERS_TOKEN: 16, PERMITS: 32 })
 
 /**
- * Packs a request for permits as `Permits::to_bits` does. 0 stands for a lock.
+ * Packs a semaphore's limit, and the number of permits that a request wants, into one number, as `Permits::to_bits` does in Rust.
+ * A request for a plain lock has 0 in place of this number.
  * @param {number} weight
  * @param {number} limit
  */

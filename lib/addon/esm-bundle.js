@@ -1,8 +1,8 @@
 // @ts-check
 "use strict"
 
-// Stops a bundle in the format ESM that cannot find the addon, because it does not know its own file.
-// Entry points load this module first, and it loads nothing: in such a bundle, `require` may throw too.
+// Throws a clear error if the package was bundled as an ES module. Such a bundle has no `__filename`, so it cannot find the addon.
+// Entry points load this module first, and it loads no other module, because `require` may throw in such a bundle too.
 
 if (typeof __filename === "undefined")
     throw new Error("ipc-mutex cannot load its native binary: it was bundled as an ES module; mark ipc-mutex as external, " +

@@ -1,14 +1,18 @@
 // @ts-check
 "use strict"
 
+/* Keeps a listener of the process's "exit" event behind the listeners that the program adds later. */
+
 const { inMainRealm, process } = require("../host/realm.js")
 
-/** Marks the listeners of all copies of the package, which would otherwise move behind each other without end. */
+/** Marks the exit listeners of all copies of the package. Without it, two such listeners would take turns moving to the end of the list forever. */
 const LAST = Symbol.for("ipc-mutex: last at exit")
 
 /**
- * Makes the listener of "newListener", an event that comes before the new listener is in the list.
- * It is compiled in the main realm: it stays for the life of the process, and a function of this file would keep a test runner's realm alive.
+ * The source of a function that makes a listener of "newListener". That listener moves `listener` to the end when the program adds an exit listener.
+ * It waits for the next tick, because "newListener" is emitted before the new listener is in the list.
+ * The source is compiled in the main realm. The listener stays for the life of the process, so a function of this file would keep the sandbox
+ * of a test runner from being garbage-collected.
  */
 const MOVER = `(process, listener, LAST) => (event, added) => {
     if (event === "exit" && !(LAST in added))

@@ -1,21 +1,31 @@
-// The addon's interface: generated.d.ts has the `#[napi]` functions, and this file adds the raw ones and those of Windows.
+// The types of the native addon. generated.d.ts has the `#[napi]` functions. This file adds those of Windows, and the raw functions,
+// which use Node-API directly.
 // Each function is documented where `src/binding/` defines it; `__test__/spm/addon.test.mjs` compares the names.
 // Within a major version this interface only grows; see `PROTOCOL` in `src/binding/copies.rs`.
+// 
+// Terms of the lock tables, which serve the URLs without a server: a ticket is the table's id of a request, and a cookie is the number by which
+// JavaScript recognizes that request's grant. A handle identifies an open mutex. An owner is a thread, or on `mpm:` a client in a cluster's worker.
 
 import type * as generated from "./generated.js"
 
 declare namespace native {
     /** The result of `encodeRequest` in codes.js. */
     type RequestFlags = number
-    /** The ticket of a granted request, minus the ticket of a queued one, or 0 for neither. */
+    /** The ticket if the request is granted, the negated ticket if it is queued, or 0 if it is neither. */
     type Outcome = number
-    /** 0 for no grant, the cookie of the caller's only grant, `[ owner, cookie, ticket, ... ]`, or a negative code of `TABLE`. */
+    /**
+     * The waiting requests that a call has granted: 0 for none, a cookie if there is one and it is the calling owner's, and otherwise
+     * `[ owner, cookie, ticket, ... ]`. A negative number is a code of `TABLE` in codes.js.
+     */
     type Grants = number | number[]
-    /** The thief's ticket (0: the table is full), then owner, handle, cookie and ticket of each hold of this thread that ended. */
+    /** The ticket of the request that steals (0: the table is full), then owner, handle, cookie and ticket of each hold of this thread that it ended. */
     type Theft = number[]
-    /** Granted tickets; minus a handle, followed by a ticket, for a stolen hold. */
+    /** A flat list of events. A grant is its ticket. A stolen hold is two numbers: the negated handle, then the ticket. */
     type MachineEvents = number[] | undefined
-    /** Bytes to write to the express lane, a code of `LANE`, or undefined if the runtime has the call. */
+    /**
+     * The next step of a call on the express lane, which is JavaScript's own socket to Redis: the bytes to write, or a code of `LANE` in codes.js.
+     * Undefined if the addon's own thread performs the call.
+     */
     type LaneStep = string | number | undefined
 
     type Failure = generated.Failure
@@ -24,7 +34,7 @@ declare namespace native {
     interface LockUrl { target: Target, url: string }
     /** An id between `before` and `after` makes the URL of a lock. */
     interface NamespaceUrl { target: Target, before: string, after: string }
-    /** What a URL may be expected to name, and the result for each. */
+    /** The roles that `parseUrl()` takes, and its result for each. A role says what the caller expects the URL to name. */
     interface Roles {
         lock: LockUrl, namespace: NamespaceUrl, either: LockUrl | NamespaceUrl, "connection string": NamespaceUrl,
         "command lock": LockUrl, "command either": LockUrl | NamespaceUrl
@@ -80,7 +90,7 @@ declare namespace native {
 
         remoteRequest (env: number, call: number, mutex: number, flags: RequestFlags, line: number, id: string | undefined,
             maxHold: number, isAnnounced: boolean): LaneStep
-        /** As `remoteRequest()`, for the try of a job. An addon before 2.8.0 lacks it. */
+        /** As `remoteRequest()`, for the request by which a job tries to take its lock. An addon before 2.8.0 lacks this function. */
         remoteJobRequest (env: number, call: number, mutex: number, flags: RequestFlags, line: number, id: string | undefined,
             maxHold: number, isAnnounced: boolean): LaneStep
         remoteCancel (env: number, call: number, request: number): void
@@ -95,7 +105,7 @@ declare namespace native {
         laneRead (env: number, line: number, bytes: Uint8Array, count: number, answers: Float64Array, tokens: BigUint64Array): number
     }
 
-    /** `#[napi]` functions too, but generated.d.ts comes from a build for Unix. */
+    /** The `#[napi]` functions that exist only on Windows. generated.d.ts lacks them, because it comes from a build for Unix. */
     interface Windows {
         shutdown (): void
         jobEnter (): number
@@ -107,7 +117,7 @@ declare namespace native {
     interface Attached {
         /** Why `spm:` and `mpm:` are refused: an addon of another protocol was loaded first. */
         conflict?: string
-        /** See lib/models/cluster/role.js. */
+        /** Registers the function by which a copy of the package serves `mpm:` if the process becomes a cluster's primary. See lib/models/cluster/role.js. */
         offer?: (serve: () => void) => void
     }
 }
