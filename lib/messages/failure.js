@@ -2,31 +2,34 @@
 "use strict"
 
 /*
- * Describes an error that the package logs instead of throwing it. Unlike `util.inspect()`, this runs no custom inspector, and enters no
- * object of an `Error` but its causes: the error of an HTTP client carries its request, with tokens.
+ * Describes an error that the package logs instead of throwing it. Unlike `util.inspect()`, this runs no custom inspector. It also does not show
+ * the objects in an `Error`'s fields, except its causes, because the error of an HTTP client carries the whole request, with its access tokens.
  */
 
 const { isDate, isNativeError } = require("node:util").types
 const { escaped, warn } = require("./index.js")
 const { isSecretField, masked, maskedSummary } = require("./secrets.js")
 
-/** @typedef {"all" | "listed" | "none"} Texts which strings of a value are shown; "listed" means those in a `LISTED_FIELD` */
+/** @typedef {"all" | "listed" | "none"} Texts which strings of a value are shown; "listed" means those of fields whose name matches `LISTED_FIELD` */
 
-/** In characters: of the start of a line, of the start of one value in it, and of all lines below the summary. */
+/** Limits in characters: for the start of a line and of one value in it (see `cutMiddle()`), and for all lines below the summary together. */
 const MAX_LINE = 2000, MAX_VALUE = 300, MAX_DETAILS = 16_000
 const MAX_FRAMES = 30, MAX_FRAMES_OF_CAUSE = 4
-/** Of one description, and of one `AggregateError` in it. */
+/** The most causes that one description shows, and the most members that it shows of one `AggregateError` or array. */
 const MAX_CAUSES = 20, MAX_MEMBERS = 5
 const MAX_FIELDS = 20
-/** How deep a thrown object is entered, if it is no `Error`. */
+/** How many levels of nested objects are shown of a thrown object that is no `Error`. */
 const MAX_NESTING = 2
 
-/** The fields that show their text beside a message. Others may have statements, rows and URLs, in which no pattern finds a secret. */
+/**
+ * The names of the fields whose strings are shown if the object also has a message. The strings of other fields are hidden:
+ * they may be SQL statements, rows or URLs, with secrets that no pattern would recognize.
+ */
 const LISTED_FIELD = new RegExp("^(?:name|errors?|reason|hint|type|kind|severity|errno|syscall|signal|address|host|hostname|port|method|" +
     "status(?:Text|Message)?|sqlState|schema|table|column|constraint|codeName|(?:status|error|exit)?_?code|request_?id)$", "i")
 
 /**
- * Anything can be thrown, also a revoked proxy or an object whose getters throw.
+ * Returns the result of `read`, or undefined if it throws. A program can throw any value, even a revoked proxy or an object whose getters throw.
  * @template T
  * @param {() => T} read
  */
@@ -53,7 +56,8 @@ function cutMiddle (text, length) {
 }
 
 /**
- * Foreign text as part of one line. The whole text is masked first, because a cut could part a secret from the `password=` or `@` that marks it.
+ * Makes text from outside the package safe for one line of a log: masks its secrets, escapes it and shortens it.
+ * The whole text is masked first, because a cut could separate a secret from the `password=` or `@` by which it is recognized.
  * The first cut limits the work of escaping, and the second limits its result.
  * @param {string} text
  */
@@ -94,11 +98,12 @@ const listed = (items, most, show) => [ ...items.slice(0, most).map(show), ...it
 
 /**
  * The message and the enumerable fields of an object. Calls no getter but that of the message.
- * A message gives the reason, and so does the status of an HTTP response. In any other object the fields are the only reason, so all show their text.
+ * An object with a message, or an HTTP response with its status, already says what failed, so only its `LISTED_FIELD` strings are shown.
+ * In any other object only the fields can say what failed, so their strings are shown whatever the field's name, unless `isSecretField()` hides them.
  * @param {any} object
  * @param {number} nesting
  * @param {string[]} [except]
- * @param {Texts} [texts] what the object around it allows
+ * @param {Texts} [texts] which strings the enclosing object allows to be shown
  */
 function fieldsOf (object, nesting, except = [], texts = "all") {
     const message = attempt(() => object.message), hasReason = Boolean(message) || "headers" in object
@@ -117,7 +122,7 @@ function fieldsOf (object, nesting, except = [], texts = "all") {
 }
 
 /**
- * Frames are looked for only behind the message, which may have lines that look like frames.
+ * Splits an error's stack into its title and its frames. The search for frames begins after the message, which may have lines that look like frames.
  * @param {any} error
  * @returns {{ title: string, frames: string[] }}
  */
@@ -139,7 +144,8 @@ function causesOf (error) {
     const { name, cause, errors } = error
     /** @type {Array<[ string, unknown ]>} */
     const causes = name === "SuppressedError" ? [ [ "error", error.error ], [ "suppressed", error.suppressed ] ] : [ [ "cause", cause ] ]
-    // A subclass may have another name. The `errors` of a validator are enumerable, and are the user's data.
+    // A subclass of `AggregateError` may have another name, but its `errors` are not enumerable.
+    // The enumerable `errors` of a validation library are no causes: they hold the user's data.
     if (Array.isArray(errors) && (name === "AggregateError" || !Object.prototype.propertyIsEnumerable.call(error, "errors")))
         errors.slice(0, MAX_MEMBERS).forEach((member, index) => causes.push([ `error ${index + 1} of ${errors.length}`, member ]))
     return causes.filter(([ , each ]) => each !== undefined)
@@ -147,7 +153,7 @@ function causesOf (error) {
 
 /**
  * @param {unknown} value
- * @param {number} most frames
+ * @param {number} most how many frames to show at most
  * @returns {string[]} a title, then the frames and the fields of an error
  */
 function ownLines (value, most, nesting = 0) {
@@ -187,7 +193,7 @@ function causeLines (error, seen, indent = "  ") {
 function describeFailure (error, { brief = false } = {}) {
     const details = attempt(() => {
         const [ title = "{}", ...rest ] = brief || !isObject(error) ? [] : ownLines(error, MAX_FRAMES, MAX_NESTING)
-        // Only the name of a class may begin a line.
+        // An unindented line could be taken for a new entry of the log. So the title is indented, unless it begins like "TypeError:".
         const own = title === "{}" ? [] : [ /^\w+( \[\w+\])?(:|$)/.test(title) ? title : `  ${title}`, ...rest ]
         // A long stack must leave room for the causes.
         const parts = [ own, causeLines(error, [ error ]) ].filter((lines) => lines.length > 0)

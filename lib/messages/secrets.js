@@ -1,7 +1,7 @@
 // @ts-check
 "use strict"
 
-/* Masks the well-known forms of secrets in foreign text. A message can have megabytes, so each pattern takes linear time. */
+/* Masks the well-known forms of secrets in text from outside the package. A message can have megabytes, so each pattern must take linear time. */
 
 const SECRET_WORDS = "passw|passphrase|pwd|secret|token|auth(?!or(?!i[sz]))|cookie|credential|signature|jwt|session|(?:api|access|private)[-_]?key"
 const SECRET_FIELD = new RegExp(`${SECRET_WORDS}|header|^(?:pass|key|config|options|req|request)$`, "i")
@@ -9,10 +9,13 @@ const SECRET_PARAMETER = new RegExp(`((?:${SECRET_WORDS})\\w{0,20}=|[?&](?:key|s
 const SURE_WORDS = "password|passwd|passphrase|pwd|secret|(?:access|auth|refresh)[-_]?token|(?:api|access|private)[-_]?key"
 const SURE_PARAMETER = new RegExp(`((?:(?:${SURE_WORDS}|[?&][\\w-]{0,20}(?:${SECRET_WORDS}))\\w{0,20}|[?&](?:key|sig))=)[^\\s&"']+`, "gi")
 
-/** A word up to its last `@`. In a word without one, `LOGIN` would search to the end once for each URL. */
+/**
+ * Matches a run of non-space characters up to its last `@`. `LOGIN` is applied only to these matches:
+ * in a run without `@`, it would scan to the end once for each URL in the run, which takes quadratic time.
+ */
 const UP_TO_AT = /(?<!\S)\S+@/g
-// These two say `x{n}x*`, because `x{n,}` overflows V8's stack on a match of some megabytes.
-/** A password in a URL, or a user that is as long as a token. Digits before a path are a port. */
+// `LOGIN` and `BEARER` use `x{n}x*` instead of `x{n,}`, which overflows V8's stack on a match of some megabytes.
+/** Matches a password in a URL, or a user name of 16 or more characters in an HTTP URL, which may be a token. Digits before a path are a port. */
 const LOGIN = /(:\/\/[^\s/:@]*:)(?!\d+[/?#"',])\S+(?=@)|(https?:\/\/)[^\s/:@]{16}[^\s/:@]*(?=@)/g
 const BEARER = /\b(Bearer |Authorization: Basic )[\w.~+/=-]{12}[\w.~+/=-]*/g
 
@@ -30,7 +33,8 @@ const masked = (text, parameter = SECRET_PARAMETER) =>
     text.replace(UP_TO_AT, (word) => word.replace(LOGIN, "$1$2***")).replace(parameter, "$1***").replace(BEARER, "$1***")
 
 /**
- * Masks the first line of a report, which programs read. It keeps `session=42` and `token=33` outside a URL, where they are seldom secrets.
+ * As `masked()`, for the first line of a logged error. Programs read that line, so it keeps text such as `session=42` and `token=33`
+ * outside a URL, where those are seldom secrets.
  * @param {string} text
  */
 const maskedSummary = (text) => masked(text, SURE_PARAMETER)
