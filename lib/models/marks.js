@@ -1,7 +1,7 @@
 // @ts-check
 "use strict"
 
-// Reads marks for callers that have no retries of their own.
+// Reads and lists the marks of jobs, for callers that have no retries of their own. A mark stores the last period in which a job has run.
 
 const { MutexError } = require("../errors.js")
 
@@ -11,7 +11,8 @@ const { MutexError } = require("../errors.js")
 const isServerFull = (error) => error?.condition === "server-full"
 
 /**
- * Tries twice at a full server: the records give up their connection when the server refuses one to a mark.
+ * Repeats a read once if the server has no free connection for it. That refusal makes the process close its connection for records
+ * (of runs and reservations), so the second attempt may find room.
  * @param {() => Promise<number>} read
  */
 const twiceIfFull = (read) => read().catch((error) => isServerFull(error) ? read() : Promise.reject(error))
@@ -34,12 +35,13 @@ async function listMarks (model) {
     return await listing
 }
 
-/** The namespace of the UUIDs of URLs. */
+/** The standard namespace for name-based UUIDs of URLs. */
 const URL_NAMESPACE = Buffer.from("6ba7b8119dad11d180b400c04fd430c8", "hex")
 
 /**
- * @param {string | undefined} sample a digest from a listing of marks, if that has any
- * @returns {(id: string) => string} the digest that the same store makes of an id; without a sample, the id. docs/internals/formats.md has both forms
+ * Some stores list a mark under a digest (a hash) of its id. This finds the hash function that matches such a listing.
+ * @param {string | undefined} sample a digest from the listing, if the listing has any
+ * @returns {(id: string) => string} gives an id's digest in the form of `sample`, or the id itself without a sample; see docs/internals/formats.md
  */
 function digestLike (sample) {
     if (sample === undefined)

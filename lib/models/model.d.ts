@@ -1,3 +1,9 @@
+/*
+ * The interface of the models. A model is the JavaScript side of one kind of URL, and its coordinator is what grants the locks: a lock table
+ * in memory, a cluster's primary or a server. A session is a mutex from `open()` to `close()`, or a name that a manager uses.
+ * A mark is a number that is stored for a lock's id: the last period in which the job of that name has run.
+ */
+
 import type { FastHold } from "../core/fast-hold.js"
 import type { Hold } from "../core/hold.js"
 import type { Request } from "../core/request.js"
@@ -9,66 +15,84 @@ export type RecordOperation = RecordSwap | { cursor: string | null }
 export interface StoredRecord { id: string, version: { number: number, tag: string | null }, writtenAt: number, body: string }
 export interface RecordAnswer { swapped: boolean, records: StoredRecord[], next: string | null, now: number, resolution: number, sweepAfter: number | null }
 
-/** Connects a session with the coordinator of its lock. A model passes calls and answers; requests and holds keep their own states. */
+/** Connects a session with the coordinator of its lock. A model only passes calls and answers on; each `Request` and `Hold` keeps its own state. */
 export interface Model {
     /** May resolve to another model, which is open and replaces this one. */
     open (): Promise<Model | void>
     /**
-     * Opens at once, because `other`, a model of the same class, is open at the same coordinator. Requests may follow in the same step.
-     * A model that `opensAtOnce` (traits.js) needs no `other`. On a server, `id` replaces that of the session.
+     * Opens synchronously, by using `other`: a model of the same class that is open at the same coordinator. Requests may follow at once.
+     * A model that `opensAtOnce` (traits.js) needs no `other`. On a server, `id` replaces the lock id of the session.
      */
     openWith (other?: object, id?: string): void
     /** Releases `holds` as well. Returns nothing if there is nothing to wait for. */
     close (holds: Hold[]): Promise<void> | undefined
 
-    /** Calls `request.granted()`, `busy()` or `failed()`, now or later. */
+    /** Asks the coordinator for the lock. Calls `request.granted()`, `busy()` or `failed()`, now or later. */
     ask (request: Request): void
-    /** Withdraws a request. Returns a promise unless the coordinator forgets the request at once; it is true if the request waited behind this process's hold. */
+    /**
+     * Withdraws a request. Returns a promise unless the coordinator forgets the request at once.
+     * The promise resolves to true if the request was waiting for a hold of this same process.
+     */
     cancel (request: Request, isClosing: boolean): Promise<unknown> | void
-    /** Rejects with ERR_CLOSED the waiting calls that have no `Request`. */
+    /** Rejects with ERR_CLOSED the calls that wait on a fast path (see `join()`), and so have no `Request` to cancel. */
     withdrawBare? (): void
-    /** Returns `DONE` of hold.js if the lock is free at once. Rejects with ERR_LOCK_LOST if the hold was lost. */
+    /** Releases a hold. Returns the resolved promise `DONE` of hold.js if that needs no wait. Rejects with ERR_LOCK_LOST if the hold was lost. */
     release (hold: Hold): Promise<void>
 
-    /** Starts the limit that the hold's request has announced. For a coordinator that enforces limits; so is `extend()`. */
+    /** Starts to count `maxHold` for a hold whose request had `isAnnounced`. This and `extend()` exist where the coordinator enforces that limit. */
     startLimit? (hold: Hold, length: number): void
-    /** Resolves when the hold ends `length` milliseconds after this call, or never. */
+    /** Moves the end of the hold to `length` milliseconds after this call, or removes the limit for undefined. Resolves when the new limit applies. */
     extend? (hold: Hold, length: number | undefined): Promise<unknown>
 
     /** Ends the hold if it is lost, even if the notice has not reached this thread. */
     verify (hold: Pick<Hold, "key">): void
-    /** While this number stays the same, `verify()` would end no hold that it has passed before, of any lock at this coordinator. May end holds. */
+    /**
+     * A number that lets callers skip `verify()`: while it stays the same, a hold that has passed `verify()` would pass again.
+     * That is true for all locks at this coordinator. The call itself may end holds that are lost.
+     */
     lossEpoch (): number
 
-    /** A model with `survey()` also takes the `id` of another lock. */
+    /** Lists the holders and waiters of the lock. A model that has `survey()` also takes the `id` of another lock. */
     query (id?: string): Promise<object>
     /**
      * As `query()`, but may leave out all waiters except one of this process. It may never settle after `close()`, and on a server it keeps no process alive.
      * The addon of 2.1.0 has no function for this, and reads all waiters. The models of a test server that 2.1.0 has made lack the method.
      */
     queryInBackground? (): Promise<object>
-    /** As `query()`, as a step of a query about a job. It does not count as a use of the connections, which would refuse room to the next such query. */
+    /**
+     * As `query()`, for a query about a job. Unlike `query()`, it does not count as a recent query of locks for `makeRoomForQuery()`.
+     * Otherwise one query about a job could keep the next from getting a connection.
+     */
     queryForJob? (): Promise<object>
-    /** Lists all locks of the coordinator. `ids` are those in use here, for a server that knows locks only by number. */
+    /** Lists all locks of the coordinator. `ids` are those that the caller uses, for a server that stores only hashes of ids and cannot list names. */
     queryAll (ids: string[]): Promise<Array<[ id: string, seen: object ]>>
 
     /** Stores the larger of `period` and the mark of any lock at this coordinator, atomically. Resolves to the previous mark, or 0. */
     raiseMark (id: string, period: number): Promise<number>
-    /** As `raiseMark()`. Before it settles, a coordinator that can tell the write's fate later adds a receipt to `receipts`. */
+    /**
+     * As `raiseMark()`. Some coordinators can tell later whether the write took effect. Such a one adds a receipt for `ownsMark()` to `receipts`,
+     * before the promise settles.
+     */
     claimMark? (id: string, period: number, receipts: string[]): Promise<number>
     /** Whether a write with one of the `receipts` has set the mark, and nobody else has tried to write it since. */
     ownsMark? (id: string, receipts: string[]): Promise<boolean>
-    /** Gives a full server back the connections that only serve schedules. Undefined with an addon before 2.8.0. */
+    /** Closes the connections that only serve schedules, so that a server at its connection limit has room. Undefined with an addon before 2.8.0. */
     makeRoom? (): Promise<unknown> | undefined
-    /** As `makeRoom()`, unless a model of any thread with that URL has called `noteOnce()`, or has lately queried locks. Whether a connection was closed; never with an addon before 2.9.0. */
+    /**
+     * As `makeRoom()`, so that a query can connect. It closes nothing if an open model with this URL, in any thread, has called `noteOnce()`,
+     * and may close nothing after a recent query of locks. Resolves to whether a connection was closed; always false with an addon before 2.9.0.
+     */
     makeRoomForQuery? (): Promise<boolean>
-    /** Keeps the connections from `makeRoomForQuery()` until this model closes. */
+    /** Notes that the manager uses `once()`. From then until this model closes, `makeRoomForQuery()` closes no connection. */
     noteOnce? (): void
-    /** Reads a mark where `raiseMark(id, 0)` would announce the try of a job. Undefined with an addon before 2.3.0. */
+    /** Reads a mark. `raiseMark(id, 0)` does too, but a store may take that as notice that a job will try its lock. Undefined with an addon before 2.3.0. */
     readMark? (id: string): Promise<number> | undefined
     /** The marks of all locks, in no order. Undefined with an addon before 2.3.0. */
     listMarks? (): Promise<ListedMark[]> | undefined
-    /** One scan for the ids that begin with one of the `prefixes`. Gives undefined on a store with an index, and with an addon before 2.5.0. */
+    /**
+     * Scans the server's keys once for the ids that begin with one of the `prefixes`; see survey.js.
+     * Gives undefined on a store with an index, which needs no scan, and with an addon before 2.5.0.
+     */
     survey? (prefixes: string[], readsMarks: boolean): Promise<[ ListedMark[], Record<"locks" | "runs" | "reservations", string[]> ] | undefined>
     /** Removes the mark of any lock at this coordinator. */
     clearMark (id: string): Promise<void>
@@ -83,22 +107,25 @@ export interface Model {
 
 export interface ListedMark {
     id: string
-    /** Whether `id` is only a digest of the lock's id. */
+    /** Whether `id` is only a hash of the lock's id. */
     isDigest: boolean
-    /** `null` for a foreign value, and 0 for a mark that was cleared. */
+    /** `null` for a stored value that is no valid mark, and 0 for a mark that was cleared. */
     period: number | null
 }
 
-/** A model whose lock has a word in shared memory: a plain `acquire()` and its `release()` need no `Request` and no `Hold`. */
+/**
+ * A model whose lock has a word: 32 bits in shared memory, by which JavaScript takes a free lock without calling the addon.
+ * A plain `acquire()` that does so is a fast hold. It and its `release()` need no `Request` and no `Hold`.
+ */
 export interface WordModel extends Model {
     readonly fastHold: FastHold
     /** Begins the fast hold if the lock has no holder and no waiter. */
     take (): boolean
-    /** Takes the word for a handle, if the lock has no holder and no waiter. */
+    /** As `take()`, for a call that returns a `Lock` and so needs a `Hold`. With `fenced`, the hold gets a fencing token. */
     takeHold? (fenced: boolean): Hold | undefined
     /** Ends the fast hold. */
     free (): Promise<void>
-    /** Waits for this object's own hold, if that is why `take()` failed. */
+    /** Queues an `acquire()` behind the fast hold of this same mutex, if that hold is why `take()` failed. Otherwise returns undefined. */
     join? (): Promise<void> | undefined
 }
 

@@ -4,7 +4,7 @@
 const { MutexError } = require("../errors.js")
 
 /**
- * Reads, swaps or lists the records of runs. Rejects with ERR_SERVER if the addon or the test server is of a release without them.
+ * Reads, swaps or lists the stored records of jobs' runs. Rejects with ERR_SERVER if the addon or the test server is too old to keep such records.
  * @param {Pick<import("./model.js").Model, "runs">} model
  * @param {import("./model.js").RecordOperation} operation
  */

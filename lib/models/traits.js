@@ -1,29 +1,35 @@
 // @ts-check
 "use strict"
 
+/* How the models differ for a manager. A model is the JavaScript side of one kind of URL, and a session is a name that a manager has open. */
+
 /**
  * What a manager must know of a model, beyond its interface.
  * @typedef {object} Traits
- * @property {boolean} opensAtOnce whether `openWith()` needs no other model. Such a model has the shortcut `direct()`
+ * @property {boolean} opensAtOnce whether `openWith()` needs no other open model. Such a model also has `direct()`, a fast path that opens no session
  * @property {boolean} isRemote whether each request is an exchange with a server
- * @property {number} spareSessions how many names stay open although nobody uses them
- * @property {number} slack how many more may gather, to be closed together
+ * @property {number} spareSessions how many unused sessions stay open
+ * @property {number} slack how many further unused sessions may accumulate, before they are closed together
  */
 
-/** A table that processes share has room for 64 ids for each of its threads, and for as many texts, of which a name may need two. */
+/**
+ * The traits of a lock table in shared memory. It keeps few spare sessions, because its room is fixed: for each thread it has 64 ids and 64 blocks
+ * of text, and one name may need two blocks.
+ */
 const SHARED_TABLE = { opensAtOnce: false, isRemote: false, spareSessions: 8, slack: 8 }
 
 /** @type {Record<string, Traits>} */
 const TRAITS = {
-    // Spare sessions would only be in the way of the shortcut.
+    // No spare sessions: an open session would keep its name from taking the fast path `direct()`.
     spm: { opensAtOnce: true, isRemote: false, spareSessions: 0, slack: 0 },
     mpm: SHARED_TABLE,
     lpm: SHARED_TABLE,
-    // A name costs nothing to open, and hundreds that stay are work for the garbage collector. Closing each by itself costs 2 % of a pair on Redis.
+    // No spare sessions: opening one costs nothing, and hundreds that stay open are work for the garbage collector.
+    // They are closed in groups, because closing each at once adds 2 % to a lock and its release on Redis.
     rpm: { opensAtOnce: false, isRemote: true, spareSessions: 0, slack: 16 }
 }
 
-/** A server that knows locks only by number has to be asked for them by their names. */
+/** The traits of a server that stores only hashes of names. It cannot list names, so a query asks for the names of the sessions that are still open. */
 const HASHING = { ...TRAITS.rpm, spareSessions: 256 }
 
 /**

@@ -2,22 +2,23 @@
 "use strict"
 
 /*
- * The primary's answers to the frame `ASK.QUERY`. Its argument is the id of a lock, or a text that no id can be, because ids have no spaces or quotes.
+ * How the primary of a cluster answers a worker's message `ASK.QUERY` on `mpm:`. The message has one argument, in one of the forms below.
+ * An id has no spaces or quotes, so no other form can be mistaken for an id.
  * Workers of other releases send these texts and read the answers, so neither may change.
  *
  *   null                   lists all locks
  *   <id>                   lists the holders and waiters of a lock
- *   <id> holders <pid>     the same, but of the waiters only one of that process
- *   <id> <period>          raises a mark
- *   <id> clear             removes a mark
- *   {"…                    performs an operation on the reservations
- *   runs {…                performs one on the records of runs
+ *   <id> holders <pid>     lists the holders of a lock, and at most one waiter, of that process
+ *   <id> <period>          raises a job's mark, which is the last period that the job has run in
+ *   <id> clear             removes a job's mark
+ *   {"…                    performs an operation, given as JSON, on the records of reservations
+ *   runs {…                performs such an operation on the records of jobs' runs
  */
 
 const native = require("../../addon/native.js")
 
 /**
- * @param {unknown} question a frame may hold anything, and the addon throws at an id that is no string
+ * @param {unknown} question the message's argument. It may be any value, and is converted, because the addon throws if an id is no string
  * @returns {string}
  */
 function answerTo (question) {

@@ -7,7 +7,7 @@ const { managerClosed } = require("../../errors.js")
 const { Line } = require("../../host/line.js")
 const { setImmediate } = require("../../host/timing.js")
 
-/** The most calls in a batch. Their callers continue in one turn of the event loop. */
+/** The most calls in a batch. The callers of a batch all resume in one turn of the event loop, so a larger batch would block it for longer. */
 const BATCH_SIZE = 128
 
 /**
@@ -17,13 +17,16 @@ const BATCH_SIZE = 128
  * @property {(error: unknown) => void} reject
  */
 
-/** Passes calls on marks or reservations to a thread of the addon: in call order, one batch at a time, with a turn of the event loop before each. */
+/**
+ * Queues the operations on the files in which `lpm:` stores reservations and the marks of jobs (a job's last period).
+ * A thread of the addon performs them in call order, one batch at a time. The event loop gets a turn before each batch.
+ */
 class FileQueue {
     #send
     #convert
     #waiting = new Line()
     #isActive = false
-    /** @type {Promise<unknown> | undefined} the batch that the addon has */
+    /** @type {Promise<unknown> | undefined} resolves when the addon has finished its current batch */
     #batch
 
     /**
@@ -48,9 +51,9 @@ class FileQueue {
     }
 
     /**
-     * Rejects the waiting calls with ERR_CLOSED: their jobs can no longer start, and must keep their periods.
+     * Rejects the waiting calls with ERR_CLOSED. Their jobs can no longer start, so writing their marks would use up a period in which nothing ran.
      * The batch that is under way is still written, although its jobs do not start either.
-     * @returns {Promise<unknown> | undefined} the end of the batch that is under way
+     * @returns {Promise<unknown> | undefined} resolves when the batch that is under way has finished
      */
     close () {
         for (const { reject } of this.#take(Infinity))

@@ -1,17 +1,18 @@
 // @ts-check
 "use strict"
 
-/** Cookies are below 2^31, see `src/binding/table.rs`. */
+/** The largest cookie; see `src/binding/table.rs`. A cookie is the number by which the lock table's answer names a request. */
 const LAST_COOKIE = 2 ** 31 - 1
-/** A power of two, as each length of the array is. */
+/** The smallest length of the array of requests. Each length is a power of two, so a bit mask turns a cookie into an index. */
 const FEWEST_PLACES = 256
 
 /** @param {number} length */
 const places = (length) => new Array(length).fill(undefined)
 
 /**
- * The requests of this thread that the lock table has not answered, by their `key`: the cookie that the answer will name.
- * The low bits of a cookie are its place in an array, which is at most half full. A `Map` would cost a tenth of a hand-over.
+ * A map from cookie (`request.key`) to request, for the requests of this thread that the lock table of `spm:` has not answered.
+ * The low bits of a cookie are its place (its index) in an array, which is at most half full.
+ * A `Map` would add a tenth to the time that it takes to pass a lock to the next waiter.
  * @template {{ key: number }} Request
  */
 class Waiters {
@@ -20,7 +21,7 @@ class Waiters {
     #size = 0
     #lastCookie = 0
 
-    /** A number whose place is free. No answer on its way can name it: it was last used a thousand million requests ago. */
+    /** Gives a cookie whose place is free. Cookies count up and repeat only after about a billion requests, so no late answer can name this one. */
     freeCookie () {
         do
             this.#lastCookie = this.#lastCookie === LAST_COOKIE ? 1 : this.#lastCookie + 1
@@ -28,7 +29,7 @@ class Waiters {
         return this.#lastCookie
     }
 
-    /** @param {Request} request has the last free cookie */
+    /** @param {Request} request its `key` is the latest result of `freeCookie()` */
     add (request) {
         this.#places[this.#placeOf(request.key)] = request
         if (2 * ++this.#size > this.#places.length)
@@ -56,7 +57,7 @@ class Waiters {
     }
 
     /**
-     * Cookies with different places also have different ones in a longer array.
+     * Moves the requests into a new array. They cannot collide: cookies with different places also have different places in a longer array.
      * @param {number} length
      */
     #resize (length) {

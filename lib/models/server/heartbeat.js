@@ -8,7 +8,8 @@ const { clearTimeout, setTimeout } = require("../../host/timing.js")
 const LONGEST_INTERVAL = 1000
 
 /**
- * Shows the addon that this thread's event loop turns; see crates/runtime/src/stall.rs. Keeps no process alive.
+ * Implements JavaScript's side of `maxStall`: a timer tells the addon regularly that this thread's event loop is not blocked.
+ * The timer keeps no process alive. crates/runtime/src/stall.rs has the watchdog.
  * @param {number} mutex the addon's number of an open mutex
  * @param {number} maxStall in milliseconds
  * @returns {() => void} stops the heartbeat
@@ -18,10 +19,10 @@ function startHeartbeat (mutex, maxStall) {
     /** @type {NodeJS.Timeout} */
     let timer
     const beat = () => {
-        // A stall may begin just before the next heartbeat.
+        // The deadline includes `interval`, because the event loop may run until just before the next heartbeat, and must then still get all of `maxStall`.
         native.remoteHeartbeat(mutex, Math.ceil(maxStall) + interval)
         timer = setTimeout(beat, interval)
-        // A fake timer may be a number.
+        // A test's fake `setTimeout()` may return a number, which has no `unref()`.
         timer.unref?.()
     }
     beat()

@@ -8,7 +8,10 @@ const { Connection } = require("./connection.js")
 /** @type {Map<number, Lane>} */
 const lanes = new Map()
 
-/** This thread's side of one server's express lane (crates/runtime/src/express): a connection for each route. */
+/**
+ * This thread's side of the express lane to one Redis deployment: sockets on which JavaScript sends requests itself, which saves a switch to
+ * the addon's thread (see crates/runtime/src/express). It has one connection for each route, which is the addon's number for a primary in use.
+ */
 class Lane {
     /** How many open mutexes use the lane. */
     users = 0
@@ -38,7 +41,7 @@ class Lane {
         return connection
     }
 
-    /** Closes the connections whose routes have ended. */
+    /** Closes the connections to primaries that the addon no longer uses. */
     prune () {
         for (const [ route, connection ] of this.#connections)
             if (native.laneAddress(this.number, route) === undefined) {
@@ -47,14 +50,17 @@ class Lane {
             }
     }
 
-    /** @param {number} line the addon's number of a connection that has left a request unanswered */
+    /**
+     * Drops a connection on which the server has left a request unanswered.
+     * @param {number} line the addon's number of that connection
+     */
     giveUp (line) {
         for (const connection of this.#connections.values())
             if (connection.line === line)
                 connection.end(true)
     }
 
-    /** A mutex was closed. */
+    /** Notes that a mutex of this lane was closed. After the last mutex, closes the connections. */
     leave () {
         if (--this.users > 0)
             return
@@ -65,9 +71,9 @@ class Lane {
 }
 
 /**
- * The lane with this number, for one more mutex.
+ * Finds or creates the lane with this number, and counts one more mutex as its user.
  * @param {number} number
- * @returns {Lane | undefined} undefined for 0
+ * @returns {Lane | undefined} undefined for the number 0, which means that the mutex has no lane
  */
 function enter (number) {
     if (number === 0)

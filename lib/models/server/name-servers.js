@@ -2,8 +2,8 @@
 "use strict"
 
 /**
- * This thread's name servers, which `dns.setServers()` may have changed, as a further entry of the variables of `remoteOpen()`.
- * Empty unless the store asks DNS itself. crates/backend/src/url/environment.rs reads the entry.
+ * Encodes this thread's DNS servers, which `dns.setServers()` may have changed, for a store that makes DNS queries itself. Empty for other stores.
+ * The result is appended to the environment variables that `remoteOpen()` gets, and crates/backend/src/url/environment.rs reads it.
  * @param {{ needsNameServers?: boolean }} target
  */
 function nameServers ({ needsNameServers }) {
@@ -11,7 +11,7 @@ function nameServers ({ needsNameServers }) {
         return needsNameServers ? `\0name servers=${require("node:dns").promises.getServers().join(" ")}` : ""
     }
     catch {
-        // Another runtime may lack the function, or forbid the call. The addon still asks the system's servers.
+        // A runtime other than Node.js may lack `getServers()`, or forbid the call. The addon then uses the system's DNS servers.
         return ""
     }
 }

@@ -5,7 +5,10 @@ const native = require("../../addon/native.js")
 const port = require("../../addon/port.js")
 const { setImmediate } = require("../../host/timing.js")
 
-/** Passes the operations on records of one turn of the event loop to the addon together. One by one, each would wake its thread, and the server. */
+/**
+ * Collects the operations on the records of reservations or runs during one turn of the event loop, and passes them to the addon in one call.
+ * Sent one by one, each operation would wake the addon's thread and the server.
+ */
 class RecordBatch {
     #mutex
     #send
@@ -13,7 +16,7 @@ class RecordBatch {
     #calls = []
 
     /**
-     * @param {number} mutex the addon's number of an open one
+     * @param {number} mutex the addon's number of an open mutex
      * @param {"remoteReservations" | "remoteRuns"} send the addon's function for a batch
      */
     constructor (mutex, send) {

@@ -6,15 +6,15 @@ const { MutexError } = require("../../errors.js")
 /**
  * The data of one test server.
  * @typedef {object} Store
- * @property {string} prefix sets its ids apart in the lock table of the process
+ * @property {string} prefix precedes the ids of this server's locks, which share the lock table of `spm:` with all other locks of the process
  * @property {import("./open-models.js").OpenModels} models
  * @property {import("./records.js").Records} records of its reservations
  * @property {import("./records.js").Records} runs the last runs of its jobs
  */
 
-/** The connection between a test server and all mutexes and managers that use one URL. */
+/** The simulated connection between a server of `ipc-mutex/testing` and all mutexes and managers that use one URL. A test can cut and restore it. */
 class Link {
-    /** @type {Array<() => void> | undefined} what waits for the reconnect; undefined while connected */
+    /** @type {Array<() => void> | undefined} the steps to run at the reconnect; undefined while connected */
     #deferred
     /** @type {Set<import("../../core/session.js").Session>} one for each open mutex and manager */
     clients = new Set()

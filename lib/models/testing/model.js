@@ -9,12 +9,12 @@ const { SpmModel } = require("../process/spm.js")
 /** @typedef {import("../../core/hold.js").Hold} Hold */
 /** @typedef {import("../../core/request.js").Request} Request */
 
-/** A lock on a test server: a lock of this process, behind a link that a test can cut. */
+/** The model of a lock on a server of `ipc-mutex/testing`. It is a lock of `spm:`, but its calls pass a `Link`, which a test can disconnect. */
 class TestModel extends SpmModel {
     #link
     /** @type {WeakMap<Hold, number>} what each hold asked for, as `encodePermits` packs it */
     #permits = new WeakMap()
-    /** @type {any} The fast path would bypass the link. */
+    /** @type {any} Turns off the fast path of `spm:`, which would take a lock without checking the link. */
     take = undefined
 
     /**
@@ -60,7 +60,10 @@ class TestModel extends SpmModel {
         })
     }
 
-    /** @param {Hold} hold has 0 of 0 permits if it is of a lock */
+    /**
+     * The limit and the weight with which a semaphore's hold was requested. Both are 0 for the hold of a plain lock.
+     * @param {Hold} hold
+     */
     permitsOf (hold) {
         return decodePermits(this.#permits.get(hold) ?? 0)
     }
@@ -68,7 +71,7 @@ class TestModel extends SpmModel {
     /**
      * @param {Request} request
      * @param {boolean} [isClosing]
-     * @returns {Promise<never> | undefined} rejects with the `cause` for a timeout
+     * @returns {Promise<never> | undefined} while disconnected, rejects with ERR_CONNECT, which becomes the `cause` of the caller's ERR_TIMEOUT
      */
     cancel (request, isClosing) {
         super.cancel(request)
@@ -77,7 +80,8 @@ class TestModel extends SpmModel {
     }
 
     /**
-     * A release that fails still frees the lock, as the retries of a real model do. Waiters hear of it at the reconnect.
+     * While disconnected, the release rejects but still frees the lock, as it would on a real server, where the package retries in the background.
+     * The next waiter gets its grant at the reconnect.
      * @param {Hold} hold
      */
     release (hold) {

@@ -3,7 +3,7 @@
 
 /** @typedef {import("./model.js").TestModel} TestModel */
 
-/** The open models of a test server, by the name that their callers gave: without a manager's prefix. */
+/** The open `TestModel`s of a test server, one for each lock that a mutex or manager has open. They are indexed by name, without a manager's prefix. */
 class OpenModels {
     /** @type {Set<TestModel>} in the order of their opening */
     #all = new Set()
@@ -25,7 +25,10 @@ class OpenModels {
             this.#byName.delete(name)
     }
 
-    /** @param {string} name gives the sessions that hold a lock or a permit by this name */
+    /**
+     * The sessions (open mutexes, or names that a manager uses) that hold a lock or a permit by this name.
+     * @param {string} name
+     */
     holdersOf (name) {
         return [ ...this.#byName.get(name) ?? [] ].map(({ session }) => session).filter(({ hasHolds }) => hasHolds)
     }

@@ -44,8 +44,9 @@ class Records {
     }
 
     /**
-     * Where a test fakes only the timers, the clock learns of the time that has passed from a timer that fires.
-     * @param {number} life
+     * Starts a timer that does nothing, and fires when a record expires. A test may fake the timers but not `Date`. The fake clock then advances
+     * only when one of its timers fires, so without this timer it would miss the expiry.
+     * @param {number} life the milliseconds until the record expires
      */
     #notice (life) {
         if (this.#clock === REAL_TIME || life > MAX_DELAY)
