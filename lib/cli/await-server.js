@@ -29,7 +29,7 @@ async function awaitServer (mutex, timeout, speaker) {
         speaker.say(`waiting for the server: ${verdict(failure).message}`)
     const timeIsOver = sleep(Math.min(left(), MAX_DELAY), true, { ref: false })
     for (let backoff = FIRST_PAUSE; isOutage(failure); backoff = Math.min(2 * backoff, LONGEST_PAUSE)) {
-        // A distant server that comes back late needs time for the login.
+        // Pauses shrink as the deadline nears, so that an attempt still has time to log in if a distant server comes back late.
         const pause = Math.max(FIRST_PAUSE, Math.min(backoff, left() / 2))
         const outcome = await Promise.race([ timeIsOver, sleep(pause).then(attempt) ])
         if (outcome === true)

@@ -6,13 +6,19 @@
 const { statSync } = require("node:fs")
 const path = require("node:path")
 
-/** In the order in which cmd.exe tries them by default. */
+/** The extensions of executable files, in the order in which cmd.exe tries them by default. */
 const EXTENSIONS = [ ".com", ".exe", ".bat", ".cmd" ]
 
-/** No AutoRun commands, extensions on for `PERCENT`, no expansion of `!name!`, and only the outer quotes are removed. */
+/**
+ * The switches of cmd.exe: run no AutoRun commands, enable the command extensions that `PERCENT` needs, do not expand `!name!`,
+ * and remove only the outer quotes of the command.
+ */
 const SWITCHES = [ "/d", "/e:on", "/v:off", "/s", "/c" ]
 
-/** cmd.exe expands `%name%` even in quotes, and has no escape for it. An empty substring of `%cd%` after each percent sign breaks up the name. */
+/**
+ * The replacement for a percent sign. cmd.exe expands `%name%` even in quotes, and has no escape for it.
+ * So each percent sign is followed by `%cd:~,%`, an empty substring of `%cd%`, which keeps cmd.exe from seeing a variable's name.
+ */
 const PERCENT = "%%cd:~,%"
 
 /**
@@ -54,7 +60,7 @@ function cmdArguments (file, args) {
     const broken = args.findIndex((text) => /[\r\n]/.test(text))
     if (broken !== -1)
         throw new Error(`argument ${broken + 1} has a line break, which a batch file cannot receive`)
-    // Plain words stay bare, since a batch file sees the quotes in `%1`.
+    // Simple arguments are not quoted, because a batch file would see the quotes as part of `%1`.
     const words = args.map((text) => /^[\w\-+.:/\\@]+$/.test(text) ? text : quote(text))
     return [ ...SWITCHES, `"${[ quote(file), ...words ].join(" ")}"` ]
 }

@@ -1,23 +1,27 @@
 // @ts-check
 "use strict"
 
-// A server can have several kinds of lock that do not exclude each other. A command that finds nothing under its URL looks at the other kinds.
+// A server can have several kinds of lock that do not exclude each other, such as PostgreSQL's advisory locks and its locks in a table.
+// The URL selects the kind. When a command finds nothing under its URL, this file searches the other kinds for the same name.
 
 const { verdict } = require("./exit.js")
 const { isInUse } = require("./report.js")
 
 /** @typedef {import("../inspector.js").Inspector} Inspector */
 /** @typedef {import("../inspector.js").Entry} Entry */
-/** @typedef {{ place: string, shown: string, url: string, inspector?: Inspector }} Other */
 /**
- * A lock or a semaphore in use, or the `mark` of a job. `url` reaches it, and shows no secret.
+ * Another kind of lock on the same server. `place` describes it in a message, and `shown` is its `url` without secrets.
+ * @typedef {{ place: string, shown: string, url: string, inspector?: Inspector }} Other
+ */
+/**
+ * A lock or a semaphore in use, or a job's `mark` (the last period that it has run in). `url` is the URL under which it was found, without secrets.
  * @typedef {Entry & { mark?: number, place: string, url: string }} Finding
  */
 
 class Elsewhere {
     #name
     #speaker
-    /** @type {Set<Other>} without those that have refused, because servers log each refusal */
+    /** @type {Set<Other>} the kinds to search. A kind is removed once its server refuses a request, because servers log each refusal */
     #others
 
     /**
@@ -61,7 +65,8 @@ class Elsewhere {
     }
 
     /**
-     * Stops at the first URL with a finding: two kinds can share their semaphores or marks, and a holder can have both keys.
+     * Runs `read` for each other kind, and stops at the first that has a finding. A later kind could report the same thing again:
+     * two kinds can share their semaphores or marks, and one holder can hold the keys of two kinds.
      * @template {object} T
      * @param {(inspector: Inspector) => Promise<T[]>} read
      * @returns {Promise<Array<T & { place: string, url: string }>>}
@@ -90,7 +95,7 @@ class Elsewhere {
 
     /**
      * @param {Other} other
-     * @param {any} error ERR_SERVER means that the server has no such locks: it lacks the table of marks, or a pooler rules them out
+     * @param {any} error ERR_SERVER is not reported. It means that this kind cannot be in use: its table is missing, or a connection pooler rules it out
      */
     async #failed (other, error) {
         if (error.code !== "ERR_SERVER")

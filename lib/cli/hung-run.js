@@ -1,15 +1,18 @@
 // @ts-check
 "use strict"
 
-/* Whether the holder behind which `exec --once-every` skips a period has hung. Cron mails any output, so a healthy overlap must stay silent. */
+/*
+ * When `exec --once-every` skips a period because the job's lock is held, this file checks whether the holder seems to hang.
+ * Cron mails any output, so a run that merely overlaps with this call must cause no message.
+ */
 
 const { setTimeout: sleep } = require("node:timers/promises")
 const { withInspector } = require("../inspector.js")
 const { ago, inTheWay } = require("./words.js")
 
-/** Cron's calls are not exactly one period apart. A holder may be younger than a period by a tenth, and by at most so many milliseconds. */
+/** Cron's calls are not exactly one period apart. So an age may fall short of a period by a tenth, up to this many milliseconds, and still count as one. */
 const MOST_JITTER = 60_000
-/** How many milliseconds another machine gets to mark the period whose lock it has just taken. */
+/** The milliseconds to wait before reading the job's mark (its last period). Another machine may have just taken the lock, and not yet written the mark. */
 const TIME_TO_MARK = 1000
 
 const ADVICE = "max_hold=<seconds> in a server's URL ends such runs"
@@ -17,7 +20,7 @@ const ADVICE = "max_hold=<seconds> in a server's URL ends such runs"
 /**
  * @param {{ url: string, name: string }} subject
  * @param {{ every: number, retry: boolean }} schedule `every` is in milliseconds
- * @returns {Promise<string | undefined>} the line about a holder that is older than one period
+ * @returns {Promise<string | undefined>} the message to print if the lock has been held for a period or longer
  */
 function describeHungRun (subject, { every, retry }) {
     /** @type {(date: Date, periods: number) => boolean} */
@@ -29,11 +32,12 @@ function describeHungRun (subject, { every, retry }) {
         const skipped = `"${subject.name}" is skipped: its lock is ${inTheWay(seen)}`
         if (holder.since !== undefined)
             return isOlder(holder.since, 1) ? `${skipped}; ${ADVICE}` : undefined
-        // Advisory locks do not tell when a hold began. It is no older than its session, but a session may serve many runs.
+        // Advisory locks do not tell when a hold began. The hold is no older than its database session, so a young session rules out a hang.
         const sessionStart = inspector.sessionStartOf(holder)
         if (sessionStart !== undefined && !isOlder(sessionStart, 1))
             return undefined
-        // So the mark must be old too. With `retry`, it is that of the run before the holder's.
+        // An old session may have served many runs, so the mark must be old too.
+        // With `retry`, a run writes the mark only when it succeeds. The mark is then that of the previous run, and must be two periods old.
         await sleep(TIME_TO_MARK)
         const mark = new Date(await inspector.mark())
         if (mark.getTime() === 0 || !isOlder(mark, retry ? 2 : 1))

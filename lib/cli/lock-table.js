@@ -14,7 +14,7 @@ function kindOf ({ semaphore, reservation, held, pending }) {
         return "reserved"
     if (!semaphore)
         return held[0]?.mode === "shared" ? "shared" : "lock"
-    // Callers may disagree about the limit, and an entry that cannot be read has none.
+    // The cell shows "2 of 5" only if the limit is certain. Callers may have given different limits, and an unreadable holder or waiter has none.
     const [ limit, ...others ] = new Set((held.length > 0 ? held : pending).map(({ permits }) => permits))
     return limit === undefined || others.length > 0 ? "permits" : `${held.reduce((sum, { weight }) => sum + weight, 0)} of ${limit}`
 }

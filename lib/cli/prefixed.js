@@ -1,7 +1,8 @@
 // @ts-check
 "use strict"
 
-// The messages of a manager leave out its prefix, and the commands need it. A command that finds a name unused shows the names that end with it.
+// Helps an operator who has left out a manager's `prefix`. The manager's messages show names without the prefix, but the commands need the full name.
+// So a command that finds a name unused shows the names in use that end with it.
 
 const { verdict } = require("./exit.js")
 const { stateOf } = require("./marks.js")
@@ -12,17 +13,17 @@ const MOST_LINES = 5
 const HINT = "if your program has a prefix, begin the name with it, or give --prefix"
 
 /**
- * Lists all locks and jobs, which can take seconds. So a command writes its own result first.
+ * Searches by listing all locks, reservations and jobs. That can take seconds, so a command writes its own result before it calls this.
  * @param {import("../inspector.js").Inspector} inspector
  * @param {{ hashesNames?: boolean }} target what the URL means
  * @param {import("./say.js").Speaker} speaker
- * @returns {Promise<string>} a line for each held lock, semaphore, reservation or job that has the inspector's name behind a prefix
+ * @returns {Promise<string>} a line for each held lock, semaphore, reservation or job whose name is some prefix followed by the inspector's name
  */
 async function prefixed (inspector, target, speaker) {
     const { name: short } = inspector
     /** @param {string} what */
     const without = (what) => (/** @type {any} */ error) => {
-        // The permissions may cover one lock only.
+        // ERR_AUTH is not reported, because the operator's permissions may cover one lock only, and no listing.
         if (error.code !== "ERR_AUTH")
             speaker.say(`cannot search the ${what} for a prefix: ${verdict(error).message}`)
         return []
@@ -45,7 +46,8 @@ async function prefixed (inspector, target, speaker) {
 }
 
 /**
- * For a command that has found the inspector's name unused. It searches only on a terminal: a script must not scan the server each time.
+ * Shows similar names or a hint, after a command has found the inspector's name unused.
+ * It searches only on a terminal, because a script must not scan the server at each call.
  * @param {import("../inspector.js").Inspector} inspector
  * @param {Pick<import("./operator.js").Call, "prefix" | "target" | "write" | "speaker">} call
  */
@@ -53,7 +55,7 @@ async function showPrefixed (inspector, { prefix, target, write, speaker }) {
     if (prefix !== "")
         return
     const lines = speaker.isTerminal ? await prefixed(inspector, target, speaker) : ""
-    // No listing has the names of advisory locks, or of jobs on lpm:.
+    // An empty result does not rule out a prefix, because listings lack the names of advisory locks, and of jobs on lpm:. So the hint is still given.
     if (lines === "")
         speaker.say(HINT)
     else

@@ -1,6 +1,8 @@
 // @ts-check
 "use strict"
 
+/* The command `release`, with which an operator ends the holds of a lock, or a reservation. It ends holds by stealing the lock and releasing it. */
+
 const { EXIT, Exit, usage } = require("./exit.js")
 const help = require("./help.js")
 const { inspect, operatorCommand } = require("./operator.js")
@@ -9,7 +11,7 @@ const { directions } = require("./report.js")
 const { oneLine } = require("./say.js")
 const { inTheWay, reserved } = require("./words.js")
 
-/** How long a steal may take beyond two leases, in milliseconds. Without a limit, it would wait for a server that is gone. */
+/** The timeout of the steal is twice the URL's `ttl` plus this many milliseconds. Without a timeout, it would wait forever for a server that is gone. */
 const STEAL_MARGIN = 60_000
 
 const OPTIONS = { pid: { type: "string" }, host: { type: "string" }, reservation: { type: "boolean" }, owner: { type: "string" } }
@@ -30,7 +32,7 @@ const release = operatorCommand({ word: "release", help: help.RELEASE, options: 
             await write(`released lock "${name}", which was ${oneLine(inTheWay(ended))}\n`)
             return new Exit(EXIT.OK)
         }
-        // The permissions may cover the lock only.
+        // A failure to read the semaphore or the reservation is ignored, because the operator's permissions may cover the lock only.
         const semaphore = await inspector.semaphore().catch(() => ({ held: [] }))
         if (semaphore.held.length > 0)
             return new Exit(EXIT.CONFLICT, `semaphore "${name}" is ${inTheWay(semaphore)}; permits cannot be taken away: end the holder's process`)
@@ -65,7 +67,7 @@ async function endReservation (inspector, owner, { prefix, target, write, speake
  * @param {import("./operator.js").Call["values"]} values
  * @param {import("./operator.js").Call["target"]} target
  * @returns {Suspect | undefined}
- * @throws {Exit} of usage
+ * @throws {Exit} a usage error, if `--pid` or `--host` is wrong
  */
 function suspectOf ({ pid, host }, { hashesNames = false }) {
     if (pid === undefined && host !== undefined)
@@ -80,21 +82,22 @@ function suspectOf ({ pid, host }, { hashesNames = false }) {
 /**
  * @param {import("../../index.js").Snapshot} seen
  * @param {Suspect} suspect
- * @returns {string | undefined} why a steal could hit another process
+ * @returns {string | undefined} the reason to refuse the release, if a steal could end the hold of another process than `suspect`
  */
 function objection ({ held, pending }, { pid, host, isAdvisory }) {
     const { isHost } = require("../inspector.js")
     const others = held.filter((info) => info.pid !== pid || host !== undefined && !isHost(info.host, host, isAdvisory))
     if (others.length > 0)
         return `it is ${others.length < held.length ? "also " : ""}${inTheWay({ held: others })}`
-    // In containers, all copies of a service may have the same process id.
+    // In containers, all instances of a service may have the same process id, so a pid that appears on several hosts is ambiguous.
     const hosts = [ ...new Set([ ...held, ...pending ].filter((info) => info.pid === pid).map((info) => info.host)) ]
     const isOneHost = hosts.every((one) => hosts.every((other) => isHost(one, other, isAdvisory)))
     return host === undefined && !isOneHost ? `pid ${pid} holds or waits on several hosts, so give --host` : undefined
 }
 
 /**
- * Steals the lock and passes it on. No store steals on a condition, so the holders are read on the open connection, just before.
+ * Steals the lock and releases it at once, so that the next waiter gets it. No store can steal only from a given holder.
+ * So the holders are compared with `suspect` just before the steal, on the connection that is already open.
  * @param {import("./operator.js").Call["subject"]} subject
  * @param {string} shownName
  * @param {Suspect | undefined} suspect

@@ -6,7 +6,7 @@ const { EXIT, Exit, usage } = require("./exit.js")
 const help = require("./help.js")
 const { write } = require("./operator.js")
 
-/** `ipc-mutex schema <url>` */
+/** The command `ipc-mutex schema <url>`, which prints the SQL that creates the tables for a URL. */
 const schema = {
     name: "ipc-mutex",
     help: help.SCHEMA,

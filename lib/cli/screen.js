@@ -5,24 +5,24 @@
 
 const { oneLine } = require("./say.js")
 
-/** @typedef {{ text: string, isRow?: boolean }} Line a heading, a note or a name above its cells is no row */
+/** @typedef {{ text: string, isRow?: boolean }} Line a line of output. `isRow` is not set for headings, notes, and a long name on a line of its own */
 /** @typedef {{ columns: number, rows: number }} Size */
 
 const GAP = "  "
 /** Characters that take two columns of a terminal: East Asian scripts, full-width forms and emoji. */
 const WIDE = /[\u1100-\u115f\u2e80-\ua4cf\uac00-\ud7a3\uf900-\ufaff\ufe30-\ufe6f\uff00-\uff60\uffe0-\uffe6\u{20000}-\u{3fffd}\p{Emoji_Presentation}]/gu
 
-/** @returns {Size} that of standard output. A terminal that does not know its size reports 0 */
+/** @returns {Size} the size of standard output's terminal; 80 by 24 if the terminal does not know its size and reports 0 */
 const screenSize = () => ({ columns: process.stdout.columns || 80, rows: process.stdout.rows || 24 })
 
 /** @param {string} text */
 const widthOf = (text) => /^[ -~]*$/.test(text) ? text.length : [ ...text.replace(/\p{Mn}/gu, "").replace(WIDE, "  ") ].length
 
-/** @param {number[]} numbers too many for the arguments of a call */
+/** @param {number[]} numbers may be too many to spread into `Math.max()` */
 const largest = (numbers) => numbers.reduce((most, number) => Math.max(most, number), 0)
 
 /**
- * Cuts out the middle, and keeps more of the end: the names of pods differ there, and a pid stands there.
+ * Shortens text to `width` by cutting out its middle. More of the end is kept, because the names of pods differ at the end, and a pid stands there.
  * @param {string} text
  * @param {number} width
  */
@@ -38,10 +38,11 @@ function shortened (text, width) {
 /**
  * @typedef {object} Layout
  * @property {number} columns of the terminal
- * @property {Record<string, number>} least by heading, the widths to which columns may shrink. Spare room goes to the first of them first
+ * @property {Record<string, number>} least by heading, the widths to which columns may shrink. Spare room goes to these columns in the order of the keys
  * @property {string[]} [optional] the columns that appear only if a row has something for them
- * @property {string[]} [dispensable] the columns that give way, in this order, if more names fit then. An empty one also gives way to a cut cell
- * @property {string[]} [secondary] the columns that give way if more cells of the first column of `least` are whole then
+ * @property {string[]} [dispensable] the columns that are dropped, in this order, if more names then fit into the first column.
+ * An empty one is also dropped if any cell would be shortened
+ * @property {string[]} [secondary] the columns that are dropped if fewer cells are then shortened in the column that `least` lists first
  */
 
 /**
@@ -99,7 +100,7 @@ function aligned (all, { columns, least }) {
 }
 
 /**
- * The first lines that fit a screen above the cursor, and a count of the other rows.
+ * Keeps the first lines that fit on the screen and leave a line for the cursor. A last line says how many rows were left out.
  * @param {Line[]} lines
  * @param {Size} size
  * @returns {Line[]}
