@@ -1,7 +1,7 @@
 // @ts-check
 "use strict"
 
-/* The settings of ioredis or node-redis for one server. */
+/* Reads the settings that ioredis or node-redis has for one Redis server: its address, TLS, login and database. */
 
 const { isIPv6 } = require("node:net")
 const { resolve } = require("node:path")
@@ -25,7 +25,10 @@ const UNEXPANDED = "it has a variable that was not expanded"
 
 const ROUTING = [ "natMap", "nodeAddressMap", "Connector", "useSRVRecords" ]
 
-/** `Number()` of an unset variable is NaN, for which the clients select no database. @param {unknown} value */
+/**
+ * Whether a setting selects a database. `Number()` of an unset environment variable is NaN, and for NaN the clients select none.
+ * @param {unknown} value
+ */
 const isDatabase = (value) => value !== undefined && value !== null && !Number.isNaN(value)
 
 /**
@@ -39,7 +42,7 @@ function urlFields (given) {
         url = new URL(written)
     }
     catch {
-        // That error quotes the URL.
+        // The error of `new URL()` is dropped, because it quotes the URL with its password. The check below throws instead.
     }
     if (url === undefined || !/^rediss?:$/.test(url.protocol) || `${url.pathname}${url.search}${url.hash}`.includes("@"))
         throw refusal("url", VARIABLE.test(written) ? UNEXPANDED : "expected redis:// or rediss://, with user and password percent-encoded")
@@ -55,8 +58,9 @@ function urlFields (given) {
 }
 
 /**
- * node-redis wraps every password in a provider, but a manager with a fixed password is faster.
- * Only its source tells that wrapper from the program's provider. A wrapper that is not recognized gives the same login.
+ * Finds a `credentialsProvider` that the program has set. node-redis also wraps a fixed password in a provider, but a manager is faster with the
+ * password itself. Only the function's source text tells that wrapper from the program's provider.
+ * If the wrapper is not recognized, the manager calls it, and still gets the right login.
  * @param {Fields} fields
  * @returns {Fields | undefined} the provider that overrides the field `password`
  */
@@ -75,7 +79,7 @@ function readNode (fields, tlsField = "tls") {
     checkProtection(fields, [ "tls", "username", "password", "credentialsProvider" ])
     const { host = fields.host, port = fields.port, path = fields.path, tls: hasTlsSocket, ...socket } = fields.socket ?? {}
     checkRouting(socket, [ "lookup" ])
-    // node-redis keeps a unix: URL beside the fields that it has made of it.
+    // node-redis turns a unix: URL into `path` and other fields, and keeps the URL too. Those fields are enough, so such a URL is not parsed.
     const url = fields.url && !(path && String(fields.url).startsWith("unix:")) ? urlFields(fields.url) : {}
     const place = { host: text("host", url.host ?? host) ?? "localhost", port: numberText("port", url.port ?? port) ?? "6379" }
     const file = text("path", path)

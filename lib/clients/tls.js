@@ -1,7 +1,7 @@
 // @ts-check
 "use strict"
 
-/* From the options of `tls.connect()`, which all clients take, to the parameters of a URL. */
+/* Turns the options of `tls.connect()`, which the clients of Redis and PostgreSQL take, into the parameters of a URL. */
 
 const native = require("../addon/native.js")
 const { isObject, isSet, refusal, text } = require("./fields.js")
@@ -9,7 +9,7 @@ const { isObject, isSet, refusal, text } = require("./fields.js")
 /** @typedef {{ host?: string, port?: string, takesServerName?: boolean }} Address */
 
 const OBEYED = [ "ca", "cert", "key", "rejectUnauthorized" ]
-/** These demand nothing of a client's TLS. `require` is Sequelize's, and the last three are node-redis's. */
+/** Options that do not affect the security of a client's connection, and can be ignored. `require` is Sequelize's, and the last three are node-redis's. */
 const IGNORED = [
     "requestCert", "enableTrace", "family", "autoSelectFamily", "autoSelectFamilyAttemptTimeout", "keepAlive", "keepAliveInitialDelay", "noDelay",
     "timeout", "signal", "require", "connectTimeout", "socketTimeout", "reconnectStrategy"
@@ -45,7 +45,7 @@ function objection (name, value, { host, port, takesServerName }, verifies) {
 }
 
 /**
- * Gives PEM text to the addon.
+ * Stores a certificate or key in the addon, so that a URL can refer to it by a name.
  * @param {string} field
  * @param {unknown} value text, bytes, or an array of those
  * @returns {string | undefined} the name that stands for the text in a URL
