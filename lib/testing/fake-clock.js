@@ -5,9 +5,9 @@ const real = require("../host/timing.js")
 
 /** @typedef {{ cancel: () => void, unref: () => void }} Timer */
 
-/** The timers and the date that are global at each use: a test may install and remove fake ones at any time. */
+/** The clock of a test server with `fakeTimers`. It looks up the global timers and `Date` at each use, because a test may fake or restore them at any time. */
 class FakeClock {
-    /** How far the timers have run ahead of `Date`, which a test may leave real. */
+    /** The milliseconds by which the timers have run ahead of `Date`. That happens if a test fakes the timers but leaves `Date` real. */
     #lead = 0
 
     now () {
@@ -22,7 +22,7 @@ class FakeClock {
      * @returns {Timer}
      */
     setTimeout (call, delay, argument) {
-        // What is due already must not wait for the test to advance its clock again.
+        // A timer without a delay is a real one, because it must fire without waiting for the test to advance its fake clock.
         const { setTimeout, clearTimeout } = delay > 0 ? globalThis : real
         const due = this.now() + delay
         let isPending = true
@@ -36,7 +36,8 @@ class FakeClock {
         return {
             unref: () => void timer.unref?.(),
             cancel () {
-                // The mock of node:test removes another timer if this one has fired or was reset.
+                // Under node:test's fake timers, clearing a timer that has fired or was reset removes another timer instead.
+                // So the timer is cleared only while it is pending, and while the timers that made it are still installed.
                 if (isPending && [ globalThis.clearTimeout, real.clearTimeout ].includes(clearTimeout))
                     clearTimeout(timer)
                 isPending = false

@@ -2,10 +2,13 @@
 "use strict"
 
 const BITS = 2 ** 20
-/** Up to this many bits are listed. Most tests use a few names, and need no array of 128 KB. */
+/** The first bits, up to this many, are kept in a `Set`. Most tests use a few names, and so never allocate the bit array of 128 KB. */
 const MOST_LISTED = 1024
 
-/** @param {string} id gets its bit by the hash FNV-1a */
+/**
+ * The number of an id's bit in the filter, by the hash function FNV-1a.
+ * @param {string} id
+ */
 function bitOf (id) {
     let hash = 0x811c9dc5
     for (let index = 0; index < id.length; index++)
@@ -13,7 +16,7 @@ function bitOf (id) {
     return (hash >>> 0) % BITS
 }
 
-/** A set of ids in bounded memory: a Bloom filter with one hash. It forgets no id, but may claim one that was never added. */
+/** A set of ids in bounded memory: a Bloom filter with one hash. `mayHave()` is true for each added id, and may be true for other ids. */
 class IdFilter {
     /** @type {Set<number>} the bits that were set first */
     #listed = new Set()
