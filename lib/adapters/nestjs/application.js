@@ -1,6 +1,17 @@
 // @ts-check
 "use strict"
 
+/*
+ * Coordinates the LocksModules of one NestJS application, and orders their shutdown among the hooks of the other modules.
+ *
+ * The shutdown waits for the calls that run under locks, so that no module closes a database under them. But such a call may be an endless loop,
+ * which a provider stops only in an `onApplicationShutdown` that NestJS would call after that wait. These are the "later hooks".
+ * A wait that lasts too long calls them early (see later-hooks.js).
+ *
+ * A "resident" call was already running when the application started, as a consumer's loop is. A "user" is a provider or controller that uses locks.
+ * A "source" is a provider that a user depends on, such as a message broker.
+ */
+
 const { isDeepStrictEqual } = require("node:util")
 const { LockManager } = require("../../../index.js")
 const { ADVICE, requireAgreement } = require("./agreement.js")
@@ -9,27 +20,32 @@ const { Binding, MANAGER, campaignsOf } = require("./decorators.js")
 const { LaterHooks } = require("./later-hooks.js")
 const { SLOW_STOP } = require("./running.js")
 
-/** The token of the provider that shuts down after the modules that are not global: before the global ones, but last of all on NestJS 10. */
+/**
+ * The token of the barrier: a provider whose shutdown hook runs after the modules that are not global, and before the global ones.
+ * On NestJS 10 its hook runs last of all.
+ */
 const BARRIER = Symbol("LocksModule: barrier")
 
-/** In milliseconds. After a minute of waiting, any call counts as a loop. */
+/** The milliseconds from `SLOW_STOP` to a full minute. After a minute of waiting, any call is assumed to be a loop that needs a later hook to end. */
 const REST_OF_MINUTE = 60_000 - SLOW_STOP
-/** The milliseconds in which the end of a call reaches the wait for it. */
+/** The milliseconds to pause after calls have ended and before later hooks run early. If the shutdown's wait ends in that time, no hook runs early. */
 const SETTLING = 250
-/** The milliseconds after which the manual's application exits. */
+/** The milliseconds after a signal at which the application in docs/nestjs.md forces its exit. */
 const EXIT_DEADLINE = 25_000
 
 /**
- * Early hooks may have stopped a loop under `lock()` too, whose last batch needs the next wait. Or that loop's hook is yet to come,
- * and must run before the application exits.
- * @param {number} postponed the milliseconds by which later calls have delayed the early hooks
+ * How many milliseconds the shutdown's next wait lasts before it calls later hooks early. The hooks that have just run early may have stopped
+ * a loop under `lock()`, which needs time for its last batch. But that loop's hook may also be yet to come, and must then run before
+ * `EXIT_DEADLINE`. So the time is shortened by `postponed`, unless that deadline would be missed anyway.
+ * @param {number} postponed the milliseconds for which the early hooks had to wait for calls that are not resident
  */
 const lastBatchTime = (postponed) => SLOW_STOP + postponed < EXIT_DEADLINE ? Math.max(0, SLOW_STOP - postponed) : SLOW_STOP
 
-/** @typedef {(milliseconds: number) => Promise<void>} Sleep never resolves once the shutdown's wait has ended */
+/** @typedef {(milliseconds: number) => Promise<void>} Sleep a pause that is cancelled, and never resolves, if the shutdown's wait ends first */
 
 /**
- * What a provider asks to have injected. NestJS resolves the tokens of a request-scoped provider only at a request, so this reads the declarations.
+ * The injection tokens that a provider depends on. They are read from its declarations, because NestJS resolves the dependencies of
+ * a request-scoped provider only when a request comes.
  * @param {{ inject?: unknown[] | null, metatype: unknown }} provider
  */
 function tokensOf ({ inject, metatype }) {
@@ -50,7 +66,8 @@ const instancesOf = (wrapper) =>
 const isPlain = (instance) => isObject(instance) && Object.getPrototypeOf(instance) === Object.prototype
 
 /**
- * What the users of locks get from their own module, such as a broker whose closing ends their loop. The module's class may close that for them.
+ * The sources in one module: the providers of that module that its users depend on, directly or not, such as a broker whose closing ends a user's loop.
+ * The module's class is included if it depends on a source, because its hook may be what closes that source.
  * @param {Map<unknown, any>} providers of the module, among them its class
  * @param {unknown} own the instance of that class
  * @param {any[]} users of that module
@@ -58,7 +75,7 @@ const isPlain = (instance) => isObject(instance) && Object.getPrototypeOf(instan
 function sourcesOf (providers, own, users) {
     const needsOf = (/** @type {any} */ wrapper) => tokensOf(wrapper).flatMap((token) => providers.get(token) ?? [])
     const sources = new Set(users.filter(({ instance }) => !isPlain(instance)).flatMap(needsOf))
-    // The loop also visits what it adds.
+    // Iterating a `Set` also visits the entries that are added meanwhile, so this finds indirect dependencies too.
     for (const source of sources)
         needsOf(source).forEach((each) => sources.add(each))
     return [ ...sources, ...[ ...providers.values() ].filter((wrapper) => wrapper.instance === own && needsOf(wrapper).some((each) => sources.has(each))) ]
@@ -68,18 +85,21 @@ function sourcesOf (providers, own, users) {
 class Application {
     #modules
     #log
-    /** NestJS 10 shuts modules down in the order of their start, and has no place of its own for the global ones. */
+    /**
+     * Whether NestJS shuts modules down in the reverse order of their start, as it does from version 11 on.
+     * NestJS 10 uses the order of their start, and treats global modules like any other.
+     */
     #isReversed
     /** @type {Array<{ settings: object, locks: LockManager }>} */
     #made = []
     #laterHooks = new LaterHooks([])
     /** @type {string | undefined} the signal that has begun the shutdown */
     #signal
-    /** @type {Set<unknown>} the names that were held or requested at the application's start */
+    /** @type {Set<unknown>} the names of the locks that were held or requested at the application's start */
     #residentNames = new Set()
-    /** How long the next wait of the shutdown lasts before it turns to the later hooks. */
+    /** The milliseconds that the next wait of the shutdown lasts before it begins `#runLaterHooks()`. */
     #hookDelay = SLOW_STOP
-    /** @type {Promise<void> | undefined} the end of the minute that all waits of the shutdown share */
+    /** @type {Promise<void> | undefined} resolves when the shutdown has waited for about a minute. All waits of one shutdown share it */
     #deadline
 
     /**
@@ -89,7 +109,8 @@ class Application {
     constructor (modules, log) {
         this.#modules = modules
         this.#log     = log
-        // NestJS orders hooks by distance. From version 11 on, all global modules have Number.MAX_VALUE, so the order of imports would decide among them.
+        // NestJS orders hooks by a module's `distance`. From version 11 on, all global modules have Number.MAX_VALUE, so the order of imports would
+        // decide among them. The distances of this class's module and of the barrier's are therefore set here, which fixes their places in that order.
         this.#isReversed = [ ...modules.values() ].some(({ distance }) => distance === Number.MAX_VALUE)
         for (const module of modules.values())
             if (module.providers.has(Application))
@@ -118,12 +139,12 @@ class Application {
         return [ ...this.#modules.values() ].map(({ providers }) => providers.get(MANAGER)?.instance).filter((each) => each instanceof Binding)
     }
 
-    /** Serves the decorators. It is that of the last LocksModule, whose manager `app.get()` returns too. */
+    /** The binding (the manager and its running calls) that decorated methods use. It is the last LocksModule's, whose manager `app.get()` returns too. */
     get binding () {
         return this.#bindings().at(-1)
     }
 
-    /** The objects with decorated methods. An alias repeats an instance. */
+    /** The objects with decorated methods. A `Map` lists each once, although an alias (`useExisting`) gives one instance several providers. */
     decorated () {
         const wrappers = [ ...this.#modules.values() ].flatMap(({ providers, controllers }) => [ ...providers.values(), ...controllers.values() ])
         return new Map(wrappers.flatMap((wrapper) => {
@@ -140,8 +161,9 @@ class Application {
     }
 
     /**
-     * The providers and controllers that have a decorated method or get the manager, and those that get one of them in turn.
-     * A plain object passes no use on: a database's settings are one, and their factory may have taken a lock.
+     * The users of locks: the providers and controllers that have a decorated method or inject the manager, and those that inject a user.
+     * Injecting a plain object does not make a user. A database's settings are such an object, and their factory may have taken a lock,
+     * but the database that injects them uses none.
      */
     #lockUsers () {
         const managers = new Set(/** @type {unknown[]} */ (this.#bindings().map(({ locks }) => locks)))
@@ -150,7 +172,7 @@ class Application {
             .map((wrapper) => ({ wrapper, needs: tokensOf(wrapper) }))
         const users = new Set(all.filter(({ wrapper: { instance } }) => managers.has(instance) || campaignsOf(instance) !== undefined))
         const tokens = new Set([ LockManager, ...[ ...users ].map(({ wrapper }) => wrapper.token) ])
-        // The loop also visits what it adds.
+        // Iterating a `Set` also visits the tokens that are added meanwhile, so this finds indirect users too.
         for (const token of tokens)
             for (const each of all.filter(({ needs }) => needs.includes(token))) {
                 users.add(each)
@@ -160,7 +182,7 @@ class Application {
         return new Set([ ...users ].map(({ wrapper }) => wrapper))
     }
 
-    /** The objects that use locks and their sources in a global module, as NestJS shuts them down: module by module, and the module's class last. */
+    /** The users of locks, and in global modules their sources, grouped in the order of their shutdown: module by module, and each module's class last. */
     #shutdownSteps () {
         const users = this.#lockUsers(), started = [ ...this.#modules.values() ].sort((one, other) => other.distance - one.distance || 0)
         return (this.#isReversed ? started.reverse() : started).flatMap(({ providers, controllers, isGlobal, instance: own }) => {
@@ -177,7 +199,7 @@ class Application {
         return this.#bindings().flatMap(({ calls, sections }) => [ calls, sections ])
     }
 
-    /** The global modules have started, and with them their loops. */
+    /** Records the calls and locks that are in use now as resident. It runs after the global modules have started, and so after their loops have begun. */
     markResidents () {
         this.#running().forEach((each) => each.markResidents())
         // Not awaited, because the managers may be waiting for their server.
@@ -185,7 +207,10 @@ class Application {
             holds.names().then((names) => names?.forEach((name) => this.#residentNames.add(name)))
     }
 
-    /** Resolves when the present holds of `lock()` have ended that began after the application's start. They are known only by name. */
+    /**
+     * Resolves when the present holds have ended, except for the resident ones and those of `withLock()`, which is tracked as a call.
+     * Holds of `lock()` are not tracked one by one, so the exceptions are made by the lock's name.
+     */
     #laterHoldsEnded () {
         const exempt = new Set([ ...this.#residentNames, ...this.#bindings().flatMap(({ sections }) => sections.names) ])
         return Promise.all(this.#bindings().map(({ holds }) => holds.ended(exempt)))
@@ -202,14 +227,16 @@ class Application {
         }
         if (this.#bindings().every(({ locks }) => locks === binding?.locks))
             return
-        // Decorated singletons share one manager. All other objects get the manager of the nearest module.
+        // The modules have different managers. Decorated singletons all use one of them, but other objects get the manager of the nearest module.
+        // If both kinds of object exist, the managers must exclude each other.
         if (decorated.size > 0 && (this.#injectsManager() || [ ...decorated.values() ].some(({ isSingleton }) => !isSingleton)))
             await requireAgreement(new Set(this.#bindings().map(({ locks }) => locks)))
         this.#log.warn(`the application has several LocksModules, each with its own manager. ${ADVICE}`)
     }
 
     /**
-     * Any module may close a database in the next hook. But that hook may also be what ends a method, or frees the lock that it waits for.
+     * Waits for the running decorated methods, because any module may close a database in the next hook, `onApplicationShutdown`.
+     * The wait gives up after `SLOW_STOP`, because that hook may also be what ends a method, or frees the lock that a method waits for.
      * @param {string} [signal]
      */
     async beforeApplicationShutdown (signal) {
@@ -235,7 +262,9 @@ class Application {
     }
 
     /**
-     * No hook waits for a call that begins from now on. A loop may take a lock for each of its items, and a call may queue behind the loop.
+     * Calls later hooks early while `wait` lasts. The hooks of users run once the calls that are not resident have ended, or after a minute.
+     * The hooks of sources run if a resident call still runs `REST_OF_MINUTE` after those other calls have ended.
+     * Calls that begin from now on do not delay the hooks: a loop may take a new lock for each of its items, and a new call may queue behind the loop.
      * @param {Promise<unknown>} wait
      * @param {Sleep} sleep
      */
@@ -249,7 +278,7 @@ class Application {
             return this.#laterHooks.runDuring(wait, { signal, withSources: false })
         })
         await others
-        // A loop that was just told to stop needs its database for the last batch.
+        // A source may be a database, and a loop that was just told to stop needs it for its last batch. So the hooks of sources wait longer.
         await sleep(REST_OF_MINUTE)
         if (running.some(({ hasResident }) => hasResident))
             await this.#laterHooks.runDuring(wait, { signal, withSources: true })
@@ -264,12 +293,12 @@ class Application {
             await this.#afterAllModules()
     }
 
-    /** The modules that are not global have shut down, and the global ones, such as TypeORM's, follow. */
+    /** Waits for the running calls. The modules that are not global have shut down by now, and the global ones, such as TypeORM's, follow. */
     async #beforeGlobalModules () {
         await this.outlast(Promise.all(this.#running().map((each) => each.wait())))
     }
 
-    /** The workers of queues have stopped by now. A test's mock may lack the method. */
+    /** Shuts the managers down, now that the other modules have stopped their queue workers, which may need locks. A test's mock may lack `shutdown()`. */
     async #afterAllModules () {
         await Promise.all(this.#bindings().map(({ locks }) => locks.shutdown?.()))
         this.#laterHooks.restore()

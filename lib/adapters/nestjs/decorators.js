@@ -1,6 +1,11 @@
 // @ts-check
 "use strict"
 
+/*
+ * The method decorators `@Locked`, `@Once`, `@Leader` and `@Scheduled`, and `currentLock()`.
+ * A `Campaign` is a `@Leader` or `@Scheduled` method, which the module starts by itself when the application starts.
+ */
+
 const { AsyncLocalStorage } = require("node:async_hooks")
 const { MutexError } = require("../../../index.js")
 const { scheduleOptions } = require("../../schedules/options.js")
@@ -13,16 +18,20 @@ const { isObject, wrongType } = require("./arguments.js")
 /** @typedef {(schedule: Schedule, method: (...args: unknown[]) => Promise<unknown>) => Promise<unknown>} Start */
 /** @typedef {(call: { locks: LockManager, self: object, args: any[] }, run: (lock: unknown, args: any[]) => Promise<unknown>) => Promise<unknown>} Guard */
 
-/** The token of the application's manager, and the property in which each decorated object has it. So each application keeps its own. */
+/**
+ * The injection token of the `Binding`, and the property in which each decorated object keeps it.
+ * The binding is kept per object, so that several applications in one process each use their own manager.
+ */
 const MANAGER = Symbol("LocksModule")
 
-/** What that property holds. A class, because a test's automatic mock of the token must not pass for it. */
+/** A manager, and the calls that run under its locks. It is a class, so that `instanceof` can tell it from a test's automatic mock of `MANAGER`. */
 class Binding {
     /**
      * @param {LockManager} locks
      * @param {import("./running.js").Running} calls of decorated methods
      * @param {import("./running.js").Running} sections functions that the manager runs under a lock
-     * @param {{ names: () => Promise<string[] | undefined>, ended: (exempt: Set<unknown>) => Promise<void> }} holds and requests, also of `lock()`
+     * @param {{ names: () => Promise<string[] | undefined>, ended: (exempt: Set<unknown>) => Promise<void> }} holds lists and awaits the manager's
+     * holds and waiting requests, including those of `lock()`
      */
     constructor (locks, calls, sections, holds) {
         this.locks    = locks
@@ -35,7 +44,7 @@ class Binding {
 /** @type {WeakMap<object, Campaign[]>} the prototypes with decorated methods, and their leaders and schedules */
 const decorated = new WeakMap()
 
-/** @type {WeakSet<object>} the runs that schedules have passed to their methods */
+/** @type {WeakSet<object>} the run objects that schedules have passed to `@Scheduled` methods. A call without one does not come from the schedule */
 const scheduledRuns = new WeakSet()
 
 /** @type {WeakMap<object, Map<string | symbol, string>>} by prototype and method, the decorator that decides when the method runs */
@@ -68,7 +77,7 @@ async function runWith (lock, method) {
 }
 
 /**
- * Reads no property, because a provider may be a proxy that throws.
+ * The `@Leader` and `@Scheduled` methods of an object. Reads none of its properties, because a provider may be a proxy that throws.
  * @param {unknown} instance
  * @returns {Campaign[] | undefined} undefined if it has no decorated method
  */
@@ -79,14 +88,14 @@ function campaignsOf (instance) {
         chain.push(each)
     if (!chain.some((each) => decorated.has(each)))
         return undefined
-    // An override has only its own decorator. Without one, every process would run it, with no term.
+    // A subclass's override does not inherit the decorator. If an undecorated override were started, every process would run it, without the lock.
     const ownerOf = (/** @type {string | symbol} */ key) => chain.slice(1).find((prototype) => Object.hasOwn(prototype, key))
     const campaigns = chain.flatMap((each) => decorated.get(each)?.filter(({ key }) => ownerOf(key) === each) ?? [])
     return [ ...new Map(campaigns.map((campaign) => [ campaign.key, campaign ])).values() ]
 }
 
 /**
- * Other decorators, such as `@Get` and `@Cron`, keep their metadata on the function.
+ * Copies a method's metadata, name and length to its wrapper. Other decorators, such as `@Get` and `@Cron`, keep their metadata on the function.
  * @param {Function} method
  * @param {Function} wrapper
  */
@@ -98,7 +107,8 @@ function copyIdentity (method, wrapper) {
 }
 
 /**
- * Beside `@Scheduled`, another such decorator would skip the method, and the run would count as a success.
+ * Records that `@Once`, `@Leader` or `@Scheduled` decides when a method runs, and throws if `@Scheduled` is combined with one of the three.
+ * The second decorator could skip the method, and the schedule would still count that run as a success.
  * @param {string} title
  * @param {object} prototype
  * @param {string | symbol} key
@@ -159,7 +169,7 @@ function decoratorsFor ({ Inject, Optional }) {
      * @param {any} options
      */
     function Once (name, options) {
-        // Without a period, each process would have a time of its own, and run the job.
+        // Without `every`, the time of the call would be the period. Each process calls at a slightly different time, so each would run the job.
         if (typeof name !== "string" || typeof options?.every !== "number")
             throw wrongType("@Once needs a name and a period in milliseconds, as in @Once(\"report\", { every: 86_400_000 })")
         return decorator("@Once", async ({ locks, args }, run) => {
@@ -179,14 +189,14 @@ function decoratorsFor ({ Inject, Optional }) {
     }
 
     /**
-     * The schedule calls the method from outside, so that the decorators above this one also apply to each run.
+     * Implements `@Scheduled`. The schedule calls the method through its object, so that decorators written above this one also apply to each run.
      * @param {unknown} name
      * @param {any} options
      */
     function Scheduled (name, options) {
         if (typeof name !== "string" || name === "" || typeof options !== "object")
             throw wrongType("@Scheduled needs a name and a pattern, as in @Scheduled(\"report\", { cron: \"0 3 * * *\" })")
-        // A campaign would repeat the error forever.
+        // The options are checked now. Later, the module would log the error and restart the schedule forever.
         scheduleOptions(options, name)
         /** @type {Start} */
         const start = (schedule, method) => schedule(name, options, (run) => {

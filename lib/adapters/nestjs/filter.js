@@ -1,6 +1,8 @@
 // @ts-check
 "use strict"
 
+/* `LockBusyFilter`, the exception filter that answers an HTTP request with 503 if it could not get its lock. */
+
 const { MutexError } = require("../../../index.js")
 
 const BODY = { statusCode: 503, message: "Service Unavailable" }
@@ -9,7 +11,7 @@ const BODY = { statusCode: 503, message: "Service Unavailable" }
 class Busy {
     /** @param {unknown} error */
     static [Symbol.hasInstance] (error) {
-        // A client would repeat the work of a function that has returned.
+        // `finished` means that the locked function has done its work. A 503 would make the client retry, and so repeat that work.
         return error instanceof MutexError && !error.finished && (error.code === "ERR_TIMEOUT" || error.code === "ERR_QUEUE_FULL")
     }
 }
@@ -24,7 +26,7 @@ function filterFor ({ Catch }) {
         catch (error, host) {
             if (host.getType() !== "http")
                 throw error
-            // Fastify wraps the response of Node.js, except in a middleware. Express extends it.
+            // `raw` is the response of Node.js. Fastify wraps it, except in a middleware, whereas the response of Express is that object itself.
             const response = host.switchToHttp().getResponse(), raw = response.raw ?? response
             if (raw.headersSent)
                 raw.destroy()

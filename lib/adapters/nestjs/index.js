@@ -1,6 +1,8 @@
 // @ts-check
 "use strict"
 
+/* The entry point `ipc-mutex/nestjs` for CommonJS. It loads NestJS and passes it to the other files. index.d.ts has the documentation. */
+
 const { Catch, Inject, Logger, Optional } = require("@nestjs/common")
 const { ModulesContainer } = require("@nestjs/core")
 const { currentLock, decoratorsFor } = require("./decorators.js")

@@ -1,5 +1,6 @@
 // @ts-check
-// Not built on index.js: NestJS 12 consists of ECMAScript modules, which require() cannot load under Jest, or while they are being imported.
+// The entry point `ipc-mutex/nestjs` for ECMAScript modules. It does not import index.js, which loads NestJS with require().
+// NestJS 12 consists of ECMAScript modules, which require() cannot load under Jest, or while they are being imported.
 import { Catch, Inject, Logger, Optional } from "@nestjs/common"
 import { ModulesContainer } from "@nestjs/core"
 import decorators from "./decorators.js"

@@ -2,24 +2,29 @@
 "use strict"
 
 /*
- * A provider may run a loop under a lock, and stop it in an `onApplicationShutdown` that NestJS calls only after our wait for that loop.
- * A call does not show who made it, and to stop waiting would close the database under every other long call. So a wait that lasts too long calls the
- * hooks of the providers that use locks ahead of their turn, and goes on. NestJS later gets the result of that one call.
- * Such a hook may close a database too. So it runs after 10 s only if all remaining calls began with the application, and otherwise after a minute.
+ * Calls the `onApplicationShutdown` hooks of providers ahead of their turn, so that the shutdown does not hang.
  *
- * A loop may also end when its source closes, such as a broker. Nothing tells a source from a database, so the hooks of sources run ahead only for
- * calls that began with the application, after a minute, and after all other calls.
+ * LocksModule's shutdown waits for the calls that run under locks. A provider may run an endless loop under a lock, and stop it in a hook that NestJS
+ * calls only after that wait. The module cannot tell which provider made a call, and giving up the wait would let the database close under every
+ * other long call. So a wait that lasts too long calls the hooks of all providers that use locks, and keeps waiting. Each hook still runs only once:
+ * at its turn, NestJS gets the result of the early call.
+ *
+ * Such a hook may close a database too. So it runs after 10 s only if all remaining calls have been running since the application's start,
+ * as loops do. Otherwise it runs after a minute.
+ *
+ * A loop may also end when its source closes: a provider that it depends on, such as a message broker. A source looks the same as a database.
+ * So the hooks of sources run early only after a minute, and only if all other calls have ended while a call from the application's start still runs.
  */
 
 const { isObject } = require("./arguments.js")
 
 /** @typedef {(signal?: string) => Promise<unknown>} Hook */
-/** @typedef {{ instance: unknown, isSource: boolean }} Owner a source uses no locks itself */
+/** @typedef {{ instance: unknown, isSource: boolean }} Owner an object that may have a hook. `isSource` means that it uses no locks itself */
 
 const KEY = "onApplicationShutdown"
 
 /**
- * Whether the object has accepted the hook. A read-only proxy may throw instead of refusing.
+ * Sets the object's hook to `value`, and returns whether that worked. A read-only proxy may throw instead of refusing.
  * @param {object} instance
  * @param {Hook} value
  */
@@ -35,7 +40,7 @@ function replaceHook (instance, value) {
 /** The `onApplicationShutdown` hooks that may be what ends a call under a lock. */
 class LaterHooks {
     #steps
-    /** @type {Map<object, PropertyDescriptor | undefined>} what the objects had as their own property */
+    /** @type {Map<object, PropertyDescriptor | undefined>} each object's own property before its hook was replaced; undefined if the hook was inherited */
     #replaced = new Map()
 
     /** @param {Owner[][]} steps the objects with such hooks, in the order of their shutdown; those of one step shut down together */
@@ -46,7 +51,7 @@ class LaterHooks {
     /**
      * Replaces the hook of an object by one that runs once.
      * @param {any} instance
-     * @returns {Hook[]} empty if the object has no hook, is read-only, or was taken before
+     * @returns {Hook[]} the new hook; empty if the object has no hook, is read-only, or has had its hook replaced already
      */
     #take (instance) {
         const hook = isObject(instance) ? instance[KEY] : undefined
@@ -63,7 +68,7 @@ class LaterHooks {
         return [ value ]
     }
 
-    /** Gives the objects their own hooks back. One of `useValue` may serve another application, and a test may ask its spy. */
+    /** Puts the original hooks back. An object of `useValue` may also serve another application, and a test may inspect a spy that it has set as the hook. */
     restore () {
         for (const [ instance, own ] of this.#replaced)
             if (own === undefined)
@@ -74,7 +79,7 @@ class LaterHooks {
     }
 
     /**
-     * Calls the hooks that have not run, until `wait` has ended. NestJS hears of their errors at their turn.
+     * Calls the hooks step by step, and stops when `wait` resolves. A hook's error is ignored here; NestJS gets it when it calls that hook itself.
      * @param {Promise<unknown>} wait
      * @param {{ signal: string | undefined, withSources: boolean }} options
      */
@@ -82,7 +87,7 @@ class LaterHooks {
         const ended = wait.then(() => true)
         const steps = this.#steps.map((step) => step.filter(({ isSource }) => withSources || !isSource).map(({ hook }) => hook))
         for (const hooks of steps.filter((step) => step.length > 0)) {
-            // The end of a call reaches the wait some microtasks later.
+            // If a hook has ended the last call, `wait` resolves some microtasks later. `setImmediate()` allows for that before the next step's hooks run.
             const done = Promise.allSettled(hooks.map((hook) => hook(signal))).then(() => new Promise((resolve) => setImmediate(resolve, false)))
             if (await Promise.race([ ended, done ]))
                 return

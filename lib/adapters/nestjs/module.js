@@ -1,6 +1,8 @@
 // @ts-check
 "use strict"
 
+/* Defines `LocksModule`, its providers and their lifecycle hooks. application.js has what several LocksModules of one application share. */
+
 const { LockManager } = require("../../../index.js")
 const { namesInUse, presentHolds } = require("../../manager.js")
 const { Application, BARRIER } = require("./application.js")
@@ -9,7 +11,7 @@ const { Background } = require("./background.js")
 const { Binding, MANAGER } = require("./decorators.js")
 const { Running, STOP_LOOPS } = require("./running.js")
 
-/** The hooks of one LocksModule, which run at its place among the global modules. */
+/** The lifecycle hooks of one LocksModule. NestJS calls them in the order in which the global modules were imported, or in its reverse. */
 class Lifecycle {
     #binding
     #background
@@ -29,7 +31,7 @@ class Lifecycle {
     onApplicationBootstrap () {
         if (this.#application.binding !== this.#binding)
             return
-        // The manager's own method is not supervised if a subclass overrides it.
+        // `Background` does not wrap a `schedule()` that a subclass overrides. It is wrapped here, so that `@Scheduled` still stops at the shutdown.
         const schedule = this.#background.supervised((...args) => this.#binding.locks.schedule(...args))
         for (const [ instance, { campaigns } ] of this.#application.decorated())
             for (const { title, name, start } of campaigns)
@@ -40,7 +42,10 @@ class Lifecycle {
         return this.#background.stop()
     }
 
-    /** The global modules that were imported earlier follow. The later ones have had their turn to release a lock. A test's mock lacks the method. */
+    /**
+     * Waits for the manager's present holds, before the global modules that were imported earlier shut down. Those that were imported later have
+     * already shut down, and so have had their chance to release a lock. A test's mock of the manager lacks the method `presentHolds`.
+     */
     onApplicationShutdown () {
         return this.#application.outlast(Promise.resolve(/** @type {any} */ (this.#binding.locks)[presentHolds]?.()))
     }
@@ -68,7 +73,11 @@ function moduleFor ({ Logger, ModulesContainer }) {
     const backgrounds = new WeakMap()
     const log = new Logger("LocksModule")
 
-    /** @param {Binding["locks"]} locks is watched before any provider gets it; one that a test puts in its place, later */
+    /**
+     * Starts to track a manager's calls, unless they are tracked already. The module's own manager gets here before any provider receives it.
+     * A manager that a test puts in its place gets here later, through `bindingOf()`.
+     * @param {Binding["locks"]} locks
+     */
     function watch (locks) {
         const background = backgrounds.get(locks) ?? new Background(locks, log)
         backgrounds.set(locks, background)
@@ -81,7 +90,7 @@ function moduleFor ({ Logger, ModulesContainer }) {
     /** @param {Binding["locks"]} locks */
     const bindingOf = (locks) => new Binding(locks, new Running("methods", log, STOP_LOOPS), watch(locks).background.sections, holdsOf(locks))
 
-    /** One object, so NestJS makes one module of it in each application. */
+    /** The module that provides `Application`. All LocksModules import this same object, so NestJS creates the module once in each application. */
     const core = {
         module: class LocksCoreModule {},
         providers: [ { provide: Application, inject: [ ModulesContainer ], useFactory: (/** @type {any} */ modules) => new Application(modules, log) } ],

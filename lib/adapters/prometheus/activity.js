@@ -1,7 +1,10 @@
 // @ts-check
 "use strict"
 
-/* Listens to the tracing channels and warnings of this thread, once for all registries, and keeps what waits and what is held now. */
+/*
+ * Listens to this thread's tracing channels and warnings, once for all registries, and tracks which calls are waiting and which locks are held.
+ * A channel passes the same message object at the start and the end of a wait or hold, so that object serves as its key.
+ */
 
 const { subscribe, unsubscribe } = require("node:diagnostics_channel")
 const { unescape } = require("node:querystring")
@@ -9,11 +12,11 @@ const { unescape } = require("node:querystring")
 /** @typedef {import("./metrics.js").Metrics} Metrics */
 /** @typedef {{ labels: { model: string, mode: string }, count: number }} Waiters */
 
-/** A channel has the stored id, which is percent-encoded. The label `id` is the prefix and the name, as the application wrote them. */
+/** Turns the percent-encoded id in a channel's message into the label `id`, which is the prefix and the name as the application wrote them. */
 const labelOf = (/** @type {string} */ id) => unescape(id)
 
 class Activity {
-    /** @type {Set<WeakRef<Metrics>>} weak, because a hot reload of prom-client drops its registry without a word */
+    /** @type {Set<WeakRef<Metrics>>} weak references, because a hot reload of prom-client discards its registry and does not tell this class */
     #listeners = new Set()
     /** @type {Map<string, Waiters>} by model and mode */
     #waiters = new Map()
@@ -21,7 +24,7 @@ class Activity {
     #waiting = new Map()
     /** @type {Map<any, number>} the start of each hold by its message, oldest first */
     #holds = new Map()
-    /** @type {Map<object, string>} the label of each term by the message of its hold. A term is meant to last, so it is not in `#holds` */
+    /** @type {Map<object, string>} the label `id` of each hold of `lead()`. These are meant to last, so they are kept out of `#holds` and its oldest age */
     #terms = new Map()
 
     /** @type {Record<string, (message: any) => void>} */
@@ -62,7 +65,7 @@ class Activity {
 
     /** @param {Error & { code?: string, detail?: string }} warning */
     #onWarning = ({ code, detail }) => {
-        // The warning of an older version in the same process has no detail.
+        // `detail` is JSON with the job's name. It is missing if an older version of the package in this process has emitted the warning.
         if (code === "IPC_MUTEX_SCHEDULE_MISSED")
             this.#tell(({ named }) => named.jobSkipped(JSON.parse(detail ?? "{}").job))
     }
@@ -84,7 +87,7 @@ class Activity {
 
     /**
      * @param {Metrics} metrics
-     * @returns {() => void} stops telling them
+     * @returns {() => void} stops passing events to `metrics`
      */
     listen (metrics) {
         if (this.#listeners.size === 0) {

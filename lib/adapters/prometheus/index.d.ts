@@ -3,10 +3,10 @@ import Mutex = require("../../../index.js")
 /**
  * Registers the metrics `ipc_mutex_*` of all locks of this thread. Call it before the program takes locks. docs/operations.md lists the metrics.
  *
- * A further call for the same registry keeps the counts, and counts nothing twice. Its manager and names replace those of an earlier call with
- * the same prefix, as a hot reload needs. With another prefix, they are added.
+ * A further call for the same registry keeps the counts, and counts nothing twice. If an earlier call had the same prefix, the new manager and names
+ * replace that call's, as a hot reload needs. With another prefix, they are added.
  *
- * The registry's `resetMetrics()` sets the counts back, and keeps the leaders and the jobs with their times.
+ * The registry's `resetMetrics()` resets the counters and histograms. It keeps the gauges of the leaders, and the timestamps of the jobs.
  *
  * @param client the application's module `prom-client`
  * @returns a function that undoes this call, unless a later call has replaced it. The registry loses the metrics when no call is left
@@ -17,11 +17,11 @@ import Mutex = require("../../../index.js")
  */
 export function measureLocks (client: PromClient, options?: MeasureOptions): () => void
 
-/** An alert can only miss what it knows of, so list the leaders and jobs, by the names that you pass to the manager. */
+/** List your leaders and jobs, by the names that you pass to the manager. An alert can report a leader or job that never runs only if it is listed. */
 export interface MeasureOptions {
     /** Default: `client.register`. */
     registry?: PromRegistry | undefined
-    /** Reads the runs of all processes at each scrape, for `schedules` and for jobs with `record: true`. */
+    /** The manager through which each scrape reads the stored runs of all processes, for `schedules` and for jobs with `record: true`. */
     locks?: Pick<Mutex.LockManager, "jobStatus" | "lastRun"> | undefined
     /** Precedes each name in the label `id`. Default: the prefix of `locks`, or none without `locks`. */
     prefix?: string | undefined

@@ -12,7 +12,10 @@ const { Activity } = require("./activity.js")
 const { Metrics } = require("./metrics.js")
 const { readArguments } = require("./options.js")
 
-/** The first copy of this module serves all others, which would count each call again. Other releases call its `measure()`. */
+/**
+ * The key of the one `Meter` on `process`. All copies of the package use the first copy's meter, because separate meters would each count every call.
+ * So other releases call this release's `measure()`, and its arguments must stay compatible.
+ */
 const METER = Symbol.for("ipc-mutex: measures locks")
 
 /** The metrics of all registries in this thread. */
@@ -30,7 +33,8 @@ class Meter {
         const earlier = this.#metrics.get(registry)
         if (earlier?.isRegistered)
             return earlier.expect(expected)
-        // The application may have cleared its registry. The new metrics listen first, so that the present holds stay known.
+        // If earlier metrics exist, the application has removed some from its registry, so all are replaced. The new ones subscribe before the earlier
+        // ones unsubscribe, because `Activity` forgets the present holds when its last listener leaves.
         earlier?.unregister()
         const metrics = new Metrics(client, registry, this.#activity)
         earlier?.end()

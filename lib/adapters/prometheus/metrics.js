@@ -2,9 +2,10 @@
 "use strict"
 
 /*
- * The metrics in one registry. Those of calls have no name as a label: with one lock per record, that would be one series per record.
+ * The metrics in one registry. The metrics of waits and holds have no label for the lock's name: an application with one lock per database record
+ * would get one time series per record.
  *
- * prom-client's `clusterMetrics()` adds up the workers' values by default. That suits counts, so every other gauge names its `aggregator`.
+ * prom-client's `clusterMetrics()` adds up the workers' values by default. That suits counts, so each gauge that is no count names its `aggregator`.
  */
 
 const { NamedMetrics } = require("./named.js")
@@ -15,7 +16,8 @@ const { NamedMetrics } = require("./named.js")
 const DURATIONS = { labelNames: [ "model", "mode", "outcome" ], buckets: [ 0.001, 0.01, 0.1, 1, 10, 60 ] }
 
 /**
- * An aborted call has the signal's reason, whose getters may even throw. A `MutexError` may be of another copy of the package.
+ * The label `outcome` for an error: the code of a `MutexError`, or "aborted". An aborted call fails with the signal's reason, which can be any value,
+ * even one whose getters throw. The class is recognized by its name, because the error may come from another copy of the package.
  * @param {any} error
  */
 function codeOf (error) {
@@ -29,7 +31,7 @@ function codeOf (error) {
 
 class Metrics {
     #registry
-    /** @type {Map<string, unknown>} by name. A registry for OpenMetrics changes the `name` of a counter */
+    /** @type {Map<string, unknown>} the metrics by their original names. A metric's own `name` will not do: an OpenMetrics registry changes it for counters */
     #all = new Map()
     /** @type {Map<string, Expected>} the calls of `measureLocks()` that are in effect, by prefix */
     #expected = new Map()
@@ -60,7 +62,7 @@ class Metrics {
                     waiting.set(labels, count)
             }
         })
-        // Without labels, a counter starts at 0, and so increase() sees the first loss.
+        // This counter has no labels, so it is exported as 0 from the start. That lets Prometheus's increase() see the first loss.
         this.#losses = create("Counter", "lost_holds_total", "holds that ended before their release")
         this.named = new NamedMetrics(create, activity)
         const oldest = create("Gauge", "oldest_hold_seconds", "age of the oldest hold, without terms of lead()", {
@@ -75,7 +77,7 @@ class Metrics {
     }
 
     /**
-     * Replaces what was expected with the same prefix.
+     * Applies a call of `measureLocks()`. Its leaders and jobs replace those of an earlier call with the same prefix.
      * @param {Expected} expected
      * @returns {() => void} undoes this call, unless it was replaced
      */
@@ -105,7 +107,7 @@ class Metrics {
     /** @param {{ model: string, mode: string, waitTime: number, granted: boolean, error?: unknown, ahead?: true }} call */
     waitEnded ({ model, mode, waitTime, granted, error, ahead }) {
         const outcome = granted ? "granted" : error === undefined ? "busy" : codeOf(error)
-        // A try ahead that finds its lock held is no answer: the call goes on to wait, and that wait is counted.
+        // `ahead` marks a call for several names that first tries a lock without waiting. If the lock is busy, the call then waits, and only that wait counts.
         if (!(ahead && outcome === "busy"))
             this.#waits.observe({ model, mode, outcome }, waitTime / 1000)
     }

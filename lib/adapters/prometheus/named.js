@@ -13,7 +13,7 @@ const READ_TIMEOUT = 5000
 const HEALTHS = [ "ok", "failing", "overdue", "unknown" ]
 
 /**
- * In an outage of the store, the scrape still delivers the other metrics.
+ * Runs `read` for all jobs, and waits at most `READ_TIMEOUT`. Errors are only logged, so that a scrape still delivers the other metrics in an outage.
  * @template T
  * @param {Map<string, Job>} jobs by id
  * @param {(job: Job, id: string) => Promise<T> | undefined} read
@@ -60,7 +60,7 @@ class NamedMetrics {
         const labelNames = [ "id" ]
         this.#activity = activity
         /**
-         * Makes a gauge that is the only record of a fact. The fact is still true after the registry's `resetMetrics()`, so the gauge ignores that.
+         * Makes a gauge that the registry's `resetMetrics()` does not clear. Such a gauge holds the only copy of its value, which is still true after a reset.
          * @type {(name: string, help: string, more: { aggregator: "sum" | "min" | "max", collect?: () => Promise<void> }) => any}
          */
         const lasting = (name, help, more) => Object.assign(create("Gauge", name, help, { labelNames, ...more }), { reset () {} })
@@ -69,7 +69,7 @@ class NamedMetrics {
             "1 for the health that jobStatus() reports; unknown if the job has no schedule, or its status cannot be read",
             { labelNames: [ "id", "health" ], aggregator: "max", collect: () => this.#readHealth() })
         this.#skips = create("Counter", "job_skips_total", "warnings about one or more skipped runs", { labelNames, collect: () => this.#showSkips() })
-        // An instance often warns at its start, before the first scrape, and increase() would miss that.
+        // An instance often warns of skipped runs at its start, before the first scrape. The counter's increase() would miss that; this timestamp shows it.
         this.#lastSkip = lasting("job_last_skip_timestamp_seconds", "when the job last warned of skipped runs", { aggregator: "max" })
         this.#lastSuccess = lasting("job_last_success_timestamp_seconds", "when the job last succeeded",
             { aggregator: "max", collect: () => this.#readSuccesses() })
@@ -78,7 +78,7 @@ class NamedMetrics {
     }
 
     /**
-     * Sets the leaders and jobs. One that stays keeps its values, and one that goes loses its series.
+     * Sets which leaders and jobs are measured. Those that were listed before keep their values, and those that are no longer listed lose their series.
      * @param {import("./options.js").Expected[]} all
      */
     list (all) {
@@ -104,7 +104,10 @@ class NamedMetrics {
         this.#showSkips()
     }
 
-    /** @param {string} id of a term that has begun or ended */
+    /**
+     * Updates the gauge of a leader after this thread has begun or ceased to lead.
+     * @param {string} id
+     */
     showLeader (id) {
         this.#leader.set({ id }, Number(this.#activity.led.has(id)))
     }
@@ -115,7 +118,10 @@ class NamedMetrics {
             this.#lastSuccess.setToCurrentTime({ id })
     }
 
-    /** @param {string | undefined} name without a prefix, which the warning lacks */
+    /**
+     * Counts a warning about skipped runs. The warning lacks the manager's prefix, so it counts for each listed schedule of that name.
+     * @param {string | undefined} name
+     */
     jobSkipped (name) {
         const ids = this.#prefixes.map((prefix) => prefix + name).filter((id) => name !== undefined && this.#schedules.get(id)?.name === name)
         for (const id of ids.length > 0 ? ids : [ "(other)" ]) {
@@ -138,7 +144,7 @@ class NamedMetrics {
                 this.#health.set({ id, health }, Number(health === (statuses.get(id)?.health ?? "unknown")))
     }
 
-    /** An answer that is too late for this scrape serves the next. */
+    /** Reads when each job last succeeded. An answer that comes too late for this scrape still sets the gauge, so the next scrape shows it. */
     async #readSuccesses () {
         await readAll(this.#jobs, async ({ locks, name }, id) => {
             const run = await locks?.lastRun(name)

@@ -18,7 +18,7 @@ const { wrongType, wrongValue } = require("../../messages/argument-errors.js")
 
 const OPTIONS = [ "registry", "locks", "prefix", "leaders", "schedules", "jobs" ]
 
-/** Names a method of lib/manager.js. The manager may be of another copy of the package. */
+/** The key of the manager's method that returns its prefix (lib/manager.js). It is global, because the manager may come from another copy of the package. */
 const PREFIX = Symbol.for("ipc-mutex: prefix")
 
 /** @type {(value: any, names: string[]) => boolean} */

@@ -1,16 +1,17 @@
 // @ts-check
 "use strict"
 
-// Cleanup before a signal ends the process. A signal that the program handles itself ends nothing, and is left alone.
+// Releases locks before a signal ends the process. If the program handles a signal itself, the process goes on, so nothing is released.
 
 const { constants } = require("node:os")
 
 const SIGNALS = /** @type {const} */ ([ "SIGHUP", "SIGINT", "SIGTERM" ])
-/** Marks the listeners of every copy of this file. */
+/** Marks this file's signal listeners, in all copies of the package, so that they are not mistaken for the program's. */
 const CLEANS_UP = Symbol.for("ipc-mutex cleans up")
 
 /**
- * Whether the program listens for a signal. The listeners of the package signal-exit (3 and 4) do not count: they end the process once they are alone.
+ * Whether the program listens for a signal. The listeners of the package signal-exit (versions 3 and 4) do not count,
+ * because they end the process when no other listener is left.
  * @param {NodeJS.Signals} signal
  */
 function isHandled (signal) {
@@ -20,7 +21,8 @@ function isHandled (signal) {
 }
 
 /**
- * Calls `giveBack` when a signal is about to end the process. The listeners stay for good: removing one would drop a signal that waits for the event loop.
+ * Calls `giveBack` when a signal is about to end the process. The listeners are not removed when the locks are released:
+ * a signal that has arrived, but still waits for the event loop, would then be lost.
  * @param {() => boolean} giveBack returns whether any lock was held
  */
 function beforeFatalSignal (giveBack) {
@@ -28,15 +30,15 @@ function beforeFatalSignal (giveBack) {
         const listener = () => {
             if (isHandled(signal))
                 return
-            // Process 1 of a container survives its own signal, and must not work on without its locks.
+            // The signal is sent again below, but process 1 of a container ignores that. It must not work on without its locks, so it exits explicitly.
             if (giveBack())
                 process.nextTick(() => process.exit(128 + constants.signals[signal]))
             process.removeListener(signal, listener)
-            // Windows cannot send SIGHUP.
+            // The signal is sent again, now for its default effect. Windows cannot send SIGHUP, so it gets SIGTERM.
             if (process.listenerCount(signal) === 0)
                 process.kill(process.pid, process.platform === "win32" ? "SIGTERM" : signal)
         }
-        // First, because a listener of once() is gone after its call.
+        // This listener goes first. A listener that the program has added with `process.once()` is removed when it runs, and `isHandled()` would then miss it.
         process.prependListener(signal, Object.assign(listener, { [CLEANS_UP]: true }))
     }
 }
