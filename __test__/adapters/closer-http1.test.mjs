@@ -72,6 +72,16 @@ for (const [ scheme, create ] of Object.entries({ http: () => createServer(), ht
         assert.match(await client.ended, /^Connection: close\r\n[^]*abcd$/m)
     })
 
+    test(`${scheme}: an answer before the end of its upload does not announce the close, which would cut the upload`, BOUNDED, async (t) => {
+        const { server, close, client } = await connected(t)
+        const response = await ask(server, client, "POST / HTTP/1.1\r\nHost: test\r\nContent-Length: 4\r\n\r\nab"), closed = close()
+        response.end("accepted")
+        await waitFor(() => client.text.endsWith("accepted"))
+        client.destroy()
+        await closed
+        assert.match(await client.ended, /^Connection: keep-alive\r\n[^]*accepted$/m)
+    })
+
     test(`${scheme}: a large response that has ended arrives whole, and its connection ends with it`, WITH_LARGE, async (t) => {
         const { server, close, pass, client, socket } = await connected(t)
         const response = (await ask(server, client.pause())).end(LARGE), closed = close()

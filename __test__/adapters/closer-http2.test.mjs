@@ -11,6 +11,8 @@ import { BOUNDED, CA, FIRST_REQUEST, HOST, IDENTITY, READING, listen, record } f
 /** What a client sends first: the preface, and an empty frame of settings. */
 const GREETING = Buffer.concat([ Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), Buffer.from([ 0, 0, 0, 4, 0, 0, 0, 0, 0 ]) ])
 
+const KEEPING_SESSIONS = { ...BOUNDED, skip: parseInt(process.versions.node) > 20 && "server.close() of Node.js closes all sessions" }
+
 const secure = (options) => connectTls({ host: HOST, ca: CA, ALPNProtocols: [ "h2" ], ...options })
 const bodyOf = async (request) => Buffer.concat(await request.toArray())
 
@@ -28,9 +30,21 @@ for (const [ scheme, create ] of Object.entries({ http: () => createServer(), ht
     }
 
     test(`${scheme}: an idle session closes at once`, BOUNDED, async (t) => {
-        const { close, session } = await connected(t)
+        const { server, close, session } = await connected(t)
+        server.on("request", (_request, response) => response.end())
+        await bodyOf(session.request())
         const [ [ code ] ] = await Promise.all([ once(session, "goaway"), close() ])
         assert.equal(code, 0)
+    })
+
+    test(`${scheme}: a new session gets its first request answered, and then closes`, KEEPING_SESSIONS, async (t) => {
+        const { server, close, pass, session } = await connected(t), closed = close()
+        server.on("request", (_request, response) => response.end("done"))
+        // The answer to a ping follows any GOAWAY that the close has sent.
+        await new Promise((resolve) => session.ping(resolve))
+        assert.equal(String(await bodyOf(session.request())), "done")
+        pass(FIRST_REQUEST)
+        await closed
     })
 
     test(`${scheme}: running requests outlast both limits, and the client is told to send no more`, BOUNDED, async (t) => {
@@ -65,7 +79,9 @@ for (const [ scheme, create ] of Object.entries({ http: () => createServer(), ht
             let isClosed = false
             close().then(() => isClosed = true)
             await waitFor(() => {
-                pass(greeting ? READING : FIRST_REQUEST)
+                pass(FIRST_REQUEST)
+                if (greeting)
+                    pass(READING)
                 return isClosed
             }, { what: "the close" })
             assert.equal(client.writableEnded, false)

@@ -69,9 +69,11 @@ test("a job that fails reads 1 and fires its alert, also beside a worker that ca
     const server = await redis(t), measure = (url) => [ "measure", url, { schedules: [ "bill" ] } ], url = server.url("", PATIENT)
     await fork(t, measure(url), [ "schedule", "bill", "* * * * * *" ])
     await fork(t, measure(url))
-    await assertAlerts(t, await scrape({ [health("failing")]: 1, [health("ok")]: 0, [health("overdue")]: 0, [health("unknown")]: 0 }), 6, [ "JobFailed" ])
+    // On a slow machine, a job of each second skips runs, which has an alert of its own.
+    const healths = async (expected) => ({ text: (await scrape(expected)).text.replace(/^.*_skip.*\n/gm, "") })
+    await assertAlerts(t, await healths({ [health("failing")]: 1, [health("ok")]: 0, [health("overdue")]: 0, [health("unknown")]: 0 }), 6, [ "JobFailed" ])
     await fork(t, measure("spm:"))
-    await assertAlerts(t, await scrape({ [health("failing")]: 1, [health("overdue")]: 0, [health("unknown")]: 1 }), 6, [ "JobFailed" ])
+    await assertAlerts(t, await healths({ [health("failing")]: 1, [health("overdue")]: 0, [health("unknown")]: 1 }), 6, [ "JobFailed" ])
 })
 
 test("a job has no status only while no worker reads one", async (t) => {

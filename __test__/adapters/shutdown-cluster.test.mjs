@@ -1,18 +1,23 @@
 // examples/cluster/main.mjs, as a whole: its primary exits after its workers, whose locked work finishes.
 import assert from "node:assert/strict"
+import { execFile } from "node:child_process"
 import { once } from "node:events"
-import { request } from "node:http"
+import { createServer, request } from "node:http"
 import { text } from "node:stream/consumers"
 import { test } from "node:test"
+import { fileURLToPath } from "node:url"
+import { promisify } from "node:util"
 import { startChild, waitFor } from "../support/children.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { onUnix } from "../support/systems.mjs"
 
 watchLeaks()
 
+const MAIN = new URL("../../examples/cluster/main.mjs", import.meta.url)
+
 async function startCluster (t, deadline = 600_000) {
     const env = { IPC_MUTEX_URL: "mpm:", PORT: "0", SHUTDOWN_TIMEOUT: String(deadline) }
-    const primary = await startChild(t, new URL("../../examples/cluster/main.mjs", import.meta.url), [], { env })
+    const primary = await startChild(t, MAIN, [], { env })
     /** Resolves with the ids of the workers that have printed `words`, once there are `count`. */
     const said = (words, count) => waitFor(() => {
         const pids = primary.stdout.match(new RegExp(`^\\d+(?= ${words})`, "gm")) ?? []
@@ -56,4 +61,12 @@ test("the primary fails if a worker's work hangs", onUnix, async (t) => {
     await beginNote()
     assert.deepEqual(await primary.kill("SIGTERM"), { code: 1, signal: null })
     assert.match(primary.stderr, /the shutdown has not ended within/)
+})
+
+test("the primary fails if its workers cannot start", onUnix, async (t) => {
+    const taken = createServer()
+    t.after(() => taken.close())
+    await once(taken.listen(0, "127.0.0.1"), "listening")
+    const env = { ...process.env, NODE_TEST_CONTEXT: undefined, IPC_MUTEX_URL: "mpm:", PORT: String(taken.address().port) }
+    await assert.rejects(promisify(execFile)(process.execPath, [ fileURLToPath(MAIN) ], { env }), { code: 1, stderr: /EADDRINUSE/ })
 })

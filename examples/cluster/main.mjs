@@ -22,9 +22,16 @@ else
 
 function supervise () {
     let isStopping = false
+    const listening = new WeakSet()
     cluster.on("listening", (worker, { port }) => {
         console.log(`${worker.process.pid} listens on port ${port}`)
-        worker.once("exit", () => isStopping || cluster.fork())
+        listening.add(worker)
+    })
+    cluster.on("exit", (worker, code, signal) => {
+        if (!isStopping && listening.has(worker))
+            cluster.fork()
+        else if (code !== 0 && signal !== "SIGTERM") // it has failed to start or to stop
+            process.exitCode = code ?? 1
     })
 
     onShutdown(async () => {
@@ -37,11 +44,9 @@ function supervise () {
         cluster.fork()
 }
 
-async function stop (worker) {
+function stop (worker) {
     worker.process.kill("SIGTERM") // Docker signals only the primary. After Ctrl+C, the worker ignores this second signal
-    const [ code ] = await once(worker, "exit")
-    if (code)
-        process.exitCode = code
+    return once(worker, "exit")
 }
 
 function serve () {

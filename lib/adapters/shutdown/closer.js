@@ -41,6 +41,17 @@ function closeSession (session) {
 }
 
 /**
+ * Gives a session that has had no request the time for its first one.
+ * @param {Session} session
+ */
+function closeAfterFirstRequest (session) {
+    if (session.state.lastProcStreamID)
+        closeSession(session)
+    else
+        setTimeout(closeSession, FIRST_REQUEST_TIMEOUT, session).unref()
+}
+
+/**
  * Whether this is an HTTP/2 server whose application handles the streams itself. A listener of "request" would make Node.js handle them too.
  * @param {import("node:net").Server} server
  */
@@ -82,7 +93,7 @@ class Closer {
     #addSession = (/** @type {Session} */ session) => {
         this.#sessions.add(session.on("close", () => this.#sessions.delete(session)))
         if (this.#isClosing)
-            setTimeout(closeSession, FIRST_REQUEST_TIMEOUT, session).unref()
+            closeAfterFirstRequest(session)
     }
 
     close = () => {
@@ -95,7 +106,7 @@ class Closer {
     #closeNow () {
         const server = this.#server
         return new Promise((closed) => {
-            this.#sessions.forEach(closeSession)
+            this.#sessions.forEach(closeAfterFirstRequest)
             const sending = spareUnfinished(this.#sockets, () => {
                 // The only error is that the server was closed already. The callback still waits for its connections.
                 server.close(() => closed(undefined))

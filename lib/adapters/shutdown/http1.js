@@ -18,7 +18,8 @@ const lastResponses = new WeakMap()
 
 /**
  * Lets the newest response of `socket` say `Connection: close`, unless it has sent its headers. An earlier response must not say so, because
- * Node.js would drop the responses that are pipelined behind it.
+ * Node.js would drop the responses that are pipelined behind it. Nor may a response whose request is still being uploaded, because Node.js
+ * would cut that upload right after the response.
  *
  * `setHeader()` would not do: after it, a route's `writeHead()` with a list of headers throws, or loses repeated ones.
  * @param {Socket} socket
@@ -29,6 +30,8 @@ function announceClose (socket) {
         return
     if (response.req !== socket.parser?.incoming)
         response.once("finish", () => announceClose(socket))
+    else if (!response.req.complete)
+        response.req.prependOnceListener("end", () => announceClose(socket))
     else if (response.shouldKeepAlive && !response.headersSent) {
         response.shouldKeepAlive = false
         lastResponses.set(socket, response)

@@ -23,9 +23,10 @@ export interface OnShutdownOptions {
 
 /**
  * Returns a function that closes the server, and resolves when its requests are answered. Unlike `server.close()`, that function does not wait
- * for clients that send nothing: a new connection has 1 s for its first request. A response that has already ended has 5 s to reach its client.
+ * for clients that send nothing: a new HTTP/1 connection has 1 s for its first request.
+ * An HTTP/1 response that ended before the close has 5 s to reach its client.
  *
- * Call it as soon as you have the server. It also closes a server of `node:http2`, which you must cast to {@link HttpServer}.
+ * Call it as soon as you have the server. It also closes a server of `node:http2`, which you must pass `as unknown as HttpServer`.
  */
 export function serverCloser (server: HttpServer): () => Promise<void>
 
