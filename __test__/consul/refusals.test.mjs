@@ -88,17 +88,17 @@ test("refused requests", async (t) => {
         })
     }
 
-    let fullUntil = 0
-    const brief = await startFullAgent(t, server, () => brief.refusals() < fullUntil)
-    await t.test("a call whose connections were cut outlasts a brief limit, each time", async (t) => {
-        const mutex = await opened(t, server.url("cut", {}, brief.port))
-        for (let round = 0; round < 2; round++) {
-            const before = brief.refusals()
-            fullUntil = before + 20
-            brief.cut()
-            await waitFor(() => brief.refusals() > before, { timeout: 60_000, what: "the client to notice the cut" })
-            assert.deepEqual((await mutex.query()).held, [])
-            assert.ok(brief.refusals() >= fullUntil)
+    let isFull = false
+    const filling = await startFullAgent(t, server, () => isFull)
+    await t.test("at a lasting limit of connections, an open mutex does not wait for room, and its error names the limit", async (t) => {
+        const mutex = await opened(t, server.url("cut", { connect_timeout: 3600 }, filling.port))
+        isFull = true
+        filling.cut()
+        try {
+            await waitFor(() => mutex.tryLock().then(assert.fail, ({ message }) => /too many connections/.test(message)), { timeout: 60_000 })
+        }
+        finally {
+            isFull = false
         }
     })
 

@@ -76,6 +76,8 @@ pub static STORE: Descriptor = Descriptor {
 
 /// An answer this fresh is as good as a new one.
 const FRESH: Duration = Duration::from_secs(1);
+/// The pause before a process that connects asks a full agent again.
+const FULL_AGENT_PAUSE: Duration = Duration::from_millis(200);
 
 /// Connects to the server, makes the sessions of this process there, and so learns whether token and permissions will do.
 ///
@@ -83,7 +85,7 @@ const FRESH: Duration = Duration::from_secs(1);
 /// token lacks `key_prefix "IPC-Mutex-RPM/"` or `session` write permission, `Kind::Server` if it is not Consul.
 pub async fn connect(server: &Server, context: Context) -> Result<Rc<dyn Backend>> {
     let consul = Consul::new(server, context)?;
-    consul.greet().await?;
+    consul.greet(consul.link.timeout).await?;
     Ok(consul)
 }
 
@@ -109,9 +111,19 @@ impl Consul {
     }
 
     /// Sees that a Consul server with a leader answers, and that this process has sessions there.
-    async fn greet(&self) -> Result<()> {
+    ///
+    /// Waits up to `patience` for an agent that is at its limit of connections. Only the first greeting needs that: it has no open connection to
+    /// fall back on, and the runtime does not repeat it.
+    async fn greet(&self, patience: Duration) -> Result<()> {
+        let begun = clock::now();
         let greeting = async {
-            api::insist(&self.link, || self.link.leader(Priority::Renewal)).await?;
+            while let Err(fault) = api::insist(&self.link, || self.link.leader(Priority::Renewal)).await {
+                // The last refusal must arrive in time, or the caller would hear of a silent server.
+                if !fault.is_agent_full || clock::now().since(begun) + 2 * FULL_AGENT_PAUSE >= patience {
+                    return Err(fault.into());
+                }
+                clock::sleep(FULL_AGENT_PAUSE).await;
+            }
             self.session.sessions().await?;
             watch::watch(&self.mutexes);
             Ok(())
@@ -135,7 +147,7 @@ impl Backend for Consul {
     }
 
     async fn ping(&self) -> Result<()> {
-        self.greet().await
+        self.greet(Duration::ZERO).await
     }
 
     async fn acquire(&self, request: Rc<LockRequest>) -> Result<Grant, AcquireError> {

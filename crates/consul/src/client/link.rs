@@ -88,8 +88,6 @@ pub struct Link {
     endpoints: Arc<Endpoints>,
     /// When the brief connections were last given up.
     replaced_at: Cell<Option<Instant>>,
-    /// Since when the agent has refused each connection that a request tried. See [`Link::outlasting_full_agent`].
-    full_since: Cell<Option<Instant>>,
     /// When the server last answered anything, unless that was that it has no leader.
     pub answered: Cell<Option<Moment>>,
     /// The agent's time in the answer to the latest request, apart from blocking queries.
@@ -163,7 +161,6 @@ impl Link {
             soon: Cell::new((timeout / 3).min(server.options.ttl / 8)),
             endpoints,
             replaced_at: Cell::new(None),
-            full_since: Cell::new(None),
             answered: Cell::new(None),
             date: Cell::new(None),
             #[cfg(test)]
@@ -364,7 +361,7 @@ impl Link {
         body: Vec<u8>,
     ) -> Result<Reply, Fault> {
         if priority == Priority::Renewal {
-            return self.outlasting_full_agent(priority, method, path, &body).await;
+            return self.by_any_route(priority, method, path, body).await;
         }
         let turn = match priority {
             // No caller limits a listing.
@@ -374,7 +371,7 @@ impl Link {
             _ => self.calls.turn().await,
         };
         let (link, path) = (self.clone(), path.to_owned());
-        let call = async move { link.outlasting_full_agent(priority, method, &path, &body).await };
+        let call = async move { link.by_any_route(priority, method, &path, body).await };
         outcome(spawn_local(call.inspect(|_| drop(turn)))).await
     }
 
@@ -384,38 +381,17 @@ impl Link {
         }
     }
 
-    /// Repeats a request for which the agent has had no connection on any route, because such a limit often ends within a second.
-    ///
-    /// All requests share the time for these repeats. With a time of its own, each of many queued requests would wait anew at a limit that lasts.
-    async fn outlasting_full_agent(
+    async fn by_any_route(
         &self,
         priority: Priority,
         method: Method,
         path: &str,
-        body: &[u8],
+        body: Vec<u8>,
     ) -> Result<Reply, Fault> {
-        let mut full_since = None;
-        loop {
-            let answer = self.by_any_route(priority, method.clone(), path, body).await;
-            if !answer.as_ref().is_err_and(|fault| fault.is_agent_full) {
-                self.full_since.set(None);
-                return answer;
-            }
-            let since = *full_since.get_or_insert(self.full_since.get().unwrap_or_else(Instant::now));
-            self.full_since.update(|known| known.or(Some(since)));
-            // The last refusal must arrive in time, or the caller would hear of a silent server.
-            if since.elapsed() + 2 * LIMITED >= self.timeout {
-                return answer;
-            }
-            clock::sleep(LIMITED).await;
-        }
-    }
-
-    async fn by_any_route(&self, priority: Priority, method: Method, path: &str, body: &[u8]) -> Result<Reply, Fault> {
         let first = self.first_route(priority).await;
         let begun = clock::now();
         let (mut has_tried_lasting, mut sent) = (matches!(first, Route::Lasting(_)), Instant::now());
-        let send = |route| self.send_by((priority, route), method.clone(), path, body.to_vec());
+        let send = |route| self.send_by((priority, route), method.clone(), path, body.clone());
         let mut under_way = FuturesUnordered::from_iter([send(first)]);
         let mut count = 1;
         loop {
