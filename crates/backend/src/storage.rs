@@ -13,11 +13,11 @@ use std::sync::Arc;
 pub type Receipt = Rc<Cell<Option<String>>>;
 
 /// What a full server has refused a connection for.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RoomFor {
     /// A job that may be due. Instances that kept their connections for queries could block each other's jobs forever.
     Schedule,
-    /// A query about a job, or `unschedule()`. Neither may take the connections that queries of locks use.
+    /// A query about a job, or `unschedule()`. Neither may lose to other clients the connections that queries of locks use.
     Query,
 }
 
