@@ -1,19 +1,20 @@
 // @ts-check
 "use strict"
 
-/* Closes one server without a failed request, and without a wait for idle clients. Until the close, nothing here runs for a request. */
+/* Closes one HTTP server gracefully: it lets requests finish, and does not wait for idle clients. Before the close, no code here runs per request. */
 
 const { announceClose, answerAsLast, spareUnfinished } = require("./http1.js")
 
 /** @typedef {import("node:net").Socket} Socket */
 /** @typedef {import("node:http2").Http2Session} Session */
 
-/** For how many milliseconds of the close a new connection may still send its first request. */
+/** The milliseconds that a connection without a request still gets, during the close, to send its first one. */
 const FIRST_REQUEST_TIMEOUT = 1000
-/** For how many milliseconds a client may still read an ended response. Without a limit, a dead client would block the close. */
+/** The milliseconds that a client gets to read a response that the application has ended. Without a limit, a dead client would block the close. */
 const READ_TIMEOUT = 5000
 
 /**
+ * Destroys a socket that has received nothing, unless data arrives within `FIRST_REQUEST_TIMEOUT`.
  * Browsers and load balancers open connections in advance, and may never use them.
  * @param {Socket} socket
  */
@@ -41,7 +42,7 @@ function closeSession (session) {
 }
 
 /**
- * Gives a session that has had no request the time for its first one.
+ * Closes an HTTP/2 session. If it has had no request yet, it first gets `FIRST_REQUEST_TIMEOUT` to send one.
  * @param {Session} session
  */
 function closeAfterFirstRequest (session) {
@@ -52,19 +53,20 @@ function closeAfterFirstRequest (session) {
 }
 
 /**
- * Whether this is an HTTP/2 server whose application handles the streams itself. A listener of "request" would make Node.js handle them too.
+ * Whether this is an HTTP/2 server whose application handles the streams itself. The close must not add a listener of "request" to such a server,
+ * because that would make Node.js handle the streams too.
  * @param {import("node:net").Server} server
  */
 const handlesOnlyStreams = (server) => "updateSettings" in server && server.listenerCount("request") === 0
 
-/** The connections of one server, and its close. */
+/** Tracks the connections of one server, so that `close()` can end them. */
 class Closer {
     #server
-    /** @type {Set<Socket>} A TLS connection has two sockets, and only the inner one shows whether a request has begun. */
+    /** @type {Set<Socket>} For TLS, this has the TCP socket and the TLS socket, because only the TLS socket shows whether a request has begun. */
     #sockets = new Set()
     /** @type {Set<Session>} */
     #sessions = new Set()
-    /** @type {Promise<void> | undefined} the close in progress. After hot reloads, the function of each one asks for it */
+    /** @type {Promise<void> | undefined} the close in progress. Calls share it: after hot reloads, each load's shutdown function calls `close()` */
     #closing
 
     /**
@@ -79,7 +81,7 @@ class Closer {
         sockets.forEach(this.#addSocket)
     }
 
-    /** A connection can still appear in this state, when its TLS handshake ends. */
+    /** Whether the close is in progress. New sockets and sessions can still appear then, from connections whose TLS handshake was under way. */
     get #isClosing () {
         return this.#closing !== undefined && !this.#server.listening
     }
@@ -108,14 +110,15 @@ class Closer {
         return new Promise((closed) => {
             this.#sessions.forEach(closeAfterFirstRequest)
             const sending = spareUnfinished(this.#sockets, () => {
-                // The only error is that the server was closed already. The callback still waits for its connections.
+                // The callback's error is ignored. It can only say that the server was closed already, and the callback still waits for the connections.
                 server.close(() => closed(undefined))
                 server.closeIdleConnections?.()
             })
             sending.forEach(limitReading)
             this.#sockets.forEach(limitSilence)
             this.#sockets.forEach(announceClose)
-            // A response may have promised keep-alive already. Its connection ends soon after it, or with the next response.
+            // A response may already have sent its keep-alive header. With this timeout, its connection ends soon after that response.
+            // If another request comes first, `answerAsLast` ends the connection with the response to that request.
             server.keepAliveTimeout = 1
             if (!handlesOnlyStreams(server))
                 server.prependListener("request", answerAsLast)

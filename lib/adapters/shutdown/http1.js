@@ -4,9 +4,9 @@
 /*
  * Ends the HTTP/1 connections of a closing server after their responses.
  *
- * No public property leads from a socket to its response, and recording each response would cost every request time. So this file reads two
- * fields of Node.js, and only during a close: `_httpMessage` is the oldest unsent response, and `parser.incoming` the newest request.
- * Where they are missing, a connection ends by its keep-alive timeout.
+ * No public property leads from a socket to its response, and recording each response would slow down every request. So this file reads two
+ * internal fields of Node.js, and only during a close: `_httpMessage` is the oldest unsent response, and `parser.incoming` the newest request.
+ * If a runtime lacks these fields, a connection ends by its keep-alive timeout.
  */
 
 /** @typedef {import("node:http").IncomingMessage} Request */
@@ -39,7 +39,8 @@ function announceClose (socket) {
 }
 
 /**
- * Makes a request that arrives during the close the last of its connection, in place of the one that was running.
+ * Makes the response to a request that arrives during the close say `Connection: close`. If `announceClose()` has chosen an earlier response of
+ * that connection for this, that choice is undone where still possible, because Node.js would drop the new response behind it.
  * @param {Request} request
  * @param {Response} response
  */
@@ -60,10 +61,10 @@ function destroyAfterResponses (socket) {
 
 /**
  * Calls `closeIdle`, and keeps it from destroying two kinds of sockets that Node.js counts as idle: those whose response has ended but is not
- * sent yet, and since version 26 the new ones. The first kind is destroyed once it has sent its responses.
+ * sent yet, and, since Node.js 26, those that have received nothing yet. The first kind is destroyed once it has sent its responses.
  *
- * Only Node.js knows whether the headers of a request have begun to arrive, and it offers only to destroy all idle sockets.
- * So `destroy()` of the two kinds is replaced during the call.
+ * This file cannot pick the idle sockets itself: only Node.js knows whether the headers of a request have begun to arrive.
+ * Node.js can only destroy all idle sockets at once, so `destroy()` of the two kinds is replaced during the call.
  * @param {Iterable<Socket>} sockets
  * @param {() => void} closeIdle
  * @returns {Socket[]} the sockets that were kept for their responses

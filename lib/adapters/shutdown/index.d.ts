@@ -17,7 +17,10 @@
 export function onShutdown (stop: () => unknown, options?: OnShutdownOptions): void
 
 export interface OnShutdownOptions {
-    /** The deadline of `stop`, in milliseconds. Default: the environment variable `SHUTDOWN_TIMEOUT`, or 25,000. A variable below 1,000 warns of its unit. */
+    /**
+     * The deadline of `stop`, in milliseconds. Default: the environment variable `SHUTDOWN_TIMEOUT`, or 25,000.
+     * If that variable is above 0 and below 1,000, a warning says that its unit is milliseconds.
+     */
     timeout?: number | undefined
 }
 

@@ -9,15 +9,15 @@ const { wrongType } = require("../../messages/argument-errors.js")
 const { Closer } = require("./closer.js")
 
 /*
- * A server keeps the function that closes it, and the process its set of servers. So a hot reload adds no listeners, and knows the earlier
- * connections. Other releases use both.
+ * The keys under which a server keeps the function that closes it, and `process` keeps the set of servers. When a hot reload loads this file again,
+ * it finds both, so it adds no further listeners and knows the existing connections. Other releases of the package use the same keys and values.
  */
 const CLOSER = Symbol.for("ipc-mutex: closes this server")
 const SERVERS = Symbol.for("ipc-mutex: HTTP servers")
 
 const host = /** @type {{ [SERVERS]?: Set<Server>, _getActiveHandles?: () => any[] }} */ (process)
 
-/** The open servers and sockets of the process, among others. */
+/** The handles that keep the process alive, which include its open servers and sockets. */
 const activeHandles = () => host._getActiveHandles?.() ?? []
 
 /**
@@ -41,7 +41,7 @@ function track (servers, candidate) {
     }
 }
 
-/** Returns the set of servers that have had a request, which keeps growing. */
+/** Returns a set to which each HTTP server is added at its first request from now on. */
 function trackRequests () {
     /** @type {Set<Server>} */
     const servers = new Set()
@@ -52,7 +52,7 @@ function trackRequests () {
 /** @returns {() => Promise<void>} */
 function allServersCloser () {
     const servers = host[SERVERS] ??= trackRequests()
-    // The channel misses a request that began before this call, and a server that has had no request.
+    // The diagnostics channel misses a server that has had no request since the subscription, so the process's handles are searched too.
     const trackListening = () => activeHandles().forEach((handle) => track(servers, handle))
     trackListening()
     return async () => {

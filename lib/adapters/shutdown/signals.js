@@ -10,11 +10,14 @@ const { wrongType } = require("../../messages/argument-errors.js")
 const { printFailure } = require("../../messages/failure.js")
 const { warnOnce } = require("../../messages/index.js")
 
-/** A deployment, Ctrl+C, and a restart by nodemon. */
+/** The signals of a deployment (SIGTERM), of Ctrl+C (SIGINT), and of a restart by nodemon (SIGUSR2). */
 const SIGNALS = /** @type {const} */ ([ "SIGTERM", "SIGINT", "SIGUSR2" ])
 const DEFAULT_TIMEOUT = 25_000
 
-/** The process has one `Stops`, or one copy of this module would exit during the work of another. Other releases call its `add()`. */
+/**
+ * The key of the one `Stops` on `process`. If each copy of the package had its own, one could exit while another's functions still run.
+ * So other releases call this release's `add()`, and its arguments must stay compatible.
+ */
 const STOPS = Symbol.for("ipc-mutex: functions of onShutdown()")
 
 /** The functions that run before the process exits. */
@@ -32,7 +35,7 @@ class Stops {
     add (stop, timeout) {
         const isNew = !this.#timeouts.has(stop)
         this.#timeouts.set(stop, timeout)
-        // Not process.once(): npm and nodemon pass a Ctrl+C on, and that second signal would kill the process.
+        // The listener must stay after the first signal. npm and nodemon pass a Ctrl+C on, and without a listener that second signal would kill the process.
         for (const signal of SIGNALS)
             if (!process.listeners(signal).includes(this.#begin))
                 process.on(signal, this.#begin)
@@ -59,14 +62,14 @@ class Stops {
         if (--this.#running > 0)
             return
         reportRunningWorkers()
-        // An exit releases the locks. Without a code, it would give 13 if a module still awaits at its top level.
+        // The exit releases the locks. The code is always given, because Node.js would otherwise exit with 13 if a module still awaits at its top level.
         process.exit(this.#hasFailed ? 1 : process.exitCode ?? 0)
     }
 }
 
 /**
- * Node.js ends the connected workers of a cluster when their primary exits. Waiting for them would hang if only the primary has got the
- * signal, or if it replaces them. So the exit only reports them.
+ * Prints a message if this is a cluster's primary and workers still run, because Node.js ends the connected workers when their primary exits.
+ * Waiting for the workers instead would hang if only the primary has got the signal, or if the primary replaces workers that exit.
  */
 function reportRunningWorkers () {
     const { workers = {} } = /** @type {import("node:cluster").Cluster} */ (/** @type {unknown} */ (require("node:cluster")))
@@ -75,7 +78,8 @@ function reportRunningWorkers () {
 }
 
 /**
- * Prints why `stop` has not succeeded. A warning would not do: the application may hide it, and it can come too late for the exit.
+ * Runs `stop`, and resolves to whether it succeeded within `timeout`. A failure is printed to stderr.
+ * A process warning would not do: the application may hide it, and it can come too late for the exit.
  * @param {() => unknown} stop
  * @param {number} timeout
  * @returns {Promise<boolean>}
@@ -94,7 +98,7 @@ function succeeds (stop, timeout) {
     })
 }
 
-/** A wrong value only warns, because the variable may be meant for another program. */
+/** The timeout from SHUTDOWN_TIMEOUT, or the default. An invalid value only warns, because the variable may be meant for another program. */
 function defaultTimeout () {
     const timeout = Number(process.env.SHUTDOWN_TIMEOUT?.trim() || DEFAULT_TIMEOUT)
     if (timeout > 0 && timeout < 1000)
