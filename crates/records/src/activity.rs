@@ -1,4 +1,5 @@
-//! Whether the application uses the engine. The engine's own chores do not count.
+//! Tracks whether the application is using the engine, so that an idle process can stop its background work and close its connections.
+//! That background work (`chores.rs`) does not count as a use, except for the sweep at the start.
 
 use ipc_mutex_core::clock;
 use ipc_mutex_core::time::Moment;
@@ -12,7 +13,7 @@ pub struct Activity {
     begun: Notify,
 }
 
-/// A call that is under way, or a lock with a hold or a waiter.
+/// A guard that counts as a use until it is dropped. A call has one while it runs, and a lock has one while this process holds it or waits for it.
 pub struct Use(Rc<Activity>);
 
 impl Activity {
@@ -31,7 +32,7 @@ impl Activity {
         Use(self.clone())
     }
 
-    /// The end of the last use; now, during a use.
+    /// When the last use ended, or the current time if a use is under way.
     pub fn last_use(&self) -> Moment {
         match self.uses.get() {
             0 => self.last_use.get(),

@@ -1,4 +1,5 @@
-//! What a process does unasked: it sweeps and purges while it is in use, and closes its connections when it is idle.
+//! Background maintenance. While the application uses the engine, a process *sweeps* (removes the entries and records of dead processes) and
+//! *purges* (lets the driver remove the remains of deleted records). An idle process *rests*: it sends nothing, and closes its connections.
 
 use super::session::Session;
 use super::sweep::sweep;
@@ -12,15 +13,15 @@ const TTLS_PER_PURGE: u32 = 6;
 const LONGEST_PAUSE: Duration = Duration::from_secs(600);
 /// A sweep reads every lock, and so is rarer than a purge.
 const PURGES_PER_SWEEP: u32 = 5;
-/// After so long without a use, a process does no more chores. By default it also closes its connections then.
-/// That leaves time to delete the heartbeat within the 10 s that the manual promises.
+/// After this long without a use, a process stops sweeping and purging. By default it also closes its connections then.
+/// The manual promises closed connections after 10 s. The remaining second is for deleting the heartbeat, the record that shows that the process lives.
 const IDLE: Duration = Duration::from_secs(9);
-/// While a process is in use, it checks this often at most whether the use has ended.
+/// The lower limit for the idle time. The loop in `run` wakes once per idle time while the process is in use, so a tiny `idle_timeout` would make it spin.
 const SHORTEST_IDLE: Duration = Duration::from_millis(100);
-/// The call that ends a rest goes before the chores that have become due.
+/// How long overdue sweeps and purges wait after a rest, so that they do not delay the call that has ended the rest.
 const HEAD_START: Duration = Duration::from_secs(1);
 
-/// Runs until it is dropped. What fails is left to the next round.
+/// Sweeps, purges and rests until the future is dropped. Errors are ignored, because the next round repeats the work.
 pub async fn run(session: Rc<Session>) {
     let pause = (session.terms.ttl * TTLS_PER_PURGE).min(LONGEST_PAUSE);
     let (mut next_purge, mut next_sweep) = (clock::now() + pause, clock::now() + pause);
@@ -43,7 +44,8 @@ pub async fn run(session: Rc<Session>) {
     }
 }
 
-/// Sweeps at the start if the driver has seen a reason, and waits for that until `deadline`. A short-lived process never reaches a regular sweep.
+/// Sweeps at startup if the driver has found a record that a dead process may have left. Waits for the sweep until `deadline` at most.
+/// Without this sweep, short-lived processes would never clean up, because they exit before their first regular sweep.
 pub async fn sweep_leftovers(session: &Rc<Session>, deadline: Moment) {
     if !session.store.has_leftover() {
         return;
@@ -63,7 +65,7 @@ pub async fn sweep_leftovers(session: &Rc<Session>, deadline: Moment) {
 /// Sends nothing more, and closes the connections when they have been unused for `kept`. Returns when the process is in use again.
 async fn rest(session: &Session, kept: Option<Duration>) {
     let last_use = session.activity.last_use();
-    // Without tickets, a renewal deletes the heartbeat.
+    // An idle process has no entries to keep alive, so this renewal deletes its heartbeat.
     let _ = catch_panic(session.tickets.renew()).await;
     if let Some(kept) = kept {
         tokio::select! {

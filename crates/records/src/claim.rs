@@ -1,4 +1,8 @@
 //! One request of this process, from its first `acquire` until its entry is gone.
+//!
+//! The request's *entry* is its item among the holders or waiters in the lock's record on the server. The entry is alive while its [`Ticket`] is valid.
+//! An *exchange* is a read or a compare-and-swap of the record, and a [`View`] is its result. The *runtime* is the layer that calls `acquire` and `release`.
+//! A *try* is a request that does not wait.
 
 use super::format::{Entry, Place};
 use super::plan::Arrival;
@@ -16,14 +20,14 @@ use tokio::sync::oneshot::{self, Receiver, Sender};
 pub type Answer = Result<Grant, AcquireError>;
 
 enum State {
-    /// No call is under way. The entry, if there is one, keeps its place.
+    /// No `acquire` or `release` is under way. If the request has an entry, the entry stays in the record.
     Idle,
     Acquiring {
         caller: Sender<Answer>,
-        /// Whether an exchange has begun since the call. An older view answers nothing.
+        /// Whether an exchange has begun since the call of `acquire`. A view from before the call may be outdated, so it must not decide the call.
         is_current: bool,
     },
-    /// Without a caller after a failure, until the runtime calls again.
+    /// Has the channel that answers `release`. That is `None` from a failed exchange until the runtime calls `release` again.
     Releasing(Option<Sender<Result<Released>>>),
     Done,
 }
@@ -33,13 +37,14 @@ pub struct Claim {
     pub number: u64,
     state: State,
     ticket: Option<Ticket>,
-    /// Whether the runtime has a grant, and has not heard of its loss.
+    /// Whether the runtime was told that the request holds the lock, and has not been told of a loss since.
     is_granted: bool,
-    /// Whether this is the try of a job, which must not take a dead holder for a run.
+    /// Whether this is the try of `once()` or of a schedule.
+    /// Such a caller takes "busy" to mean that the job runs elsewhere, which is false if the holder is dead.
     is_job: bool,
-    /// Whether the last plan has left the request outside the record.
+    /// Whether the request waits in this process, without an entry. That happens on a crowded semaphore if this process has enough entries in the queue.
     is_deferred: bool,
-    /// Whether no renewal has checked the hold yet.
+    /// Whether the hold has yet to see its first renewal. Only such a hold may replace a sealed ticket, see `take_replaceable_ticket`.
     is_new: bool,
 }
 
@@ -133,7 +138,7 @@ impl Claim {
         })
     }
 
-    /// An exchange leaves now, and may store these entries.
+    /// Notes that an exchange is being sent. `written` has this process's entries in the record that it writes, and is empty for a read.
     pub fn exchange_begins(&mut self, written: &OwnEntries) {
         if let State::Acquiring { is_current, .. } = &mut self.state {
             *is_current = true;
@@ -144,7 +149,8 @@ impl Claim {
         }
     }
 
-    /// Answers the call if `view` does. `replaced` has the entries of the record that this process has just swapped out.
+    /// Answers the pending `acquire` or `release` if `view` decides it, and reports the loss of a hold that `view` no longer shows.
+    /// `own` has this process's entries in `view`. If `view` results from this process's own swap, `replaced` has its entries before that swap.
     pub fn observe(&mut self, session: &Session, view: &View, own: &OwnEntries, replaced: &OwnEntries) {
         let place = self.place(own);
         match self.state {
@@ -158,7 +164,8 @@ impl Claim {
         }
     }
 
-    /// The number of a new hold's ticket, if that is sealed. Only one caller gets it.
+    /// Returns the ticket's number if the hold is new and its ticket is sealed (declared dead by another process).
+    /// The caller then tries to replace the ticket. A hold gets one such attempt, so later calls return `None`.
     pub fn take_replaceable_ticket(&mut self) -> Option<u64> {
         let ticket = self
             .ticket
@@ -167,7 +174,7 @@ impl Claim {
         std::mem::take(&mut self.is_new).then_some(ticket.number)
     }
 
-    /// Takes the hold's new ticket out of `by_old_number`.
+    /// Replaces the hold's ticket with the one that `by_old_number` has under the old ticket's number, if there is one.
     pub fn replace_ticket(&mut self, by_old_number: &mut BTreeMap<u64, Ticket>) {
         if self.is_holding()
             && let Some(new) = self.ticket.as_ref().and_then(|old| by_old_number.remove(&old.number))
@@ -188,13 +195,14 @@ impl Claim {
                     .context
                     .lose(&self.request, "another process took it for expired", Some(cause.into()));
             }
-            // The ticket has lapsed, and the runtime's lease with it.
+            // The ticket has expired. The runtime's lease of this hold has then expired too, so the runtime notices the loss itself.
             (Some(Place::Held), None) => {}
             (place, None) => self.lose(session, place),
         }
     }
 
-    /// The plan has found the lock busy. If all who keep it busy are overdue, a job asks again after `pause`.
+    /// Answers a try that has found the lock busy. `pause` is given if all holders and waiters are late with their heartbeats, and so may be dead.
+    /// The try of a job is then repeated after `pause` instead of being refused.
     pub fn refuse(&mut self, pause: Option<Duration>) {
         match pause.filter(|_| self.is_job) {
             _ if self.needs_exchange() => {}
@@ -203,7 +211,7 @@ impl Claim {
         }
     }
 
-    /// The plan has left the request outside, behind the entries of this process. That needs no exchange.
+    /// Lets the request wait in this process, behind the waiters that this process has in the record. It counts as queued, although nothing is written.
     pub fn defer(&mut self) {
         (self.is_deferred, self.ticket) = (true, None);
         self.request.queued();
@@ -214,7 +222,7 @@ impl Claim {
         match &mut self.state {
             State::Acquiring { .. } => self.answer(Err(error.clone().into()), State::Idle),
             State::Releasing(caller) => {
-                // If only renewals get through, the next one frees the lock.
+                // Dropping the ticket takes it out of the next heartbeat. Others then treat the entry as dead, even if the release itself keeps failing.
                 self.ticket = None;
                 if let Some(caller) = caller.take() {
                     let _ = caller.send(Err(error.clone()));
@@ -247,7 +255,7 @@ impl Claim {
 
     fn grant(&self, view: &View, own: &OwnEntries) -> Option<Grant> {
         let (_, entry) = self.valid_entry(own).filter(|(place, _)| *place == Place::Held)?;
-        // A theft may have come right after the exchange left.
+        // The lock may have been stolen right after the exchange was sent, so the lease counts from that moment at the latest.
         let leased_at = self.ticket.as_ref()?.proven_at()?.min(view.sent);
         Some(Grant {
             token: entry.token,
@@ -279,7 +287,7 @@ impl Claim {
         }
     }
 
-    // A caller that has given up calls `release` next, so it needs no answer.
+    // A failed send means that the caller has given up. That caller calls `release` next, so an unreceived grant does not leak.
     fn answer(&mut self, answer: Answer, next: State) {
         if let State::Acquiring { caller, .. } = std::mem::replace(&mut self.state, next) {
             let _ = caller.send(answer);

@@ -1,4 +1,7 @@
 //! The stored bodies of locks and heartbeats. `docs/internals/records.md` describes them.
+//!
+//! A lock's body has an [`Entry`] for each holder and waiter. Each entry has a *ticket*, a number that its process has issued.
+//! A process keeps its entries alive by listing their tickets in its [`Heartbeat`], which it rewrites regularly.
 
 use super::store::{Record, Swap, Version};
 use ipc_mutex_backend::{Info, Snapshot};
@@ -10,24 +13,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const FORMAT: u32 = 1;
-/// Each version of a record has this many tokens to give.
+/// The most grants in one write. A fencing token is the record's version times this number, plus an index among the write's new holders.
 pub const GRANTS_PER_WRITE: usize = 1024;
 const LONGEST_LABEL: usize = 256;
 /// How many bytes an entry gains with its `at` and `token`.
 const GROWTH: usize = 48;
 
-/// The values of `turn`. They are equally long, so passing over a waiter needs no room.
+/// The stored values of `Entry::turn`. They are equally long, so a waiter can be marked as missed even in a record that has reached its size limit.
 const CLAIMS: &str = "claims";
 const MISSED: &str = "missed";
 
-/// How a waiter becomes a holder.
+/// Who may promote a waiter to a holder when its turn comes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Turn {
-    /// Any process promotes it.
+    /// Any process may promote the waiter.
     Given,
-    /// Only its own process promotes it, which proves that it lives. Its share of the lock is kept free meanwhile.
+    /// Only the waiter's own process may promote it, so a waiter that has died is not promoted. Until then, its share of the lock is kept free.
     Claims,
-    /// It keeps its place, but the others ignore it until its process writes again.
+    /// The waiter did not claim its turn in time. It keeps its position in the queue, but other processes skip it until its own process writes again.
     Missed,
 }
 
@@ -41,7 +44,8 @@ pub struct Entry {
     #[serde(rename = "n")]
     pub ticket: u64,
     pub ttl: u64,
-    /// A writer knows neither the time nor the version of its write. Readers derive `at` and `token` from these, and the next write stores both.
+    /// The server's time at which the ticket was written. A writer cannot know the time or the version that its write will get, so it omits `at` and `token`.
+    /// `LockRecord::decode` derives both from the record's time and version, and the next write stores them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -121,7 +125,8 @@ impl Entry {
         }
     }
 
-    /// Makes this the entry of a holder. An entry without a time gets none, so it needs no more room.
+    /// Makes this the entry of a holder, and sets `since` to the time of the grant.
+    /// A missing `since` stays missing, because the record may have no room to grow.
     pub fn grant(&mut self, wall_ms: u64) {
         self.set_turn(Turn::Given);
         self.since = self.since.and(Some(wall_ms));
@@ -165,7 +170,7 @@ pub struct LockRecord {
     pub robbed: Vec<Entry>,
     #[serde(flatten)]
     unknown: Map<String, Value>,
-    /// The bytes to which the stored record may grow without a new entry.
+    /// The size in bytes that the stored body may reach once its entries have their `at` and `token`.
     #[serde(skip)]
     pub size: usize,
 }
@@ -238,7 +243,7 @@ impl LockRecord {
             .chain(self.robbed.iter().map(|entry| (Place::Robbed, entry)))
     }
 
-    /// The place of the first waiter of `process`, or the end of the queue.
+    /// The index in `queue` of the first waiter of `process`, or the queue's length if it has none.
     pub fn place_of(&self, process: &str) -> usize {
         let place = self.queue.iter().position(|entry| entry.process == process);
         place.unwrap_or(self.queue.len())
@@ -265,15 +270,16 @@ impl LockRecord {
     }
 }
 
-/// Which tickets of a process are alive. One without live tickets is a *seal*, which another process has written.
+/// Which tickets of a process are alive.
+/// A heartbeat without live tickets is a *seal*: another process has written it to declare the tickets up to `up_to` dead.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Heartbeat {
     v: u32,
     pub ttl: u64,
-    /// The heartbeat says nothing about later tickets.
+    /// The highest ticket that this heartbeat covers. It says nothing about higher ones.
     #[serde(rename = "upTo")]
     pub up_to: u64,
-    /// Ascending ranges, both ends included.
+    /// The live tickets, as ascending ranges that include both ends.
     pub live: Vec<(u64, u64)>,
 }
 
@@ -300,14 +306,14 @@ impl Heartbeat {
         json(self).into()
     }
 
-    /// Death is final, so an outdated heartbeat proves it too.
+    /// Whether this heartbeat covers `ticket` without listing it as live. A dead ticket never revives, so even an outdated heartbeat is proof.
     pub fn proves_dead(&self, ticket: u64) -> bool {
         let range = self.live.get(self.live.partition_point(|(_, last)| *last < ticket));
         ticket <= self.up_to && range.is_none_or(|(first, _)| ticket < *first)
     }
 }
 
-/// Rounded up, so that others never count a shorter lease than its owner.
+/// Converts a `ttl` to milliseconds. It rounds up, so that other processes never assume a shorter lease than the owner does.
 fn millis(span: Duration) -> u64 {
     u64::try_from(span.as_micros().div_ceil(1000)).unwrap_or(u64::MAX)
 }
@@ -320,6 +326,6 @@ fn shortened(label: String) -> String {
 }
 
 fn json(value: &impl Serialize) -> String {
-    // Only a map whose keys are not strings can fail.
+    // Serializing these types cannot fail: that would take a map whose keys are not strings.
     serde_json::to_string(value).unwrap_or_default()
 }

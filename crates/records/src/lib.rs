@@ -1,7 +1,8 @@
 //! Locks on any server that can compare and swap versioned records: one [`Backend`] over a driver's [`Store`].
 //!
-//! A lock is one record with its holders and waiters. One heartbeat record renews all entries of a process. `docs/internals/records.md` has the steps,
-//! and why they are safe.
+//! A lock is one record, with an *entry* for each holder and waiter.
+//! Each process also has one *heartbeat* record, and renews all its entries by rewriting it.
+//! `docs/internals/records.md` describes the protocol, and why it is safe.
 
 mod activity;
 mod chores;
@@ -53,10 +54,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use tokio::task::{JoinHandle, spawn_local};
 
-/// The hexadecimal digits of a session's id. Every entry repeats them.
+/// The number of hexadecimal digits in the random id of this process. Every entry contains the id, so a longer id would enlarge the records.
 const ID_DIGITS: usize = 16;
 
-/// The locks that have a claim or a worker.
+/// The locks for which this process has a request or a running [`Worker`], by id.
 type Locks = RefCell<BTreeMap<Arc<str>, Rc<Lock>>>;
 
 pub struct Engine {
@@ -72,7 +73,8 @@ impl Engine {
         options: &RemoteOptions,
         context: Context,
     ) -> Result<Rc<dyn Backend>> {
-        // The runtime bounds all of this by `connect_timeout`.
+        // The caller gives this whole function `connect_timeout`.
+        // So the wait for the initial cleanup ends after half of that time, and cannot fail the start.
         let halfway = clock::now() + options.connect_timeout / 2;
         let store = Rc::new(connecting.await?);
         let engine = Self::of(Session::new(new_id(), store, options, context));
@@ -95,7 +97,7 @@ impl Engine {
         self.locks.borrow_mut().entry(id.clone()).or_insert_with(new).clone()
     }
 
-    /// Has the lock's worker answer a new call. The worker runs after the tasks that are ready, so their calls share its write.
+    /// Wakes or starts the task that reads and writes the lock's record. That task runs after the tasks that are ready now, so their calls share one write.
     fn serve(&self, lock: Rc<Lock>) {
         if lock.has_worker.replace(true) {
             return lock.called.notify_one();
@@ -133,12 +135,13 @@ impl Backend for Engine {
         let _use = self.session.activity.begin();
         let store = &self.session.store;
         let (work, renewal) = join(store.ping(Channel::Work), store.ping(Channel::Renewal)).await;
-        // One connection can stand in for the other.
+        // One answer is enough, because either connection can carry the messages of both channels.
         work.or_else(|error| renewal.map_err(|_| error))
     }
 
     fn expect_locks(&self) {
-        // Processes that were restored from one memory image have the same id, and each would remove the other's entries as its own leftovers.
+        // Takes a new id if no request is under way. Processes that were restored from one memory image would otherwise share an id.
+        // Each would then mistake the other's entries for leftovers of its own, and remove them.
         if self.locks.borrow().values().all(|lock| lock.is_idle()) {
             self.session.rename(new_id());
         }
@@ -186,7 +189,8 @@ impl Backend for Engine {
     async fn renew(&self, requests: Vec<Rc<LockRequest>>) -> Result<Vec<Owner>> {
         self.session.liveness.forget_outdated();
         self.session.jobs.forget_outdated();
-        // Success tells the runtime that the server is reachable.
+        // The caller takes success as proof that the server is reachable.
+        // With no entry to renew, `tickets.renew()` may send nothing, so `check` asks the server.
         if !self.session.tickets.renew().await? && !requests.is_empty() {
             self.check().await?;
         }
@@ -221,7 +225,7 @@ impl Backend for Engine {
 
     async fn close(&self) {
         self.chores.abort();
-        // Without tickets, a renewal deletes the heartbeat.
+        // With no entries left to keep alive, this renewal deletes the heartbeat.
         let tidy = join(self.session.tickets.renew(), self.session.background.done());
         tokio::select! {
             biased;
@@ -237,7 +241,8 @@ impl Storage for Engine {
     async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64> {
         let _use = self.session.activity.begin();
         let previous = mark::raise(&self.session.work, id.clone(), period).await?;
-        // A job reads its mark again under the lock, and no try follows that.
+        // Raising a mark to 0 only reads it. The `once()` of older releases does that before it tries the lock, so `jobs` notes that a job's request follows.
+        // It reads the mark again while it holds the lock. No request follows that read, so it is not noted.
         let is_held = self
             .locks
             .borrow()

@@ -1,4 +1,7 @@
-//! Finds the dead entries of other processes, by reading and sealing their heartbeats. All names share what is found.
+//! Finds the holders and waiters whose processes have died. The findings are kept per process, and shared by all locks.
+//!
+//! Each entry in a lock's record has a *ticket*, a number that its process keeps alive by listing it in a *heartbeat* record. If the heartbeat has expired,
+//! this process *seals* it: it swaps in a heartbeat that declares the tickets dead. [`Peer`] decides when to read and when to seal.
 
 use super::client::Client;
 use super::format::{Entry, LockRecord, Turn};
@@ -19,14 +22,14 @@ use tokio::sync::Mutex;
 /// Which entries of a record are checked.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Reach {
-    /// From the place of this process towards the holders, up to the first live waiter. That waiter checks the rest.
+    /// The entries ahead of this process's first waiter, going towards the holders and stopping at the first live waiter. That waiter checks the rest.
     Ahead,
     Everybody,
 }
 
 struct Watched {
     peer: RefCell<Peer>,
-    /// Held during an exchange, so that a thousand names need only one.
+    /// Held while the peer's heartbeat is read or sealed. The checks of other locks wait and reuse the result, instead of sending the same read.
     turn: Mutex<()>,
 }
 
@@ -62,7 +65,7 @@ impl Liveness {
         })
     }
 
-    /// Brings [`Self::is_dead`] up to date for a record that was read at `time`. Most calls need no exchange.
+    /// Brings [`Self::is_dead`] up to date for a record that was read at `time`. Most calls send nothing to the server.
     pub async fn check(&self, record: &LockRecord, time: ServerTime, reach: Reach) -> Result<()> {
         let began = clock::now();
         for entry in record.present().filter(|entry| self.is_other(entry)) {
@@ -118,13 +121,14 @@ impl Liveness {
             let reply = self.client.read(key.clone()).await?;
             peer.borrow_mut().heard(reply);
         }
-        // The seal of another observer may come between, and cover only earlier tickets.
+        // This is a loop because another process may seal the heartbeat first, and its seal may cover only tickets below that of `entry`.
         let next_seal = || peer.borrow().seal(entry.ticket, clock::now());
         while let Some((expect, seal)) = next_seal() {
             let reply = self.client.put(key.clone(), expect, seal.encode()).await?;
             let written = reply.version().filter(|_| reply.swapped);
             peer.borrow_mut().heard(reply);
-            // The seal has done its work by succeeding: an absent heartbeat renews nothing either.
+            // The successful swap has proved that no renewal came in between.
+            // The seal can now be deleted, because an absent heartbeat keeps no ticket alive either.
             if let Some(version) = written {
                 let reply = self.client.delete(key.clone(), version).await?;
                 peer.borrow_mut().heard(reply);

@@ -1,4 +1,5 @@
-//! The records whose rows another transaction may have locked. One such row would block the exchange of all names.
+//! Tracks the records whose database rows another transaction may have locked. Swaps of many records travel in one batch, and one locked row blocks it all.
+//! So the keys of a blocked batch become *suspects*, and the server is asked about a suspect before its next swap is sent.
 
 use super::store::{Channel, Key, Store};
 use ipc_mutex_backend::{catch_panic, url};
@@ -9,7 +10,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// A suspect that nobody has asked for in this time may be forgotten.
+/// A suspect whose record this process has not tried to swap for this long may be forgotten.
 const MEMORY: Duration = Duration::from_secs(600);
 
 #[derive(Default)]
@@ -40,7 +41,7 @@ impl LockedRows {
         }
         let locked = match catch_panic(store.locked(channel, &suspects)).await {
             Err(error) if error.kind == Kind::Connect => return Err(error),
-            // An old server cannot tell, and the swaps find out by waiting.
+            // An old server may be unable to report locked rows. The swaps are then sent anyway, and are blocked again if a row is still locked.
             outcome => outcome.unwrap_or_default(),
         };
         self.suspect(locked.iter().cloned());

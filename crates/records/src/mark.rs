@@ -1,4 +1,4 @@
-//! The marks of `once()`, a record each.
+//! Stores the marks of `once()`, each in a record of its own. A *mark* is the start time of the latest period in which `once()` has run a job.
 
 use super::client::Client;
 use super::store::Space;
@@ -12,11 +12,11 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long the try of a job may follow the read of its mark, as in a burst.
+/// How long the read of a mark is remembered. In a burst of calls, the job's request for the lock can come long after that read.
 const LONGEST_CLAIM: Duration = Duration::from_secs(60);
 
-/// Guesses the tries of jobs for a copy of the package before 2.8.0 that shares this addon, and whose requests lack `is_job`.
-/// Its `once()` raises the mark of a lock to 0, and then tries that lock.
+/// Guesses which non-waiting requests come from `once()`. A copy of the package before 2.8.0 may share this addon, and its requests lack `is_job`.
+/// Its `once()` reads the lock's mark by raising it to 0, and then tries the lock. So this map has the time of each such read, by lock id.
 #[derive(Default)]
 pub struct Jobs(RefCell<HashMap<Arc<str>, Moment>>);
 
@@ -25,12 +25,12 @@ impl Jobs {
         self.0.borrow_mut().insert(id, clock::now());
     }
 
-    /// Whether a try for `id` belongs to a job. One read stands for one try.
+    /// Whether a non-waiting request for `id` belongs to a job. Forgets the read of the mark, so that each read accounts for one request.
     pub fn take(&self, id: &str) -> bool {
         self.0.borrow_mut().remove(id).is_some()
     }
 
-    /// A job whose period is done tries nothing.
+    /// Forgets old reads. A job that finds its period done never tries the lock, so `take` would never remove its read.
     pub fn forget_outdated(&self) {
         let now = clock::now();
         self.0.borrow_mut().retain(|_, read| now.since(*read) < LONGEST_CLAIM);

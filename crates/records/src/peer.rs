@@ -1,10 +1,14 @@
-//! What this process knows of another one's tickets. No I/O and no clock.
+//! Decides whether the holders and waiters of one other process, the *peer*, are dead. This file does no I/O and reads no clock.
 //!
-//! A ticket lives for one `ttl` from its issue, and from each heartbeat that lists it. So a ticket has lapsed if it is old, and the heartbeat is old,
-//! empty or absent. *Old* means watched here for `ttl`, or older than `ttl` and the slack on the server's clock. A seal makes the verdict final,
-//! because its swap fails if a renewal has come between.
+//! Each entry in a lock's record has a *ticket*, a number that its process issues in ascending order. The process regularly writes a *heartbeat* record
+//! that lists its live tickets. A ticket lives for one `ttl` from its issue, and from each heartbeat that lists it.
 //!
-//! A step of the server's clock can make a seal wrong, and its owner may never see it. So the verdict of a seal is kept only briefly.
+//! So a ticket has lapsed if it is old, and the heartbeat is old, empty or absent. *Old* means that this process has watched it for `ttl`, or that its age
+//! on the server's clock exceeds `ttl` plus `slack`, the tolerated error of that clock. This process then writes a *seal*: a heartbeat without live tickets.
+//! The seal is a compare-and-swap, which fails if the peer has renewed meanwhile. So a successful seal proves that the tickets have lapsed.
+//!
+//! If the server's clock jumps ahead, a living peer can be sealed by mistake, and may go on renewing without ever seeing the seal.
+//! So a seal is remembered only until the next read of the heartbeat is due.
 
 use super::client::Reply;
 use super::format::{Entry, Heartbeat};
@@ -14,15 +18,15 @@ use ipc_mutex_core::time::Moment;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// How often a suspect's heartbeat is read in one `ttl`.
+/// How often in one `ttl` the heartbeat is read while the peer has a suspect entry, see `Peer::is_suspect`.
 const READS_PER_TTL: u32 = 5;
 
-/// The stored heartbeat at the last exchange.
+/// The result of the last read or write of the peer's heartbeat.
 struct Reading {
     reply: Reply,
     /// When its version was first seen.
     unchanged_since: Moment,
-    /// When the last exchange left that showed another version.
+    /// When the last request was sent whose reply showed an earlier version. The present version was written after that moment.
     written_after: Option<Moment>,
     /// `None` if it is unreadable. An absent heartbeat is an empty one.
     heartbeat: Option<Heartbeat>,
@@ -33,12 +37,12 @@ pub struct Peer {
     slack: Duration,
     /// When each new highest ticket was first seen. Tickets are issued in order, so all lower ones are older.
     sightings: VecDeque<(u64, Moment)>,
-    /// The tickets up to this one are old.
+    /// The tickets up to this one were issued more than `ttl` ago.
     old: u64,
     reading: Option<Reading>,
-    /// The last heartbeat that was present. Its verdicts outlast its deletion.
+    /// The last heartbeat that was found on the server. The tickets that it proves dead stay dead after it is deleted.
     verdicts: Heartbeat,
-    /// The tickets up to this one are dead. A later seal may cover fewer.
+    /// The highest ticket that a seal has declared dead. It is kept apart from `verdicts`, because a later seal may cover fewer tickets.
     sealed: u64,
     last_seen: Moment,
 }
@@ -113,19 +117,19 @@ impl Peer {
         ticket <= self.sealed || self.verdicts.proves_dead(ticket)
     }
 
-    /// Whether the entry is old enough for a heartbeat to list it.
+    /// Whether the entry is *suspect*: older than half of `ttl`. A living peer has listed it in a heartbeat by then, so the heartbeat is worth reading.
     pub fn is_suspect(&self, entry: &Entry, time: ServerTime, now: Moment) -> bool {
         entry.ticket <= self.old || entry.at.is_some_and(|at| time.since(at, now) > self.ttl / 2)
     }
 
-    /// Whether the heartbeat was late when it was last read.
+    /// Whether the heartbeat, when it was last read, showed no renewal for more than half of `ttl`.
     pub fn is_overdue(&self) -> bool {
         let is_late =
             |reading: &Reading| reading.silence(ServerTime::since, reading.reply.time.received) > self.ttl / 2;
         self.reading.as_ref().is_some_and(is_late)
     }
 
-    /// Whether the heartbeat of a suspect is to be read at `now`. An exchange that has ended since then will do.
+    /// Whether the last reading of the heartbeat is missing, or too old at `now`. A reply that arrived after `now` counts as fresh.
     pub fn needs_read(&self, now: Moment) -> bool {
         let is_stale = |reading: &Reading| now.since(reading.reply.time.received) > self.ttl / READS_PER_TTL;
         self.reading.as_ref().is_none_or(is_stale)
@@ -136,7 +140,7 @@ impl Peer {
         self.needs_read(now) || self.seal(ticket, now).is_some()
     }
 
-    /// If `ticket` seems to have lapsed: the version to replace, and the seal.
+    /// If `ticket` seems to have lapsed, returns the version of the heartbeat to replace, and the seal to write in its place.
     pub fn seal(&self, ticket: u64, now: Moment) -> Option<(Option<Version>, Heartbeat)> {
         let reading = self.reading.as_ref()?;
         let up_to = reading.heartbeat.as_ref()?.up_to.max(self.old);
@@ -144,14 +148,16 @@ impl Peer {
         (has_lapsed && !self.is_dead(ticket)).then(|| (reading.reply.version(), Heartbeat::new(self.ttl, up_to, &[])))
     }
 
-    /// Whether the server's clock now tells as much as these observations.
+    /// Whether this `Peer` can be dropped.
+    /// No entry of it was seen for `ttl` plus `slack`, so the server's clock alone now shows that the watched tickets are old.
     pub fn is_outdated(&self, now: Moment) -> bool {
         now.since(self.last_seen).saturating_sub(self.slack) > self.ttl
     }
 }
 
 impl Reading {
-    /// For how long no ticket was renewed, provided that the version is still the same.
+    /// How long the peer has not renewed, provided that the heartbeat still has this version.
+    /// Zero if it is unreadable, and unlimited if it is empty or absent.
     fn silence(&self, age: fn(ServerTime, u64, Moment) -> Duration, now: Moment) -> Duration {
         match (&self.reply.record, &self.heartbeat) {
             (_, None) => Duration::ZERO,

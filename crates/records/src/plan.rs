@@ -1,4 +1,7 @@
 //! Plans the one write that serves all requests of a process for a lock. No I/O and no clock; [`rules`] decides who enters.
+//!
+//! The lock's record has an *entry* for each holder and waiter. When a waiter's turn comes, its own process normally *claims* the turn by moving the entry
+//! to the holders. A waiter that takes too long is marked as having *missed* its turn, and is skipped. A *try* is a request that does not wait.
 
 use super::format::{Entry, GRANTS_PER_WRITE, LockRecord, Turn};
 use super::waiting::crowd;
@@ -7,7 +10,8 @@ use ipc_mutex_core::mode::Mode;
 use ipc_mutex_core::rules::{self, Storage};
 use std::convert::Infallible;
 
-/// A request that has no entry with a valid ticket, and the entry that it wants.
+/// A request that has no live entry in the record, and the entry to write for it.
+/// That entry has a new ticket, the number by which its process keeps it alive.
 pub struct Arrival {
     pub attempt: Attempt,
     pub entry: Entry,
@@ -16,14 +20,14 @@ pub struct Arrival {
 pub struct Limits<'a> {
     /// The process that writes.
     pub process: &'a str,
-    /// The places in the queue whose waiters are passed over, see `waiting/turns.rs`.
+    /// The indexes in the queue of the waiters to mark as missed, in ascending order. `waiting/turns.rs` chooses them.
     pub missed: &'a [usize],
     pub max_bytes: usize,
-    /// Whether new entries may join, see [`super::waiting::contention`].
+    /// Whether new entries may join. False while a process that keeps losing swaps has asked the others to wait, see [`super::waiting::contention`].
     pub is_door_open: bool,
     /// The server's time.
     pub now: u64,
-    /// This machine's time, which dates the grants. The server's is unknown before the first exchange.
+    /// This machine's time, which is stored as the time of each grant. The server's time cannot serve, because it is unknown before the first reply.
     pub wall_ms: u64,
 }
 
@@ -33,16 +37,17 @@ pub struct Plan {
     pub is_urgent: bool,
     /// The requests that tried and found the lock busy.
     pub refused: Vec<u64>,
-    /// The requests that stay outside because their process has enough entries in the queue.
+    /// The requests that get no entry yet, because their process has enough entries in the queue of a crowded semaphore.
     pub deferred: Vec<u64>,
 }
 
-/// `before` without the entries that are gone, with its waiters promoted, and with the `arrivals` that fit, in their order.
+/// Computes the next record from `before`: removes the entries that are gone, promotes waiters, and adds the `arrivals` that fit, in their order.
 pub fn plan(before: &LockRecord, is_gone: impl Fn(&Entry) -> bool, arrivals: Vec<Arrival>, limits: &Limits) -> Plan {
     let mut record = before.clone();
     for (place, entry) in record.queue.iter_mut().enumerate() {
         match (entry.turn(), entry.process == limits.process) {
-            // A waiter is passed over only once, so a slow one does not starve.
+            // The writer's own missed waiter becomes `Given`: any process may promote it from now on.
+            // So a slow waiter is skipped only once, and cannot starve.
             (Turn::Missed, true) => entry.set_turn(Turn::Given),
             (Turn::Claims, false) if limits.missed.binary_search(&place).is_ok() => entry.set_turn(Turn::Missed),
             _ => {}
@@ -74,7 +79,8 @@ pub fn plan(before: &LockRecord, is_gone: impl Fn(&Entry) -> bool, arrivals: Vec
         _ => {
             draft.promote();
             is_urgent |= draft.grants > 0;
-            // A closed door does not mean that the lock is busy, so a try that could enter waits for it too.
+            // While new entries may not join, only the tries that find the lock busy go on, to be refused.
+            // A try that could get the lock waits for a later plan.
             newcomers.retain(|arrival| limits.is_door_open || draft.refuses(arrival));
             newcomers.into_iter().for_each(|arrival| draft.enter(arrival));
         }
@@ -100,7 +106,7 @@ pub fn called(record: &LockRecord) -> impl Iterator<Item = &Entry> {
 /// The front of the queue: waiters that count as holders although they have not claimed their turn, and those that have missed it.
 #[derive(Default, Clone, Copy)]
 struct Front {
-    /// The first place behind it.
+    /// The index of the first waiter behind the front.
     end: usize,
     mode: Option<Mode>,
     weight: u32,
@@ -123,7 +129,7 @@ impl Front {
     }
 }
 
-/// A record as it would be if all of its front had claimed.
+/// A record as it would be if the waiters of its [`Front`] had claimed their turns.
 struct Reserved<'a>(&'a LockRecord, Front);
 
 impl Storage for Reserved<'_> {
@@ -154,14 +160,15 @@ struct Draft<'a> {
     deferred: Vec<u64>,
     /// The bytes that are left for new entries.
     room: usize,
-    /// Whether the next plan has more room.
+    /// Whether this write removes entries. The next plan then has more room, so a try that lacks only room is not refused yet.
     frees_room: bool,
     grants: usize,
     refused: Vec<u64>,
 }
 
 impl Draft<'_> {
-    /// Gives a request its earlier place back, with the new ticket. Returns whether it had one.
+    /// If the record still has an entry of this request, keeps the request's position and stores its new ticket.
+    /// Returns false if the request must enter anew.
     fn restore(&mut self, arrival: &Arrival) -> bool {
         let (record, new) = (&mut self.record, &arrival.entry);
         let is_own = |entry: &Entry| entry.request == new.request && entry.process == new.process;
@@ -174,7 +181,7 @@ impl Draft<'_> {
             (entry.ticket, entry.at) = (new.ticket, None);
             return true;
         }
-        // A waiter that was robbed before it knew of its grant is still the first in line.
+        // A waiter may have been promoted and then lost the lock to `steal` before its process saw the grant. It returns to the front of the queue.
         let was_robbed = record.robbed.extract_if(.., |entry| is_own(entry)).count() > 0;
         let is_first = was_robbed && arrival.attempt == Attempt::Wait;
         if is_first {
@@ -232,7 +239,7 @@ impl Draft<'_> {
         }
     }
 
-    /// Once an entry does not fit, no later one does, so a short entry overtakes nobody.
+    /// Takes the entry's bytes from `room`, and returns whether it fits. After one entry has not fit, none does, so a short entry cannot overtake a long one.
     fn reserve(&mut self, entry: &Entry) -> bool {
         if self.room > 0 {
             self.room = self.room.saturating_sub(entry.size());

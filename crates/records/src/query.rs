@@ -1,4 +1,4 @@
-//! Who holds and who waits. The server expires nothing, so a query leaves out the dead itself.
+//! Lists the holders and waiters of locks, for `query()`. The server does not expire the entries of dead processes, so this file filters them out.
 
 use super::format::LockRecord;
 use super::liveness::Reach;
@@ -45,7 +45,8 @@ pub async fn scan<T>(
 async fn living(session: &Session, stored: Option<&Record>, time: ServerTime) -> Result<Snapshot> {
     let mut record = LockRecord::decode(stored);
     match session.liveness.check(&record, time, Reach::Everybody).await {
-        // A user who may only read cannot seal, and sees the entries as they are stored.
+        // Proving a process dead takes a write to its heartbeat record.
+        // A user with read-only access gets `Kind::Auth` for that, and may so see dead entries too.
         Err(error) if error.kind != Kind::Auth => return Err(error),
         _ => record.retain(|entry| !session.liveness.is_dead(entry)),
     }

@@ -1,4 +1,4 @@
-//! The records of reservations and runs, which the engine only passes on.
+//! Reads, swaps and lists the records of reservations and of job runs. The engine passes their bodies on without interpreting them.
 
 use super::session::Session;
 use super::store::{Space, Swap};

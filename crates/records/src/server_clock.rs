@@ -1,4 +1,6 @@
-//! The server's clock, checked against that of this process. No I/O.
+//! Computes the age of the server's timestamps, and detects when the server's clock jumps ahead. No I/O.
+//!
+//! Such a jump, or *step*, would make the records of living processes look expired. The *slack* is the error of the server's clock that is tolerated.
 
 use ipc_mutex_core::time::Moment;
 use std::cell::Cell;
@@ -15,7 +17,7 @@ pub struct ServerTime {
 }
 
 impl ServerTime {
-    /// For a guess that no exchange has confirmed.
+    /// A placeholder for use before the server has answered.
     pub fn unknown(now: Moment) -> Self {
         Self {
             millis: 0,
@@ -25,12 +27,13 @@ impl ServerTime {
         }
     }
 
-    /// How long before `now` the server's clock showed `earlier`. This may be too much by the store's slack, or by a step.
+    /// The age at `now` of the server's timestamp `earlier`. The result may be too large by the slack, or by a step of the clock.
     pub fn since(self, earlier: u64, now: Moment) -> Duration {
         Duration::from_millis(self.millis.saturating_sub(earlier)) + now.since(self.received)
     }
 
-    /// As [`Self::since`], but never too much. Whatever preceded a step may have happened just before it.
+    /// A lower bound for the age that [`Self::since`] estimates. It subtracts the slack, and is at most the time since the last step was noticed:
+    /// a timestamp from before a step looks old, but may have been written just before the step.
     pub fn at_least_since(self, earlier: u64, now: Moment) -> Duration {
         let age = self.since(earlier, now).saturating_sub(self.slack);
         self.stepped.map_or(age, |stepped| age.min(now.since(stepped)))
@@ -39,7 +42,7 @@ impl ServerTime {
 
 pub struct ServerClock {
     slack: Duration,
-    /// The last reading, and when its exchange left.
+    /// The server's time in the last reply, and when the request for that reply was sent.
     last: Cell<Option<(u64, Moment)>>,
     stepped: Cell<Option<Moment>>,
 }

@@ -1,4 +1,4 @@
-//! This process as the store knows it, and all that its locks share.
+//! The state that all locks of this process share on one store: the process's id, its connections, and what it knows about other processes.
 
 use super::activity::Activity;
 use super::client::Client;
@@ -16,11 +16,12 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A holder learns of a theft when it renews, so a long `ttl` must not delay that without limit.
+/// The longest interval between renewals. A holder notices that its lock was stolen when it renews, so a long `ttl` would otherwise delay that without limit.
 const LONGEST_RENEWAL_PAUSE: Duration = Duration::from_secs(30);
 
 pub struct Session {
-    /// Names the entries and the heartbeat. A process that opens one store by two URLs has two sessions.
+    /// The random id that marks this process's entries in lock records, and names its heartbeat record.
+    /// A process that opens one store by two URLs has two sessions, each with its own id.
     id: RefCell<Arc<str>>,
     pub store: Rc<dyn Store>,
     pub context: Context,
@@ -34,7 +35,7 @@ pub struct Session {
     pub background: Background,
     pub clock: Rc<ServerClock>,
     pub activity: Rc<Activity>,
-    /// Whether the connections were closed, and the login for renewals has not ended since.
+    /// Whether the connections were closed as idle, and `prepare_renewals` has not yet finished its attempt to reopen the one for renewals.
     pub has_rested: Cell<bool>,
     waking: SingleFlight<()>,
     pub jobs: Jobs,
@@ -76,7 +77,7 @@ impl Session {
         self.id.borrow().clone()
     }
 
-    /// Goes on under another id, unless a ticket has the present one.
+    /// Changes the session's id. Does nothing while a request has a ticket, because its entry has the present id and needs that id's heartbeat.
     pub fn rename(&self, id: Arc<str>) {
         if self.tickets.move_to(Space::Beat.key(id.clone())) {
             self.liveness.own_id.replace(id.clone());
@@ -84,8 +85,9 @@ impl Session {
         }
     }
 
-    /// After a rest, opens the connection of renewals. A grant waits for that: a login may need the event loop, which the holder may block.
-    /// If the login fails, the connection that has carried the grant [stands in](crate::stand_in).
+    /// Reopens the connection for renewals if it was closed as idle.
+    /// `acquire` waits for this before it reports a grant: a login may need JavaScript's event loop, and the holder may block that loop.
+    /// If the login fails, renewals [use the work connection](crate::stand_in) instead.
     pub async fn prepare_renewals(self: &Rc<Self>) {
         if self.has_rested.get() {
             let session = self.clone();

@@ -1,7 +1,8 @@
-//! For drivers with one connection per channel: on a server that has room for only one connection, that one serves both channels.
+//! Chooses the connection for a message, in drivers that have one connection for work and one for renewals. If the server accepts only one of the two,
+//! that connection *stands in* for the other, and carries the messages of both channels.
 //!
-//! Otherwise a process could get a lock that it cannot renew. Refusing the lock would not do either: processes that have one connection each would
-//! wait for their second one forever.
+//! Without this, a process could get a lock that it cannot renew. Waiting for both connections would not work either: on a full server, processes that have
+//! one connection each would wait for their second one forever.
 
 use super::store::Channel;
 use ipc_mutex_backend::SingleFlight;
@@ -13,7 +14,7 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::task::spawn_local;
 
-/// A login that takes longer may be waiting in a pooler's queue.
+/// How long a message waits for the login of its own connection. A slower login may be stuck in the queue of a connection pooler.
 const SLOW_LOGIN: Duration = Duration::from_secs(1);
 /// The pause after a failed login.
 const RETRY: Duration = Duration::from_millis(250);
@@ -53,7 +54,7 @@ impl Opening {
 pub struct StandIn([Opening; 2]);
 
 impl StandIn {
-    /// Whose connection carries the next message of the channel `own`. The caller bounds the wait.
+    /// Returns the channel whose connection should carry the next message of the channel `own`. This has no timeout, so the caller must set one.
     pub async fn choose(&self, connections: &Rc<impl Connections>, own: Channel) -> Channel {
         let (opening, other) = (&self.0[own as usize], own.other());
         if connections.is_open(own) || !connections.is_open(other) {
@@ -67,7 +68,8 @@ impl StandIn {
                 () = clock::sleep(SLOW_LOGIN) => opening.failed.set(Some(clock::now())),
             }
         }
-        // What has ended one connection may have silenced the other, so that one must answer first. Logins go on meanwhile.
+        // The failure that closed the connection of `own` may also have broken the other connection unnoticed.
+        // So the other one must answer a ping before it is used. Logins for `own` continue during that ping.
         let probed = connections.clone();
         let probe = spawn_local(async move { probed.ping(other).await });
         tokio::select! {

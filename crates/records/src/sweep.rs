@@ -1,4 +1,5 @@
-//! Removes what dead processes have left under names that nobody asks for again.
+//! Removes what dead processes have left in the store: their entries in lock records, their heartbeats, and their doors (see `waiting/contention.rs`).
+//! A request removes dead entries from the lock that it wants, but a lock that is never requested again would keep them forever.
 
 use super::format::{Heartbeat, LockRecord};
 use super::liveness::Reach;

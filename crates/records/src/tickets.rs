@@ -1,6 +1,8 @@
-//! The tickets of this process, and the heartbeat that renews them all.
+//! Keeps this process's holders and waiters alive. Each of their entries in a lock's record has a *ticket*: a number with a lease.
+//! The process renews all tickets at once by writing its *heartbeat*, a record that lists the live ones.
+//! Another process that finds the heartbeat expired overwrites it with a *seal*, a heartbeat without live tickets, and then deletes the seal.
 //!
-//! Each attempt to add an entry takes a new ticket. A write that lands after its request has ended therefore has a ticket that nobody renews.
+//! Each attempt to add an entry takes a new ticket. So if a write reaches the server after its request has ended, nobody renews its entry, which expires.
 
 use super::client::Client;
 use super::format::Heartbeat;
@@ -15,12 +17,12 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-/// A heartbeat meets a conflict only after a lost reply or a seal.
+/// How often one renewal tries to swap the heartbeat. Conflicts are rare: they follow a write whose reply was lost, or a seal.
 const ATTEMPTS: usize = 3;
 
 type Leases = Rc<RefCell<BTreeMap<u64, Lease>>>;
 
-/// Keeps one entry alive, by the lease rule, until it is dropped. A lapsed ticket never revives.
+/// Keeps one entry alive until the ticket is dropped, or until its [`Lease`] runs out for lack of a renewal. A lapsed ticket never revives.
 pub struct Ticket {
     pub number: u64,
     lease: Lease,
@@ -61,7 +63,8 @@ impl Tickets {
         Self(Batcher::new(heartbeats, 1))
     }
 
-    /// A ticket that is valid for one lease without a heartbeat, because its entry will be younger than that.
+    /// Issues a ticket that is valid for one lease even without a heartbeat.
+    /// Its entry is written after this call, and others wait until an entry is `ttl` old before they declare it dead.
     pub fn issue(&self) -> Ticket {
         let Heartbeats {
             issued, leases, terms, ..
@@ -77,7 +80,8 @@ impl Tickets {
         }
     }
 
-    /// Writes later heartbeats to `key`. The next renewal deletes the present one. Refuses while there is a ticket.
+    /// Writes future heartbeats to `key`. The next renewal deletes the heartbeat at the old key.
+    /// While any ticket exists, this does nothing and returns false.
     pub fn move_to(&self, key: Key) -> bool {
         let heartbeats = &self.0.exchange;
         if !heartbeats.leases.borrow().is_empty() {
@@ -96,7 +100,7 @@ impl Tickets {
         leases.get(&number).is_some_and(|lease| lease.is_valid(clock::now()))
     }
 
-    /// Renews the valid tickets with one write that leaves after this call, and returns whether there were any. Without them, the heartbeat is deleted.
+    /// Renews the valid tickets with one write that is sent after this call, and returns whether there were any. If there are none, it deletes the heartbeat.
     pub async fn renew(&self) -> Result<bool> {
         let unanswered = |_| Error::new(Kind::Server, "the write of the heartbeat was cut off");
         self.0.submit(()).await.map_err(unanswered)?
@@ -107,7 +111,7 @@ impl Tickets {
 struct Stored {
     key: Key,
     version: RefCell<Option<Version>>,
-    /// Until then, nobody has a reason to seal it.
+    /// When the lease of the last written heartbeat ends. Before that, no other process has a reason to seal it.
     valid_until: Cell<Option<Moment>>,
 }
 
@@ -124,7 +128,7 @@ impl Stored {
 struct Heartbeats {
     client: Client,
     present: RefCell<Rc<Stored>>,
-    /// Those of earlier ids, which wait for their deletion.
+    /// The heartbeats of this process's earlier ids. The next renewal deletes them.
     former: RefCell<Vec<Rc<Stored>>>,
     terms: LeaseConfig,
     issued: Cell<u64>,
@@ -144,7 +148,7 @@ impl Exchange for Heartbeats {
 }
 
 impl Heartbeats {
-    /// If this fails, a sweep deletes the heartbeat.
+    /// Deletes the heartbeat. A failure is harmless, because the periodic cleanup (`sweep.rs`) deletes expired heartbeats.
     async fn delete(&self, stored: &Stored) -> Result<()> {
         stored.valid_until.set(None);
         if let Some(version) = stored.version.take() {
@@ -169,7 +173,7 @@ impl Heartbeats {
                 stored.valid_until.set(Some(self.terms.valid_until(reply.sent)));
                 return Ok(true);
             }
-            // The seal of an earlier id says nothing about the present tickets.
+            // The process may have changed its id during the write. A seal under the old id says nothing about the tickets of the new one.
             if Rc::ptr_eq(&stored, &self.present.borrow()) {
                 self.obey_seal(&stored, reply.record.as_ref());
             }
@@ -180,13 +184,14 @@ impl Heartbeats {
         ))
     }
 
-    /// Ends the tickets that another process may take for dead. Unless the server's clock has jumped, they have lapsed already.
+    /// After a conflict on the heartbeat, ends the tickets that another process may have declared dead. `found` is the record that the swap found.
+    /// Those tickets have normally lapsed already, unless the server's clock has jumped ahead.
     fn obey_seal(&self, stored: &Stored, found: Option<&Record>) {
         let up_to = match found {
             Some(record) => Heartbeat::decode(record)
                 .filter(|seal| seal.live.is_empty())
                 .map(|seal| seal.up_to),
-            // An observer deletes its seal, so nothing tells how far that reached.
+            // A heartbeat that vanishes before `valid_until` may have been sealed and deleted. Which tickets the seal covered is unknown, so all of them end.
             None => stored
                 .valid_until
                 .take()

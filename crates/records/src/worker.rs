@@ -1,6 +1,7 @@
-//! The task that does the exchanges of one lock, one at a time, while calls wait. A cancel never interrupts it.
+//! The task that serves this process's calls for one lock. It reads and swaps the lock's record, one step at a time, until all calls are answered.
+//! Cancelling a call does not interrupt a swap that is under way.
 //!
-//! A failure answers all calls. The runtime does the retrying. [`Waiting`] decides every pause.
+//! If a step fails, all pending calls get the error, and the layer above (`crates/runtime`) decides whether to retry. [`Waiting`] decides every pause.
 
 use super::claim::Claim;
 use super::liveness::Reach;
@@ -52,7 +53,7 @@ impl<'a> Worker<'a> {
             session.store.await_failed_swaps().await?;
             return lock.read().await;
         };
-        // Others have written meanwhile.
+        // After releases were delayed, other processes have probably changed the record. A swap would conflict, so the record is read first.
         if self.gather(&view).await {
             return lock.read().await;
         }
@@ -62,9 +63,9 @@ impl<'a> Worker<'a> {
         if !self.waiting.contention.is_door_open() {
             self.waiting.contention.read_door(session, lock.key(Space::Door)).await;
         }
-        // This plan serves all calls so far.
+        // Discards a pending wake-up, because the plan below covers all calls made so far.
         lock.called.notified().now_or_never();
-        // The session may have been renamed while this worker lingered.
+        // The process may have taken a new id while this worker waited for a call in `linger`.
         self.waiting.process = session.id();
         self.waiting.observe(&view);
         let missed = match lock.has(Claim::is_acquiring) {
@@ -77,7 +78,7 @@ impl<'a> Worker<'a> {
         }
         drop(plan);
         self.settled();
-        // A request without an entry is released without an exchange.
+        // Nothing is to be written. This answers the releases of requests that have no entry in the record.
         lock.observe(view.clone(), None);
         if lock.has(Claim::needs_exchange) {
             return self.poll().await;
@@ -87,12 +88,12 @@ impl<'a> Worker<'a> {
         }
         match self.sleep(&view).await {
             Some(Reason::Poll) => self.poll().await,
-            // Each step begins with these checks.
+            // Nothing to do here: the next `step` begins with the checks that these reasons call for.
             Some(Reason::LivenessCheck | Reason::Door | Reason::UnclaimedTurn) | None => Ok(()),
         }
     }
 
-    /// Lets releases wait for company. Returns whether they did.
+    /// Delays the pending releases of a crowded lock, so that further releases can share their write. Returns whether it waited.
     async fn gather(&mut self, view: &View) -> bool {
         let mut has_waited = false;
         while let Some(delay) = self.waiting.release_delay(view, self.lock.demand(), clock::now()) {
@@ -146,7 +147,8 @@ impl<'a> Worker<'a> {
             .contention
             .lost(session, lock.key(Space::Door), &reply, round_trips)
             .await?;
-        // A reader that leaves other readers frees nothing.
+        // An urgent write skips the backoff, because others may be waiting for it. `round_trips` is set if the lock has only shared holders and no waiters.
+        // A release then lets nobody in, so it is not urgent.
         let is_urgent = plan.is_urgent && round_trips.is_none();
         if let Some(pause) = backoff.filter(|_| !is_urgent) {
             self.is_called_within(pause).await;
@@ -172,7 +174,8 @@ impl<'a> Worker<'a> {
         }
     }
 
-    /// Waits for the next call, and returns whether it came. Meanwhile, a holder may keep its view current.
+    /// Waits up to [`LINGER`] for the next call, and returns whether one came.
+    /// Meanwhile, a holder may reread the record, so that its release does not conflict.
     async fn linger(&self) -> bool {
         let (lock, until) = (self.lock, clock::now() + LINGER);
         while lock.has(Claim::is_holding)
@@ -185,7 +188,7 @@ impl<'a> Worker<'a> {
             tokio::select! {
                 biased;
                 () = lock.called.notified() => return true,
-                // After a failed read, the view is as good as before.
+                // An error is ignored: a failed read changes nothing, so the last view stays usable.
                 _ = lock.read() => {}
             }
         }

@@ -1,7 +1,8 @@
-//! What a process does when its swaps lose races.
+//! Handles compare-and-swap conflicts on a lock's record, so that no process starves.
 //!
-//! A loser backs off at random. A distant process could still lose forever against near ones, so after a while it closes the lock's *door*: a record
-//! that asks the others not to join until its write has succeeded.
+//! The loser of a conflict backs off for a random time. A process far from the server could still lose forever against processes near it. So after a while,
+//! the loser *closes the door*: it creates a separate record, the lock's *door*, which asks other processes to add no new holders or waiters.
+//! It deletes the door when its own write has succeeded.
 
 use crate::client::Reply;
 use crate::session::Session;
@@ -14,9 +15,9 @@ use std::time::Duration;
 const LONGEST_BACKOFF: Duration = Duration::from_millis(250);
 const CLOSE_AFTER: Duration = Duration::from_millis(500);
 const CLOSE_AFTER_CONFLICTS: u32 = 4;
-/// A process that wins every race sees no conflict, but may be starving another one.
+/// After this many successful swaps, a process starts to read the door. A process that always wins sees no conflict, but may be starving another one.
 const READ_AFTER_WINS: u64 = 32;
-/// An older door was left by a process that died.
+/// How long a door counts as closed. An older door is ignored, because the process that created it has probably died.
 pub const DOOR_LIFE: Duration = Duration::from_secs(2);
 const READ_OPEN_DOOR: Duration = Duration::from_millis(250);
 pub const READ_CLOSED_DOOR: Duration = Duration::from_millis(50);
@@ -34,7 +35,7 @@ pub struct Contention {
     /// How many conflicts in a row, and since when they count towards closing the door.
     streak: Option<(u32, Moment)>,
     door: Door,
-    /// When to read the door again. A lock that has neither conflicts nor steady use does without.
+    /// When to read the door again. `None` until the first conflict or `READ_AFTER_WINS` swaps, so that a quiet lock costs no reads of the door.
     next_read: Option<Moment>,
     wins: u64,
 }
@@ -73,8 +74,9 @@ impl Contention {
         self.streak.map_or(0, |(conflicts, _)| conflicts)
     }
 
-    /// Notes a conflict, and returns how long to back off. The first conflict only shows that the view was old.
-    /// The backoff doubles with each conflict, unless `round_trips` gives its limit.
+    /// Notes a conflict, closes the door if conflicts persist, and returns how long to back off.
+    /// The first conflict needs no backoff, because it only shows that this process's copy of the record was outdated.
+    /// The backoff is a random part of a limit: `round_trips` round trips if given, and otherwise a number that doubles with each conflict.
     pub async fn lost(
         &mut self,
         session: &Session,
@@ -97,7 +99,7 @@ impl Contention {
         Ok(backs_off.then(|| clock::part_of(longest)))
     }
 
-    /// The process has written, or has nothing to write.
+    /// Resets the count of conflicts, and reopens the door if this process has closed it. Called when the process has written, or has nothing to write.
     pub fn settled(&mut self, session: &Session, door: Key) {
         self.streak = None;
         if let Door::ClosedByUs(version) = &self.door {

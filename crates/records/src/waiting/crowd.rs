@@ -1,7 +1,8 @@
-//! How a process spares a record that many use at once. No I/O and no clock.
+//! Reduces the load on a lock's record that has many holders and waiters. This file does no I/O and reads no clock.
 //!
-//! Every exchange carries all entries, and a record takes one write per round trip at most. So releases wait for company, if the process has
-//! a backlog for a large semaphore, or if many readers race for the record.
+//! The cost of a read or write grows with the record's entries, and a record takes at most one write per round trip. So a process delays releases to combine
+//! them into one write, in two cases: if many readers (shared holders) compete to write the record, or if the process has a *backlog*.
+//! A backlog is the requests for a crowded semaphore that wait inside the process, without an entry in the record.
 
 use crate::format::LockRecord;
 use crate::view::View;
@@ -10,22 +11,23 @@ use ipc_mutex_core::time::Moment;
 use std::collections::HashSet;
 use std::time::Duration;
 
-/// From so many entries on, a record is crowded.
+/// A record with at least this many holders and waiters is crowded.
 const CROWD: usize = 32;
-/// With a backlog, a write carries one release for each so many bytes of the record.
+/// With a backlog, a write waits until it has one release for every this many bytes of the record. So a larger record is written less often.
 const BYTES_PER_RELEASE: usize = 4600;
-/// The longest wait for these releases, and the pause between two polls.
+/// Multiplied by the record's size, this gives the longest wait for more releases, and the pause between two polls of a process with a backlog.
 const PAUSE_PER_BYTE: Duration = Duration::from_micros(20);
 pub const LONGEST_PAUSE: Duration = Duration::from_millis(250);
-/// A process without a permit has no release to write, and learns of its turn only by polls.
+/// A process that holds no permit polls this many times as often.
+/// It writes no releases, whose replies would show the record, so only polls tell it of its turn.
 const POLLS_WITHOUT_HOLD: u32 = 5;
 /// How long the release of a reader waits for those of its process's other readers.
 const READERS_PAUSE: Duration = Duration::from_millis(50);
-/// So many conflicts in a row show a race, which counts for this long.
+/// The number of conflicts in a row that shows a race for the record, and how long the race is then assumed to last.
 const RACE: (u32, Duration) = (3, Duration::from_millis(500));
-/// How many readers' processes may race without backing off.
+/// How many processes with readers may compete for the record before they back off.
 const RACERS: u32 = 16;
-/// A swap that takes so many times as long as the quickest has waited at the server.
+/// A swap that takes more than this multiple of the quickest swap's time is assumed to have waited in a queue at the server.
 const QUEUED: f64 = 1.3;
 
 /// What the requests of this process want of one lock.
@@ -33,11 +35,11 @@ const QUEUED: f64 = 1.3;
 pub struct Demand {
     pub holds: usize,
     pub releases: usize,
-    /// Waiters, those of the backlog included.
+    /// The number of waiters, including those of the backlog.
     pub waiters: usize,
     /// Whether some waiters stay outside the record.
     pub has_backlog: bool,
-    /// Whether a try or a thief wants an answer.
+    /// Whether a request that does not wait, such as `tryLock()` or one with `steal`, needs an answer. Releases are then not delayed.
     pub is_pressing: bool,
 }
 
@@ -46,9 +48,10 @@ pub struct Crowd {
     wrote: Option<Moment>,
     raced: Option<Moment>,
     quickest: Option<Duration>,
-    /// When the first of the unwritten releases came.
+    /// When the oldest delayed release of a reader began to wait.
     gathering: Option<Moment>,
-    /// The bytes that the releases of the last write paid for beyond its size, and those of the next write.
+    /// Each release counts for `BYTES_PER_RELEASE` bytes, and a write is due when the sum reaches the record's size.
+    /// `credit` is the surplus of the last write, which counts towards the next one. `next_credit` becomes `credit` when the planned write succeeds.
     credit: usize,
     next_credit: usize,
 }
@@ -60,10 +63,11 @@ impl Crowd {
         self.timed(view);
     }
 
-    /// Notes a conflict. Among readers, returns the longest backoff in round trips.
+    /// Notes a conflict. If the record has only readers, returns the limit for the backoff, in round trips.
     ///
-    /// That does not grow with the `conflicts`, so an early loser does not lose for good. A quick server takes the most writes without any backoff.
-    /// One that queues the attempts is spared those that only release.
+    /// The limit depends on the number of processes and not on `conflicts`, because a growing backoff would make an early loser keep losing.
+    /// A fast server completes the most writes without any backoff, so up to `RACERS` processes do not back off.
+    /// If swaps queue up at the server, a process that only has releases to write backs off even among fewer processes.
     pub fn lost(&mut self, view: &View, conflicts: u32, demand: Demand) -> Option<u32> {
         if conflicts >= RACE.0 {
             self.raced = Some(view.time.received);
@@ -76,7 +80,7 @@ impl Crowd {
         })
     }
 
-    /// Returns the time of a swap as a multiple of the quickest.
+    /// Notes the duration of the swap that returned `view`, and returns it as a multiple of the quickest swap so far.
     fn timed(&mut self, view: &View) -> f64 {
         let took = view.time.received.since(view.sent);
         let quickest = self.quickest.map_or(took, |quickest| quickest.min(took));
@@ -84,7 +88,7 @@ impl Crowd {
         took.div_duration_f64(quickest)
     }
 
-    /// How long the releases still wait for company.
+    /// How much longer the pending releases wait for further ones to share their write. `None` means that they are written now.
     pub fn delay(&mut self, record: &LockRecord, demand: Demand, now: Moment) -> Option<Duration> {
         let paid = self.credit + demand.releases * BYTES_PER_RELEASE;
         self.next_credit = paid.saturating_sub(record.size).min(BYTES_PER_RELEASE);
@@ -108,7 +112,8 @@ pub fn is_crowded(record: &LockRecord) -> bool {
     record.held.len() + record.queue.len() >= CROWD
 }
 
-/// Whether further requests of `process` for permits stay outside. It queues until it has an equal share, and beyond that one request at a time.
+/// Whether further requests of `process` for permits go into its backlog. In a crowded record, a process adds entries until it has its share:
+/// the number of holders divided by the number of processes. Beyond that share, it has one waiter in the record at a time.
 pub fn has_enough_waiters(record: &LockRecord, process: &str) -> bool {
     if !is_crowded(record) || record.place_of(process) == record.queue.len() {
         return false;

@@ -1,4 +1,5 @@
-//! When the worker of a lock sleeps, and what wakes it. Exclusion depends on nothing in this module: a wrong time costs speed, load or a waiter's turn.
+//! Decides when the *worker*, the task that reads and swaps one lock's record, sleeps and what wakes it.
+//! Mutual exclusion depends on nothing in this module: a badly chosen time costs speed, server load or a waiter's turn.
 //!
 //! | the worker | waits for | decided by |
 //! |---|---|---|
@@ -7,8 +8,9 @@
 //! | has lost a swap | a backoff | [`Contention::lost`] |
 //! | has answered all calls | the next call, for [`LINGER`] | [`Waiting::refresh_pause`] |
 //!
-//! A new call of the process ends each of these waits. Only `contention.rs` does I/O, for the door, and reads the clock.
-//! `tests/costs.rs` pins what a hand-over costs.
+//! A new call for the lock ends each of these waits. Only `contention.rs` reads the clock and does I/O. Its I/O is for the lock's *door*: a record by which
+//! a process that keeps losing swaps asks the others not to join the lock.
+//! `tests/costs.rs` checks how many round trips the engine needs.
 
 pub mod contention;
 pub mod crowd;
@@ -27,15 +29,17 @@ use ipc_mutex_core::time::Moment;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long the worker waits for the next call, which then knows the record, the door and the pace.
+/// How long the worker stays alive after it has answered all calls.
+/// A call within this time reuses what the worker knows: the record, the door and the poll rate.
 pub const LINGER: Duration = Duration::from_millis(250);
-/// How often a holder with waiters reads the record while it lingers.
+/// The interval at which the worker rereads the record during [`LINGER`], if this process holds the lock and others wait.
 const REFRESH: Duration = Duration::from_millis(16);
-/// A watch may be dead without a sign, so a waiter with a long `ttl` polls at least this often.
+/// The longest pause between polls on a store that reports changes through a watch.
+/// A watch can break unnoticed, so waiters still poll once per `ttl` or this time.
 const LONGEST_WATCH: Duration = Duration::from_secs(90);
-/// How often in one `ttl` a waiter considers whether a heartbeat is due to be read.
+/// How often in one `ttl` a waiter wakes to check whether the processes ahead of it are alive. Most of these checks send nothing.
 const CHECKS_PER_TTL: u32 = 20;
-/// How often in its holder's `ttl` a job looks at a lock that is overdue.
+/// How often in one `ttl` of the holder a job retries a lock whose holder may be dead, see [`job_pause`].
 const LOOKS_PER_TTL: u32 = 10;
 const LONGEST_JOB_PAUSE: Duration = Duration::from_secs(1);
 
@@ -45,16 +49,16 @@ const _: () = assert!(
     "a waiter would be passed over between two of its polls"
 );
 
-/// Why a waiter wakes. Of two reasons that are due together, the first one counts.
+/// Why a waiter wakes. If two reasons are due at the same time, the one that is declared first counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reason {
-    /// To read the record. For the other reasons, the worker plans again on the view that it has.
+    /// To read the record again. For the other reasons, the worker uses the copy of the record that it has.
     Poll,
-    /// To find dead entries ahead of it.
+    /// To check whether the holders and waiters ahead of it have died.
     LivenessCheck,
     /// To read a door that another process has closed.
     Door,
-    /// To pass over the waiters that have not claimed their turn.
+    /// To skip the waiters whose turn has come but who have not taken the lock, see `turns.rs`.
     UnclaimedTurn,
 }
 
@@ -62,7 +66,7 @@ pub enum Reason {
 pub struct Wake {
     pub after: Duration,
     pub reason: Reason,
-    /// After this time, a change that the store's watch reports also wakes the waiter, for a poll.
+    /// How long the waiter ignores the store's watch. After this time, a reported change wakes the waiter for a poll.
     pub watch_after: Duration,
 }
 
@@ -117,19 +121,22 @@ impl Waiting {
         }
     }
 
-    /// How long the releases still wait to share a write.
+    /// How much longer the pending releases wait for further ones to share their write.
     pub fn release_delay(&mut self, view: &View, demand: Demand, now: Moment) -> Option<Duration> {
         self.crowd.delay(&view.record, demand, now)
     }
 
-    /// The pause before a lingering holder reads the record again, if it does. With an old view, each newcomer would make the release conflict,
-    /// and add a round trip to the hand-over. A crowded record changes too often for that, and is costly to read.
+    /// The pause before a holder rereads the record during [`LINGER`], or `None` if it does not reread.
+    /// A release is a swap, which conflicts if a waiter has joined since the last read.
+    /// That costs the next holder a round trip, which rereading mostly avoids.
+    /// A crowded record is not reread, because it changes too often and is costly to read.
     pub fn refresh_pause(&self, view: &View) -> Option<Duration> {
         let has_few_waiters = !view.record.queue.is_empty() && !crowd::is_crowded(&view.record);
         (has_few_waiters && !self.has_watch && !self.pace.saves_reads()).then_some(REFRESH)
     }
 
-    /// Whether a poll also reads the door. That is free beside another read, but may cost a command beside the swaps of each turn.
+    /// Whether each poll also reads the door. That is done in a slow queue on a store that may limit the commands per second.
+    /// There, two reads share one command, whereas reading the door together with a swap may cost a second command.
     pub fn polls_door(&self) -> bool {
         self.pace.takes_slow_turns()
     }
@@ -139,7 +146,7 @@ impl Waiting {
         self.turns.observe(view, &self.process, self.has_watch);
     }
 
-    /// The places in the queue that this process passes over at `now`.
+    /// The indexes in the queue of the waiters that this process skips at `now`, because a turn has stayed unclaimed for too long.
     pub fn missed(&self, record: &LockRecord, now: Moment) -> Vec<usize> {
         self.turns.missed(record, &self.process, now)
     }
@@ -150,18 +157,18 @@ impl Waiting {
         self.crowd.wrote(view);
     }
 
-    /// Notes a conflict. Among readers, returns the limit in round trips for the backoff of [`Contention::lost`].
+    /// Notes a conflict. If the lock has only shared holders, returns the limit in round trips for the backoff of [`Contention::lost`].
     pub fn lost(&mut self, view: &View, demand: Demand) -> Option<u32> {
         self.crowd.lost(view, self.contention.conflicts() + 1, demand)
     }
 
-    /// Notes a failed exchange. The other waiters may not have reached the server either, so their turns begin anew.
+    /// Notes a failed read or swap. The other waiters may not have reached the server either, so their time to claim a turn starts again.
     pub fn failed(&mut self) {
         self.turns = Turns::default();
     }
 }
 
-/// When a job tries again whose lock has only overdue entries, with this `ttl`.
+/// The pause before `once()` or a schedule retries a lock whose holders and waiters are all late with their heartbeats. `ttl` is that of the first of them.
 pub fn job_pause(ttl: Duration) -> Duration {
     LONGEST_JOB_PAUSE.min(ttl / LOOKS_PER_TTL)
 }

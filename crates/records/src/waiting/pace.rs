@@ -1,4 +1,7 @@
 //! When a waiter polls: often if its turn is near, and seldom if the queue stands still. No I/O and no clock.
+//!
+//! A waiter's *place* is the number of waiters ahead of it, where neighbours from one process count as one. A *turn* is the time in which the queue advances
+//! by one place. A *metered* store may limit the commands per second, so waiters poll it less if the queue is slow.
 
 use crate::format::LockRecord;
 use ipc_mutex_core::time::Moment;
@@ -9,27 +12,28 @@ const LONGEST_PER_PLACE: Duration = Duration::from_millis(100);
 pub const LONGEST: Duration = Duration::from_millis(1024);
 /// A queue is slow if its turns take this long on average.
 const SLOW_TURN: Duration = Duration::from_millis(80);
-/// The shortest pause of the first waiter in a slow queue.
+/// On a metered store with a slow queue, the shortest pause of the waiter at place 0.
 const SLOW_FIRST: Duration = Duration::from_millis(20);
-/// That of the other waiters, for up to three places.
+/// On a metered store with a slow queue, the shortest pause per place of the other waiters. At most three places count.
 const SLOW_PER_PLACE: Duration = Duration::from_millis(60);
 
-/// The first waiter of this process on its way through the queue.
+/// How this process's first waiter has advanced. `first` is its initial place and `last` its best place so far, each with the time at which it was reached.
 #[derive(Clone, Copy)]
 struct Progress {
     request: Option<u64>,
     first: (u32, Moment),
     last: (u32, Moment),
-    /// Whether the lock was between two holders at first. The first step forward then took no turn.
+    /// Whether the lock had no holder at the first poll. The waiter ahead was then about to take it, so the first advance does not count as a turn.
     began_free: bool,
     /// When the last poll arrived, and whether it showed no holder.
     polled: (Moment, bool),
-    /// For how long the lock has waited for a sleeping waiter. If that counted, the pauses would keep a queue slow.
+    /// How long the lock has stood free because the next waiter had not polled yet. `is_slow` leaves this time out.
+    /// Otherwise long pauses would make the queue look slow, which would in turn keep the pauses long.
     unclaimed: Duration,
 }
 
 impl Progress {
-    /// Counts the present turn as complete.
+    /// Whether the turns of this wait took at least `SLOW_TURN` on average. The turn in progress counts as if it had just ended.
     fn is_slow(self) -> bool {
         let turns = self.first.0 - self.last.0 + u32::from(!self.began_free);
         self.polled.0.since(self.first.1) >= self.unclaimed + SLOW_TURN * turns.max(1)
@@ -39,7 +43,7 @@ impl Progress {
 #[derive(Default)]
 pub struct Pace {
     progress: Option<Progress>,
-    /// How long a place has taken so far.
+    /// The average time that the waiter has needed to advance by one place.
     per_place: Duration,
     is_metered: bool,
     /// Whether the queue was slow during the previous wait.
@@ -59,12 +63,12 @@ impl Pace {
         self.is_metered && (self.was_slow || self.progress.is_some_and(Progress::is_slow))
     }
 
-    /// As [`Self::saves_reads`], but not during a first wait, such as that of a standby.
+    /// Like [`Self::saves_reads`], but judges only by the previous wait. So it is false during a first wait, such as that of a standby for a leader's lock.
     pub fn takes_slow_turns(&self) -> bool {
         self.is_metered && self.was_slow
     }
 
-    /// When to read the record again that arrived at `read_at`.
+    /// Returns the time of the next poll. `read_at` is when `record` arrived.
     pub fn next_poll(&mut self, record: &LockRecord, process: &str, read_at: Moment) -> Moment {
         let (place, still) = self.advance(record, process, read_at);
         let expected = self.per_place * place / 2;
@@ -73,7 +77,7 @@ impl Pace {
             .clamp(SHORTEST_PER_PLACE * (place + 1), LONGEST_PER_PLACE * (place + 1));
         let pause = pause.max(still / 50).min(LONGEST);
         let (step, steps) = match place {
-            // The turn ahead has only just begun.
+            // The waiter has just reached the front, so the holder has probably just begun. The shortest pause is then twice as long.
             0 if still.is_zero() => (SLOW_FIRST, 2),
             0 => (SLOW_FIRST, 1),
             _ => (SLOW_PER_PLACE, place.min(3)),
@@ -88,12 +92,13 @@ impl Pace {
     fn advance(&mut self, record: &LockRecord, process: &str, now: Moment) -> (u32, Duration) {
         let mut ahead: Vec<_> = record.waiters_ahead(process).map(|entry| &entry.process).collect();
         let request = record.queue.get(record.place_of(process)).map(|entry| entry.request);
-        // The readers or permits of one process mostly enter together.
+        // Neighbouring waiters of one process count as one place, because its shared or semaphore requests are mostly granted together.
         ahead.dedup();
         let place = u32::from(u16::try_from(ahead.len()).unwrap_or(u16::MAX));
         if let Some(ended) = self.progress.take_if(|progress| progress.request != request) {
             self.was_slow = ended.is_slow();
-            // A waiter that sleeps until its turn measures no place, so it would keep the pace of a slow queue for good.
+            // The previous waiter never saw itself advance, perhaps because it slept until its turn. It then has not updated `per_place`.
+            // Halving the estimate keeps the long pauses of a once slow queue from lasting forever.
             if self.is_metered && ended.first.0 > 0 && ended.last.0 == ended.first.0 {
                 self.per_place /= 2;
             }
@@ -124,7 +129,7 @@ fn power_of_two(pause: Duration) -> Duration {
     Duration::from_millis(1 << pause.as_millis().max(1).ilog2())
 }
 
-/// The next multiple of `step`. So the polls of different names meet, and share round trips.
+/// The first multiple of `step` after `after`. Aligned in this way, the polls of different locks coincide and share round trips.
 fn on_grid(after: Moment, step: Duration) -> Moment {
     let step = step.as_nanos() as u64;
     Moment((after.0 / step + 1) * step)

@@ -1,7 +1,9 @@
-//! When a waiter that does not claim its turn is passed over. No I/O and no clock.
+//! Decides when to skip, or *pass over*, waiters that may be dead. This file does no I/O and reads no clock.
 //!
-//! Only the turn of the first waiters has come, so those behind them cannot show that they live. Therefore each process waits a little longer than
-//! the processes ahead of it, and then passes over all of these. The first living waiter enters, however many have died before it.
+//! When a waiter's turn comes, its process must *claim* the turn by writing the waiter into the record as a holder. A dead waiter never does.
+//! Only the waiters at the front can claim, so nothing shows whether those behind them are alive. Skipping one at a time would cost `PATIENCE` for each.
+//! Instead, each process waits a little longer than the processes ahead of it, and then passes over all of them.
+//! So the first living waiter gets the lock, however many ahead of it have died.
 
 use crate::format::{Entry, LockRecord};
 use crate::plan::called;
@@ -12,22 +14,24 @@ use std::time::Duration;
 
 /// How long a turn may stay unclaimed. It covers the longest pause between two polls, and a claim.
 pub const PATIENCE: Duration = Duration::from_millis(1500);
-/// What the last process of an endless queue waits in addition.
+/// The upper bound of the time that a process waits beyond `PATIENCE`. That time grows with the number of processes ahead, and approaches this bound.
 const LONGEST_STAGGER: Duration = Duration::from_millis(1200);
 
 #[derive(Default)]
 pub struct Turns {
-    /// Since when the turn of an entry has been unclaimed, by its process and ticket.
+    /// Since when each waiter's turn has been unclaimed. The key is the `process` and `ticket` of the waiter's entry.
     since: HashMap<(String, u64), Moment>,
-    /// When the exchange of the last view left.
+    /// When the request was sent whose reply `observe` saw last.
     looked: Option<Moment>,
 }
 
 impl Turns {
-    /// Notes the unclaimed turns of other processes. With a watch, a change is seen when it happens.
+    /// Notes the unclaimed turns of other processes, and estimates when each began.
+    /// `has_watch` says that the store reports changes at once. A new turn is then assumed to begin now, unless the record is certainly older.
     pub fn observe(&mut self, view: &View, process: &str, has_watch: bool) {
         let (time, now) = (view.time, view.time.received);
-        // A new turn began after the last look, and no later than the last write. So all waiters agree on its start, whenever they poll.
+        // A turn that is new in this view began after the previous read, and no later than the record's last write.
+        // It is dated by that write, but not before that read. So all waiters get about the same start, whenever they poll.
         let since_look = self.looked.replace(view.sent).filter(|_| !has_watch);
         let probable = since_look.map(|looked| time.since(view.written_at, now).min(now.since(looked)));
         let age = probable
@@ -49,7 +53,8 @@ impl Turns {
         Some(oldest + PATIENCE + LONGEST_STAGGER * between / (between + 8))
     }
 
-    /// The places in the queue that `process` passes over at `now`: those ahead of it, and all of a process that has missed a turn.
+    /// The indexes in the queue that `process` passes over at `now`. Once its deadline has passed, these are all waiters ahead of it,
+    /// and all waiters of any process that has left a turn unclaimed for `PATIENCE`.
     pub fn missed(&self, record: &LockRecord, process: &str, now: Moment) -> Vec<usize> {
         if self.deadline(record, process).is_none_or(|deadline| now < deadline) {
             return Vec::new();
