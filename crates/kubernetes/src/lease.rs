@@ -1,4 +1,5 @@
-//! The stored format: a record as a Lease.
+//! Converts between the lock engine's versioned records and Kubernetes Lease objects, and builds the queries for them.
+//! A record's body is an annotation of its Lease.
 
 use super::client::reply::milliseconds;
 use ipc_mutex_backend::url::standard::encode;
@@ -12,9 +13,10 @@ const SPACE_LABEL: &str = "ipc-mutex/space";
 const HASH_LABEL: &str = "ipc-mutex/hash";
 const ID: &str = "ipc-mutex/id";
 const BODY: &str = "ipc-mutex/record";
-/// The version that a write has replaced. An update that changes nothing would keep its version, so two swaps could succeed.
+/// The annotation with the `resourceVersion` that a write replaces. It makes every update a change.
+/// Kubernetes keeps the version if an update changes nothing, so two swaps that expect the same version could otherwise both succeed.
 const FOLLOWS: &str = "ipc-mutex/follows";
-/// How much of the id a name shows.
+/// How many characters of the id appear in a Lease's name.
 const READABLE: usize = 40;
 const PAGE_SIZE: usize = 500;
 const VERSION_LIMIT: u64 = 1 << 53;
@@ -29,7 +31,8 @@ fn hash(key: &Key) -> String {
     )
 }
 
-/// Names allow few characters, so the id's words are for people, and the hash tells keys apart.
+/// The name of the Lease for `key`.
+/// Kubernetes allows few characters in names, so the name has a simplified id for people to read, and a hash that makes it unique.
 pub fn name(key: &Key) -> String {
     let id = percent_decode_str(&key.id).decode_utf8_lossy().to_ascii_lowercase();
     let words = id
@@ -45,7 +48,7 @@ pub fn in_space(space: Space) -> String {
     format!("?labelSelector={}", encode(&format!("{SPACE_LABEL}={}", space.name())))
 }
 
-/// The query for one page of them.
+/// The query for one page of the Leases of `space`.
 pub fn page(space: Space, cursor: Option<&str>) -> String {
     format!(
         "{}&limit={PAGE_SIZE}&continue={}",
@@ -66,7 +69,7 @@ pub fn request(key: &Key, swap: &Swap) -> Value {
         .expect
         .as_ref()
         .map(|version| version.tag.as_deref().unwrap_or_default());
-    // A version that is not ours matches no Lease.
+    // `record` makes tags of the form "<resourceVersion> <uid>". Any other tag gets values that match no Lease, so the swap fails as a conflict.
     let (version, uid) = tag.map(|tag| tag.split_once(' ').unwrap_or(("1", "none"))).unzip();
     let Some(body) = swap.body.as_deref() else {
         return json!({ "preconditions": { "resourceVersion": version, "uid": uid } });
@@ -85,7 +88,7 @@ pub fn request(key: &Key, swap: &Swap) -> Value {
     })
 }
 
-/// A Lease without our annotation has an empty body. One without the server's time of writing is as young as `now`.
+/// Converts a Lease to a record. Without the annotation `BODY`, the body is empty. Without a time in `managedFields`, the record counts as written at `now`.
 pub fn record(lease: &Value, now: u64) -> Result<Record> {
     let writes = lease["metadata"]["managedFields"].as_array().into_iter().flatten();
     let times = writes.filter_map(|write| humantime::parse_rfc3339(write["time"].as_str()?).ok());
@@ -102,7 +105,8 @@ pub fn record(lease: &Value, now: u64) -> Result<Record> {
     })
 }
 
-/// The `resourceVersion` of a Lease or a list. Where it is a time in nanoseconds, microseconds tell the writes of one Lease apart.
+/// The `resourceVersion` of a Lease or a list, as a number below 2^53, the limit of JavaScript's exact integers.
+/// Some servers use a time in nanoseconds, which is larger. It is cut to microseconds, which still tell the writes of one Lease apart.
 pub fn version(object: &Value) -> Result<u64> {
     match metadata(object, "resourceVersion").parse::<u64>() {
         Ok(number) if number < VERSION_LIMIT => Ok(number),
@@ -122,7 +126,7 @@ pub fn id(lease: &Value) -> Option<&str> {
     lease["metadata"]["annotations"][ID].as_str()
 }
 
-/// Empty if it is missing.
+/// A text field of the object's `metadata`, or "" if the field is missing.
 pub fn metadata<'a>(object: &'a Value, field: &str) -> &'a str {
     object["metadata"][field].as_str().unwrap_or_default()
 }

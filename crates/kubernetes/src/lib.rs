@@ -37,7 +37,7 @@ async fn connect(server: &Server, context: Context) -> Result<store::Leases> {
     let store = store::Leases::new(client);
     let pinged = try_join(store.ping(Channel::Work), store.ping(Channel::Renewal)).await;
     if let Some(advice) = advice {
-        // A client that fails to connect emits no warning.
+        // A client that fails to connect emits no warnings, so the advice goes into the error's message instead.
         if let Err(error) = pinged {
             let message = format!("{}; {advice}", error.message);
             return Err(Error { message, ..error });

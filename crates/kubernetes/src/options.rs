@@ -28,7 +28,8 @@ impl StoreOptions for Options {
     };
 }
 
-/// The variables for an exec plugin. All environments are equal, so that an assignment to `process.env` does not lead to a second client.
+/// The environment variables for an exec plugin. Any two values compare as equal: mutexes share a client only if their options are equal,
+/// so a change to `process.env` would otherwise open a second client.
 #[derive(Debug, Clone, Eq)]
 pub struct Environment(pub Vec<(String, Secret)>);
 

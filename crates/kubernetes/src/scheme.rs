@@ -1,4 +1,4 @@
-//! The URLs of Kubernetes.
+//! Defines the `kubernetes:` and `rpm+kubernetes:` URLs: their parameters, their defaults, and what they take from environment variables.
 
 use super::options::{Environment, NAMESPACE, Options, is_namespace};
 use ipc_mutex_backend::options::{Span, Tls};
@@ -16,7 +16,7 @@ const TTL: Span = Span::from_ms(1000, Span::DAY_MS);
 const HOME: &str = if cfg!(windows) { "USERPROFILE" } else { "HOME" };
 
 pub static SCHEME: Scheme = Scheme {
-    // As client-go's leader election, which outlasts a pause of the control plane of 10 s.
+    // The same as the default lease of client-go's leader election. With it, a holder keeps its lock through a 10 s outage of the control plane.
     default_ttl: Some(Duration::from_secs(15)),
     user: User::Placeholder,
     takes_host_list: false,
@@ -79,7 +79,8 @@ fn complete(server: &mut Server, variables: Variables) {
                 false => format!("https://{host}:{port}"),
             });
         own.kubeconfigs = match variables.get("KUBECONFIG") {
-            // The files are read again later, perhaps in another working folder. This drops empty entries too.
+            // The paths are made absolute, because the files are read again later, perhaps after a change of the working directory.
+            // `absolute` fails for empty entries, which drops them.
             Some(list) => std::env::split_paths(&list).flat_map(std::path::absolute).collect(),
             None => Vec::from_iter(
                 variables

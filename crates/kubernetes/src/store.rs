@@ -1,4 +1,5 @@
-//! Reads, swaps and lists records as Leases.
+//! Implements the lock engine's [`Store`] on Kubernetes: reads, compares and swaps, and lists records, each of which is a Lease.
+//! An *exchange* is one batch of reads and swaps. A *throttled* request is one that the server has refused with status 429.
 
 use super::client::reply::Reply;
 use super::client::window::Window;
@@ -14,20 +15,22 @@ use std::rc::Rc;
 use std::time::Duration;
 
 const TERMS: Terms = Terms {
-    // Times have whole seconds, and come from any node of the control plane.
+    // The tolerated error of the server's time is large: timestamps have whole seconds, and come from the clock of any node of the control plane.
     slack: Duration::from_secs(30),
     resolution: Duration::from_secs(1),
     // All annotations together may have 256 KiB.
     max_bytes: 240 << 10,
     max_operations: 64,
     max_exchanges: 2,
-    // A leader of client-go outlasts an outage of 10 to 12 s of its 15 s.
+    // With six renewals per `ttl`, a hold survives an outage of five sixths of `ttl`.
+    // That matches client-go, whose leader survives 10 to 12 s of its 15 s lease.
     renewals_per_ttl: 6,
     has_watch: true,
     has_idle_timeout: false,
 };
 
-/// So many reads become one list. Fewer do not, because the server scans the namespace for a list.
+/// An exchange with at least this many reads sends one list request instead.
+/// For fewer reads that does not pay, because a list makes the server scan the namespace.
 const LIST_FROM: usize = 8;
 
 pub struct Leases {
@@ -56,7 +59,9 @@ impl Leases {
         }
     }
 
-    /// One request of an exchange. The engine repeats throttled work. A renewal needs no slot, and is repeated within its own limit.
+    /// Sends one request of an exchange.
+    /// On the work channel, it waits for a slot of the [`Window`], and a 429 is returned for the engine to repeat the request.
+    /// A renewal bypasses the window, and `Client::call` repeats it after a 429 until its timeout.
     async fn call(&self, channel: Channel, verb: Verb, tail: &str, body: Option<&Value>) -> Result<Reply> {
         if channel == Channel::Renewal {
             return self.client.call(&self.renewal, verb, tail, body).await;
@@ -68,14 +73,16 @@ impl Leases {
             Err(_) => {}
             Ok(_) => slot.answered(),
         }
-        // With few slots, one exchange can outlast `connect_timeout`, and the runtime sees only its end.
+        // With a small window, one exchange can take longer than `connect_timeout`, and callers see no progress until it ends.
+        // `tell_busy` extends their deadlines.
         if outcome.is_ok() && self.window.is_limited() {
             self.client.tell_busy();
         }
         outcome.map_err(|error| self.shorten_pause(error))
     }
 
-    /// A request that repeats before its `Retry-After` keeps its slot meanwhile, so the window limits such early requests.
+    /// Shortens the pause of a throttled request if the server's `Retry-After` is too long for the call's timeout.
+    /// The request then keeps its slot of the window while it pauses, so that the window also limits such early repeats.
     fn shorten_pause(&self, error: Error) -> Error {
         let Some(Condition::Throttled { pause_ms }) = error.condition else {
             return error;
@@ -95,7 +102,7 @@ impl Leases {
         seen(false, (reply.status == 200).then_some(&reply.body), reply.now)
     }
 
-    /// A list that answers all reads among `operations`, if that is worthwhile and allowed.
+    /// Answers all reads among `operations` with one list request. Returns `None` if the reads are few, or if the account may not list Leases.
     async fn read_together(&self, channel: Channel, operations: &[Operation]) -> Result<Option<Reply>> {
         let keys = Vec::from_iter(
             operations
@@ -146,7 +153,7 @@ impl Store for Leases {
         TERMS
     }
 
-    /// Each request has its own time limit, so a large exchange with a slow server still ends well.
+    /// The timeout applies to each request and not to the whole exchange, so a large exchange succeeds even on a slow server.
     async fn exchange(&self, channel: Channel, operations: &[Operation]) -> Result<Answers> {
         let list = &match self.read_together(channel, operations).await {
             Err(error) if !is_throttled(&error) => return Err(error),
@@ -167,7 +174,7 @@ impl Store for Leases {
                 }
             }
         });
-        // A refusal, as by a quota or an admission rule, concerns one Lease. An outage concerns all.
+        // A refusal, such as that of a quota or an admission rule, fails only its own operation. An outage fails the whole exchange.
         let answers = stream::iter(answers).buffered(POOL_SIZE / TERMS.max_exchanges);
         let answers = answers.map(|answer| match answer {
             Err(error) if error.kind == Kind::Connect && !is_throttled(&error) => Err(error),

@@ -1,4 +1,5 @@
-//! Tells waiters that a record has changed. One watch covers [`SPACE`], so it takes one connection however many names a process waits for.
+//! Wakes waiters when the Lease of their lock changes.
+//! One Kubernetes watch covers the Leases of all locks, so a process needs one connection however many locks it waits for.
 
 use super::client::{Client, Pool, Verb};
 use super::lease;
@@ -17,9 +18,10 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 const SPACE: Space = Space::Lock;
-/// The pace of waiters while the watch is broken or behind.
+/// The interval at which waiters poll while the watch is broken, or lags behind what they have read.
 const POLL: Duration = Duration::from_secs(1);
-/// A watch begins anew after this time, since a dead connection looks like a quiet one.
+/// The length of a *round*: one listing of the Leases and the watch that follows it.
+/// The watch is restarted this often, because a dead connection looks like a quiet one.
 const ROUND: Duration = Duration::from_secs(60);
 /// The pause after the server has denied the watch.
 const DENIED: Duration = Duration::from_secs(10);
@@ -29,7 +31,7 @@ const DENIED: Duration = Duration::from_secs(10);
 struct View {
     /// 0 while the watch is broken.
     revision: u64,
-    /// By name.
+    /// The version of each Lease, by the Lease's name.
     versions: HashMap<String, u64>,
 }
 
@@ -37,7 +39,8 @@ pub struct Watch {
     client: Rc<Client>,
     view: Sender<View>,
     task: RefCell<JoinSet<()>>,
-    /// Polls count from here, since the engine may drop each call before [`POLL`] has passed.
+    /// Polls are due at multiples of [`POLL`] from this instant. The engine may drop and repeat `changed` more often than that,
+    /// so a timer that started with each call might never fire.
     epoch: Instant,
 }
 
@@ -59,7 +62,7 @@ impl Watch {
         let (name, mut views) = (lease::name(key), self.view.subscribe());
         self.start();
         let version = |view: &View| view.versions.get(&name).copied();
-        // A view says nothing until it has caught up with the caller.
+        // The watch may lag behind the read that gave the caller `seen`. Until it has caught up, a different version is no sign of a change.
         let is_current = |view: &View| match seen {
             Some(seen) => view.revision >= seen,
             None => view.revision > 0 && version(view).is_none(),
@@ -83,7 +86,7 @@ impl Watch {
     }
 }
 
-/// Ends after a round at whose end nobody waits.
+/// Keeps `view` up to date, round after round. Returns if no waiter is subscribed at the end of a round, nor after the pause that follows.
 async fn run(client: Rc<Client>, view: Sender<View>) {
     let (pool, mut backoff) = (Pool::default(), Backoff::default());
     loop {
@@ -105,7 +108,7 @@ async fn run(client: Rc<Client>, view: Sender<View>) {
     }
 }
 
-/// Lists the Leases, and watches from the list's version: a watch alone would not tell of an earlier deletion.
+/// Lists the Leases, and then watches from the list's version. A watch without the list would not show that a Lease was deleted before it began.
 async fn round(client: &Client, pool: &Pool, view: &Sender<View>) -> Result<()> {
     let (mut versions, mut cursor) = (HashMap::new(), None);
     let (revision, from) = loop {

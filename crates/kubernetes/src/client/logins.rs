@@ -1,4 +1,5 @@
-//! Keeps the login fresh. An old one serves while the next is fetched, so a renewal waits for no file and no plugin.
+//! Caches the credentials for the API server, and refreshes them in the background. Requests use the old credentials until the new ones have arrived,
+//! so the renewal of a lock does not wait for a file or an exec plugin.
 
 use crate::config::{Config, Login};
 use ipc_mutex_backend::SingleFlight;
@@ -36,7 +37,7 @@ impl Logins {
         login
     }
 
-    /// A login that was fetched after the one that the server has `refused`.
+    /// Returns credentials that are newer than those that the server has `refused`. Fetches them, unless another request has done so already.
     pub async fn after(self: &Rc<Self>, refused: &Rc<Login>) -> Result<Rc<Login>> {
         let login = self.current.borrow().clone();
         match Rc::ptr_eq(&login, refused) {
@@ -63,7 +64,7 @@ async fn fetch(config: Arc<Config>) -> Result<Rc<Login>> {
     Ok(Rc::new(login))
 }
 
-/// Files and plugins may hang, and the runtime's thread keeps the leases.
+/// Runs `work` on a thread for blocking calls. Reading a file or running a plugin may hang, and the calling thread must stay free to renew the locks.
 pub async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
     let outcome = spawn_blocking(work).await;
     outcome.map_err(|_| Error::new(Kind::Connect, "the configuration of Kubernetes could not be read"))?

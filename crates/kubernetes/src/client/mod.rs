@@ -1,4 +1,8 @@
-//! Requests for the Leases of one namespace. A request is repeated only after 401 or 429, which the server answers before it acts.
+//! The HTTP client for the Lease objects of one namespace. It repeats a request only after status 401 or 429.
+//! The server sends these before it acts, so a write cannot take effect twice.
+//!
+//! The server answers 429 when an account has used up its *seats*, the concurrent requests that API Priority and Fairness allows it.
+//! *Renewals* are the requests that keep held locks alive. They have their own [`Pool`], and go before the other requests, which are called *work*.
 
 mod logins;
 pub mod reply;
@@ -26,18 +30,18 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 /// How many idle connections a pool keeps.
 pub const POOL_SIZE: usize = 32;
-/// Load balancers forget idle connections after four minutes or more, without a word.
+/// How long an idle connection is kept. Load balancers silently drop connections that have been idle for four minutes or more.
 const IDLE: Duration = Duration::from_secs(80);
 const RECENT: Duration = Duration::from_secs(1);
-/// A renewal gets this long, however short the lease is.
+/// The shortest timeout of a renewal, however short `ttl` is.
 const LEAST_PATIENCE: Duration = Duration::from_secs(1);
-/// Seconds.
+/// The largest `Retry-After` that is obeyed, in seconds.
 const LONGEST_RETRY_AFTER: u64 = 60;
 /// The most that is added to a pause, so that refused requests do not come back together.
 const JITTER: Duration = Duration::from_millis(250);
-/// How long before the repeat of a starved renewal no work is sent, so that the work in flight frees its seats.
+/// Work stops this long before the repeat of a renewal that was refused twice, so that the requests in flight can end and free their seats.
 const DRAIN: Duration = Duration::from_millis(500);
-/// The least time between two of [`Event::Busy`]. The runtime scans all its requests for each event.
+/// The shortest interval between two [`Event::Busy`] events. Each event is costly, because its receiver goes through all lock requests.
 const BUSY_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Copy)]
@@ -51,7 +55,7 @@ pub enum Verb {
 }
 
 impl Verb {
-    /// As in a Role.
+    /// The verb as the rules of an RBAC Role spell it.
     fn name(self) -> &'static str {
         match self {
             Verb::Get => "get",
@@ -128,14 +132,14 @@ impl Deadline {
 /// Connections for one purpose.
 #[derive(Default)]
 pub struct Pool {
-    /// With the certificates that they use.
+    /// The HTTP connections, and the certificates with which they were made. A change of certificates replaces the connections.
     connections: RefCell<Option<(Connections, Certificates)>>,
-    /// If the pool carries renewals: the `ttl`.
+    /// The locks' `ttl` if this pool carries renewals, and otherwise `None`.
     lease: Option<Duration>,
 }
 
 impl Pool {
-    /// Its requests are bounded by the lease that they renew, rather than by `connect_timeout`.
+    /// Creates the pool for renewals. The timeout of its requests follows from `ttl`, rather than from `connect_timeout`.
     pub fn for_renewals(ttl: Duration) -> Self {
         Self {
             lease: Some(ttl),
@@ -167,7 +171,7 @@ pub struct Client {
     logins: Rc<Logins>,
     state: Cell<State>,
     told_busy: Cell<Instant>,
-    /// Until when work leaves the seats to a renewal.
+    /// Until this time, `call_once` sends nothing, so that a refused renewal finds a free seat.
     yields_until: Cell<Instant>,
     context: Context,
 }
@@ -179,7 +183,7 @@ impl Client {
         let config = Arc::new(off_thread(|| Config::find(server)).await?);
         let Config { cluster, namespace, .. } = &*config;
         let scheme = if cluster.tls == Tls::Off { "http" } else { "https" };
-        // Whatever the name in the URL, `endpoints` says where connections go.
+        // The URL has the name that the server's certificate must match. Connections still go to the cluster's address, which `endpoints` supplies.
         let host = Address {
             host: cluster.tls_name.as_ref().unwrap_or(&cluster.address.host).clone(),
             port: cluster.address.port,
@@ -198,13 +202,15 @@ impl Client {
         }))
     }
 
-    /// One request, bounded by the pool's limit. `tail` follows the URL of the Leases. The reply is one that [answers](Reply::answers) `verb`.
+    /// Sends one request, with the pool's timeout. `tail` is appended to the URL of the Leases.
+    /// A reply that does not [answer](Reply::answers) `verb` becomes an error.
     pub async fn call(&self, pool: &Pool, verb: Verb, tail: &str, body: Option<&Value>) -> Result<Reply> {
         self.call_until(Deadline::after(self.limit(pool)), pool, verb, tail, body)
             .await
     }
 
-    /// As [`Client::call`], but a 429 fails at once with [`Condition::Throttled`] and the server's pause. Lets one starved renewal go first.
+    /// Like [`Client::call`], but a 429 fails at once with [`Condition::Throttled`] and the pause that the server asks for.
+    /// If work is being held back for a refused renewal, this waits first. It waits only once, even if the hold-back is extended meanwhile.
     pub async fn call_once(&self, pool: &Pool, verb: Verb, tail: &str, body: Option<&Value>) -> Result<Reply> {
         if Instant::now() < self.yields_until.get() {
             sleep_until(self.yields_until.get()).await;
@@ -232,7 +238,7 @@ impl Client {
         Ok(reply)
     }
 
-    /// Begins a watch. The caller reads and bounds the body.
+    /// Begins a watch. The caller reads the streamed body, and must limit its duration and size.
     pub async fn watch(&self, pool: &Pool, tail: &str) -> Result<Response> {
         let deadline = Deadline::after(self.limit(pool));
         let url = format!("{}{tail}", self.base);
@@ -257,7 +263,8 @@ impl Client {
         self.config.server.options.patience()
     }
 
-    /// A renewal may be slow, but must leave time for another one if its connection is dead.
+    /// The timeout of a request.
+    /// A renewal gets two fifths of `ttl`: that allows for a slow server, and leaves time for a second attempt if the connection is dead.
     fn limit(&self, pool: &Pool) -> Duration {
         pool.lease
             .map_or(self.patience(), |ttl| LEAST_PATIENCE.max(ttl * 2 / 5))
@@ -319,7 +326,8 @@ impl Client {
         }
     }
 
-    /// The pause after a 429. The server may ask for more than a lease or a call lasts, even long after an overload.
+    /// The pause after a 429 whose `Retry-After` was `asked`. The server may ask for longer than `ttl` or a call's timeout, even long after an overload.
+    /// Obeying that would lose the lock or fail the call, so the pause is shortened.
     pub fn pause(&self, pool: &Pool, asked: Duration) -> Duration {
         match pool.lease {
             Some(ttl) => asked.min(ttl / 10),
@@ -328,7 +336,9 @@ impl Client {
         }
     }
 
-    /// The pause of a renewal that was refused twice. If the server answers this process's work, that work may be keeping all seats full.
+    /// Sleeps for the `pause` of a renewal that was refused twice.
+    /// If the server has just answered other requests of this process, they may be occupying all seats.
+    /// Work is then held back from `DRAIN` before the repeat until shortly after it.
     async fn free_seats_within(&self, pause: Duration) {
         let repeat = Instant::now() + pause;
         sleep(pause.saturating_sub(DRAIN)).await;
@@ -338,7 +348,7 @@ impl Client {
         sleep_until(repeat).await;
     }
 
-    /// Extends the deadlines of the calls under way.
+    /// Reports that the server answers but requests are being held back. The receiver of the event extends the deadlines of the calls under way.
     pub fn tell_busy(&self) {
         if self.told_busy.get().elapsed() >= BUSY_INTERVAL {
             self.told_busy.set(Instant::now());
@@ -371,7 +381,7 @@ impl Client {
         Ok(connections)
     }
 
-    /// A URL without a host takes no `ca`.
+    /// What a TLS error calls the CA setting. A URL without a host cannot have the parameter `ca`, so the error names the cluster's configuration instead.
     fn ca_alias(&self) -> Option<&'static str> {
         let has_no_host = self.config.server.addresses.is_empty();
         has_no_host.then_some("the cluster's certificate-authority")
@@ -409,7 +419,8 @@ impl Client {
         Err(error)
     }
 
-    /// An API server that starts denies every request until it has loaded the Roles.
+    /// Fails with an outage if the server is not ready. This is checked after a 403: a starting API server denies
+    /// every request until it has loaded the RBAC Roles, which must not be mistaken for a missing permission.
     async fn check_ready(&self, pool: &Pool, deadline: Deadline) -> Result<()> {
         let (response, _) = self.send(pool, Verb::Get, &self.readiness, None, deadline).await?;
         if self
@@ -433,14 +444,14 @@ impl Client {
         let error = reply.refusal(verb, &self.config, login, has_answered);
         match error.kind {
             Kind::Connect => self.disconnect(pool),
-            // No caller sees the error of a watch or of a renewal.
+            // A missing permission is also emitted as a warning, because the error of a watch or of a renewal reaches no caller.
             Kind::Auth if has_answered && reply.status == 403 => self.context.warn("PERMISSION", &error.message),
             _ => {}
         }
         error
     }
 
-    /// The pool's other connections probably lead to the same broken server.
+    /// Notes a failure, and drops all connections of the pool, because they probably lead to the same broken server.
     fn disconnect(&self, pool: &Pool) {
         if let Some((connections, _)) = pool.connections.take() {
             self.endpoints.failed(&self.config.cluster.address, connections.at());

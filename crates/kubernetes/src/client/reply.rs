@@ -36,7 +36,8 @@ impl Reply {
         })
     }
 
-    /// Whether this is an outcome of `verb`. A gateway's own 404 must not pass for a free lock.
+    /// Whether this is a regular answer of the API server to `verb`: success, a missing Lease or a conflict.
+    /// The body is checked too, because a 404 from a proxy would otherwise look like a missing Lease, which means a free lock.
     pub fn answers(&self, verb: Verb) -> bool {
         let kind = &self.body["kind"];
         self.now > 0
@@ -50,7 +51,8 @@ impl Reply {
             }
     }
 
-    /// For a reply to `/readyz`, which the built-in Roles open to everybody. A gateway's own refusal says nothing.
+    /// Whether this reply to `/readyz` shows that the server is not ready. The built-in Roles let everybody read that path, so the API server's own 403
+    /// ("cannot get path") means that it has not loaded them yet. A 403 with another text may come from a proxy, and proves nothing.
     pub fn is_not_ready(&self) -> bool {
         match self.status {
             403 => self.text().contains("cannot get path"),
@@ -62,7 +64,8 @@ impl Reply {
         self.body["message"].as_str().or(self.body.as_str()).unwrap_or_default()
     }
 
-    /// The error for a reply that is no outcome of `verb`. Once the API server `has_answered`, a stranger in its place counts as an outage.
+    /// The error for a reply that [`Self::answers`] rejects. If the reply does not look like an API server's, `has_answered` decides the kind of error:
+    /// after the API server has answered at this address once, such a reply counts as an outage rather than as a wrong address.
     pub fn refusal(&self, verb: Verb, config: &Config, login: &Login, has_answered: bool) -> Error {
         let (status, verb, namespace) = (self.status, verb.name(), &config.namespace);
         let text = self.text();
@@ -74,7 +77,7 @@ impl Reply {
                 Kind::Auth,
                 "does not accept the token or the client certificate".to_owned(),
             ),
-            // Quotas and admission rules have this status too.
+            // Quotas and admission rules also answer 403. The word "cannot" tells a denial by RBAC from those.
             403 if text.contains(" cannot ") || self.body["kind"] != "Status" => (
                 Kind::Auth,
                 format!("denies the verb \"{verb}\" on leases in namespace \"{namespace}\": add it to the Role"),

@@ -1,4 +1,5 @@
-//! Reads YAML and JSON as people save them, in bounded memory. An error continues the sentence "the file …", and quotes no value.
+//! Reads and parses configuration files, such as a kubeconfig in YAML or JSON, with limits on size and depth.
+//! An error text is written to follow the file's name ("… is not valid YAML"). It quotes no value, because the file may contain secrets.
 
 use ipc_mutex_backend::shortage::is_shortage;
 use ipc_mutex_core::error::{Error, Kind};
@@ -9,14 +10,15 @@ use std::path::Path;
 use yaml_rust2::parser::{Event, Parser};
 use yaml_rust2::scanner::TScalarStyle;
 
-/// Room for several hundred clusters with their certificates.
+/// The largest file that is read. That is enough for a kubeconfig with several hundred clusters and their certificates.
 pub const MAX_BYTES: usize = 4 << 20;
 const MAX_DEPTH: usize = 32;
-/// Bounds the document with its aliases expanded. A node costs its text and [`NODE_COST`].
+/// Limits the memory of a document whose YAML aliases are expanded. Each node counts as the length of its text plus [`NODE_COST`].
 const MAX_COST: usize = 4 * MAX_BYTES;
 const NODE_COST: usize = 128;
 
-/// UTF-8, or UTF-16 with a byte order mark, which `>` writes in Windows PowerShell. `wrong` words the error, which is an outage in a shortage.
+/// Reads a text file in UTF-8, or in UTF-16 with a byte order mark, which the `>` of Windows PowerShell writes. `wrong` turns a reason into the error.
+/// If the host is out of file descriptors or memory, the file is not at fault, so the error gets the kind `Connect`, like an outage.
 pub fn text(path: &Path, wrong: impl Fn(String) -> Error) -> Result<String, Error> {
     let mut bytes = Vec::new();
     std::fs::File::open(path)
@@ -45,7 +47,7 @@ pub fn text(path: &Path, wrong: impl Fn(String) -> Error) -> Result<String, Erro
     }
 }
 
-/// Scalars of YAML stay text: a namespace may be called `007`. An empty file is null.
+/// Parses JSON or YAML. YAML scalars other than null stay strings, because a namespace called `007` must not become the number 7. An empty file gives null.
 pub fn parse(text: &str) -> Result<Value, String> {
     if let Ok(value) = serde_json::from_str(text) {
         return Ok(value);
@@ -66,16 +68,16 @@ pub fn parse(text: &str) -> Result<Value, String> {
     Ok(found)
 }
 
-/// Builds values from the parser's events. The crate's own loader would expand aliases without a limit.
+/// Builds values from the parser's events. The loader of `yaml_rust2` is not used, because it would expand aliases without a limit.
 struct Tree<'a> {
     parser: Parser<std::str::Chars<'a>>,
-    /// With their costs.
+    /// The value of each YAML anchor, and what each alias of it adds to `cost`.
     anchors: HashMap<usize, (Value, usize)>,
     cost: usize,
 }
 
 impl Tree<'_> {
-    /// `None` at the end of the enclosing list, mapping or file.
+    /// Parses the next value. Returns `None` at the end of the enclosing list, mapping or file.
     fn node(&mut self, depth: usize) -> Result<Option<Value>, String> {
         if depth > MAX_DEPTH {
             return Err("is nested too deeply".to_owned());

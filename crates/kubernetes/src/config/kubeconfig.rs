@@ -1,4 +1,5 @@
-//! What kubeconfig files mean. As in kubectl, the first file that defines a name wins, and paths are relative to that file.
+//! Finds the cluster, the namespace and the credentials of a context in kubeconfig files.
+//! As in kubectl, the first file that defines a name wins, and paths are relative to that file.
 
 use super::{Certificates, Cluster, Login, PLUGIN_TIME, REREAD, document, plugin, token_in};
 use crate::options::Options;
@@ -38,7 +39,8 @@ impl Kubeconfig {
         };
         let missing = match listed(options.kubeconfigs.iter()) {
             paths if paths.is_empty() => "KUBECONFIG is not set".to_owned(),
-            // The content has secrets.
+            // `KUBECONFIG` seems to contain a kubeconfig itself ("YXBpVmVyc2lv" is the start of "apiVersion" in base64).
+            // That has secrets, so the error must not quote it.
             paths if paths.contains(['\n', '{']) || paths.contains("YXBpVmVyc2lv") => {
                 "KUBECONFIG must be a path, not a file's content".to_owned()
             }
@@ -162,7 +164,8 @@ impl Entry<'_> {
         self.file.with_file_name("").join(path)
     }
 
-    /// The text in `<field>-data`, or else the file in `field`.
+    /// Returns a certificate or key as a path. PEM text in `<field>-data` comes first, and is registered under a stand-in path.
+    /// Otherwise `field` names a file.
     fn pem(&self, field: &str) -> Result<Option<PathBuf>> {
         let Some(data) = self.text(&format!("{field}-data")) else {
             return Ok(self.text(field).map(|path| self.beside(&path)));
@@ -176,7 +179,7 @@ impl Entry<'_> {
         }
     }
 
-    /// To ignore one of `fields` would mean another route or another identity than the file asks for.
+    /// Fails if one of the unsupported `fields` is set. Ignoring it would connect by another route, or as another user, than the kubeconfig asks for.
     fn refuse(&self, fields: &[&str]) -> Result<()> {
         let unset = [Value::Null, json!(""), json!([]), json!({})];
         match fields.iter().find(|field| !unset.contains(&self.fields[field])) {
@@ -190,7 +193,7 @@ impl Entry<'_> {
     }
 }
 
-/// The exec plugin of `user`.
+/// Builds the command that runs the exec plugin of `user`, the program that prints the user's credentials.
 fn command(user: &Entry, cluster: &Entry, options: &Options) -> Result<Command> {
     let exec = &user.fields["exec"];
     if exec["interactiveMode"] == "Always" {
@@ -212,7 +215,7 @@ fn command(user: &Entry, cluster: &Entry, options: &Options) -> Result<Command> 
             "config": named(&cluster.fields["extensions"], "client.authentication.k8s.io/exec").map(|item| &item["extension"]),
         });
     }
-    // Only JavaScript threads may read the process's own environment.
+    // The plugin gets the copy of the environment in `options`. Only JavaScript threads may read the real one, because they can change it at any time.
     command
         .env_clear()
         .envs(options.environment.0.iter().map(|(name, value)| (name, value.reveal())))
@@ -222,7 +225,7 @@ fn command(user: &Entry, cluster: &Entry, options: &Options) -> Result<Command> 
     Ok(command)
 }
 
-/// The cluster's CA in base64. A file that cannot be used is left for the connection to report.
+/// The cluster's CA certificate in base64, for the exec plugin. An unusable file gives `None`, because the attempt to connect reports that file later.
 fn ca_data(cluster: &Entry) -> Result<Option<String>> {
     let data = cluster.text("certificate-authority-data");
     let (None, Some(path)) = (&data, cluster.text("certificate-authority")) else {

@@ -1,4 +1,5 @@
-//! Where the cluster is, and who we are there: from the URL, the pod or a kubeconfig. Reading it may block.
+//! Finds the API server's address, the namespace and the credentials: in the URL, in the pod's service account, or in a kubeconfig.
+//! This reads files and may run an exec plugin, so it may block.
 
 mod document;
 mod kubeconfig;
@@ -19,7 +20,7 @@ const REREAD: Duration = Duration::from_secs(60);
 /// How long an exec plugin may run, unless `connect_timeout` is longer. The tools of cloud providers take seconds to start.
 const PLUGIN_TIME: Duration = Duration::from_secs(30);
 
-/// See [`ipc_mutex_backend::Capabilities::login_time`]. Only a URL without a host can lead to an exec plugin.
+/// The time to allow for an exec plugin, see [`ipc_mutex_backend::Capabilities::login_time`]. A URL with a host uses no kubeconfig, and so no plugin.
 pub fn login_time(server: &Server) -> Duration {
     match server.addresses.is_empty() {
         true => server.options.connect_timeout.max(PLUGIN_TIME),
@@ -31,7 +32,7 @@ pub fn login_time(server: &Server) -> Duration {
 #[derive(Clone, PartialEq)]
 pub struct Cluster {
     pub address: Address,
-    /// What a gateway wants before each path.
+    /// The path in the server's URL, which precedes the path of each request. An API server behind a proxy may have one.
     pub path: String,
     pub tls: Tls,
     /// The name in the server's certificate, if it is not the host.
@@ -58,7 +59,7 @@ impl Cluster {
     }
 }
 
-/// The files of TLS, or [texts](ipc_mutex_backend::secret::pem) in their place.
+/// The paths of the CA certificate, the client certificate and its key. A path may also stand for [PEM text in memory](ipc_mutex_backend::secret::pem).
 #[derive(Clone, Default, PartialEq)]
 pub struct Certificates {
     pub ca: Option<PathBuf>,
@@ -66,7 +67,7 @@ pub struct Certificates {
     pub key: Option<PathBuf>,
 }
 
-/// The part of the configuration that rotates.
+/// The credentials. They can be rotated, so they are read again after `refresh_after`.
 pub struct Login {
     pub token: Option<Secret>,
     pub certificates: Certificates,
@@ -79,7 +80,7 @@ enum Source {
     Context(String),
 }
 
-/// The part that stays while a client lives, whatever becomes the current context.
+/// The configuration that is fixed for the life of a client, even if the kubeconfig's `current-context` changes.
 pub struct Config {
     pub server: Server,
     pub cluster: Cluster,
@@ -88,8 +89,10 @@ pub struct Config {
 }
 
 impl Config {
+    /// Chooses the cluster and the namespace.
+    ///
     /// # Errors
-    /// `InvalidUrl`, which names the file and what is wrong with it. `Connect` in a shortage.
+    /// `InvalidUrl`, which names the file and what is wrong with it. `Connect` if the host is out of file descriptors or memory.
     pub fn find(server: Server) -> Result<Self> {
         let own: &Options = server.options.own.get();
         let folder = own.service_account.clone().unwrap_or_else(|| SERVICE_ACCOUNT.into());
@@ -136,7 +139,8 @@ impl Config {
         })
     }
 
-    /// What to tell a pod that has `KUBECONFIG`, as a CI job does: its locks do not exclude those who use that file.
+    /// Returns a warning if the pod's service account is used although `KUBECONFIG` is set, as it may be in a CI job.
+    /// The locks may then be in another cluster or namespace than those of the processes that use that file, and would not exclude them.
     pub fn ignored_kubeconfig(&self) -> Option<String> {
         let own: &Options = self.server.options.own.get();
         let is_set = |(name, value): &(String, Secret)| name == "KUBECONFIG" && !value.reveal().is_empty();
@@ -174,7 +178,7 @@ impl Config {
             }
             Source::Context(context) => {
                 let files = Kubeconfig::read(options.own.get())?;
-                // One cluster must not get the token of another.
+                // The client stays connected to `self.cluster`. If the context now names another server, its credentials must not be sent to the old one.
                 if files.cluster(context)? != self.cluster {
                     return Err(Error::new(
                         Kind::Auth,

@@ -1,4 +1,5 @@
-//! Runs an exec plugin. It uses plain threads: `tokio::process` would install a handler for SIGCHLD, which belongs to Node.js.
+//! Runs a kubeconfig's exec plugin, a program that prints credentials.
+//! This uses plain threads, because `tokio::process` would install a handler for SIGCHLD, and Node.js needs that signal for its own child processes.
 
 use super::Login;
 use super::document::MAX_BYTES;
@@ -12,7 +13,8 @@ use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
-/// Plugins have caches, and may print a token that is about to expire again and again.
+/// The shortest time before the plugin runs again.
+/// A plugin may keep printing a cached token that is about to expire, and would otherwise run in a tight loop.
 const SHORTEST_USE: Duration = Duration::from_secs(1);
 
 /// Adds the token or the certificate that `command` prints. Kills the plugin after `limit`.
@@ -31,7 +33,7 @@ pub fn log_in(login: &mut Login, mut command: Command, limit: Duration) -> Resul
             "printed no ExecCredential with a token or a certificate",
         ));
     }
-    // Without a time in UTC, the credential serves until the server refuses it.
+    // The credential is refreshed after three quarters of its remaining life. Without an expiry time in UTC, it is used until the server refuses it.
     login.refresh_after = match field("expirationTimestamp").map(humantime::parse_rfc3339) {
         Some(Ok(end)) => (end.duration_since(SystemTime::now()).unwrap_or_default() * 3 / 4).max(SHORTEST_USE),
         _ => Duration::MAX,
@@ -81,7 +83,8 @@ fn run(command: &mut Command, limit: Duration) -> Result<String> {
                 let complaint: String = text(complaint).unwrap_or_default().trim().chars().take(500).collect();
                 return Err(failure(command, Kind::Auth, &format!("failed ({status})")).because(complaint));
             }
-            // After an error, another part of the process has reaped the child. Its output decides.
+            // An error of `try_wait` means that other code in this process has reaped the child.
+            // The exit status is then unknown, so the output alone decides.
             Ok(Some(_)) | Err(_) => return Ok(text(output).unwrap_or_default()),
         }
     }
