@@ -1,4 +1,6 @@
-//! Writes that change no record. They serve a read, by what their write concern waits for.
+//! Write barriers: writes that change no record, and are sent before or after a read.
+//!
+//! The server answers a write only when its write concern is met, which covers all earlier writes too. So a barrier makes those writes durable.
 
 use crate::client::fault::{Failure, OUT_OF_DISK_SPACE};
 use crate::client::fields;
@@ -9,24 +11,27 @@ use bson::RawDocumentBuf;
 use ipc_mutex_core::error::Kind;
 
 /// Resolves when all writes that the server has applied are durable. A read at `majority` then shows them.
-/// A server that refuses the user's writes has none of ours to wait for.
+/// If the server refuses the barrier, this succeeds too: a server that refuses this user's writes has no write of ours to wait for.
 pub async fn await_earlier_writes(session: &mut Session) -> Result<(), Failure> {
     unless_refused(write(session, commands::empty_write()).await).map(drop)
 }
 
-/// A standalone server shows a write before its journal has it. A write on the connection of the read waits for the journal.
+/// Resolves when a standalone server has written to its journal what a read on `session` has just shown.
+/// Such a server shows a write before the journal has it, so a crash could still undo the write.
 pub async fn await_journal(session: &mut Session) -> Result<(), Failure> {
     match write(session, commands::empty_write()).await {
-        // A user who may only read gets no grant.
+        // A user without the right to write cannot be granted a lock. So no grant depends on this read, which may go without the barrier.
         Err(failure) if failure.error.kind == Kind::Auth => Ok(()),
         outcome => outcome.map(drop),
     }
 }
 
-/// Returns the concern with which the next read has the guarantee of `wanted`.
+/// Returns the read concern for the next read, and may send a write first. Together they give the guarantee of `wanted`.
 ///
-/// A linearizable read does not flush the primary's journal. If a majority needs that journal, the read waits for its timer.
-/// A write flushes it, and also proves that the primary is in office, provided that it changes a document.
+/// A linearizable read is slow in a replica set with one or two data-bearing members.
+/// There, a majority needs the primary's journal, and the read does not flush that journal but waits for the periodic flush.
+/// A write flushes the journal at once. If the write changes a document, it also proves that the server is still the primary.
+/// After such a write, a read at `majority` is as good as a linearizable one.
 pub async fn prepare_read(session: &mut Session, wanted: ReadConcern) -> Result<ReadConcern, Failure> {
     let needs_own_journal = session.hello.role == Role::Primary && session.hello.data_members <= 2;
     if wanted == ReadConcern::Majority || !needs_own_journal || session.connection.server.options.only_looks {
@@ -39,13 +44,13 @@ pub async fn prepare_read(session: &mut Session, wanted: ReadConcern) -> Result<
     })
 }
 
-/// A write after which the call may still be repeated.
+/// Sends a barrier, and leaves `may_have_written` as it was. A barrier changes no record, so the client may still retry the call afterwards.
 async fn write(session: &mut Session, command: RawDocumentBuf) -> Result<RawDocumentBuf, Failure> {
     let may_have_written = session.may_have_written;
     let outcome = session.write(command).await;
     session.may_have_written = may_have_written;
     let reply = outcome?;
-    // A statement that was interrupted may not have waited for anything.
+    // The reply can report success although its statement was interrupted. Such a statement may not have waited for earlier writes.
     let reports = fields::children(&reply, "writeErrors").ok_or_else(|| session.unexpected())?;
     let mut failures = reports.into_iter().map(|report| session.failure(report));
     match failures.find(|failure| !is_refusal(failure)) {
@@ -54,7 +59,8 @@ async fn write(session: &mut Session, command: RawDocumentBuf) -> Result<RawDocu
     }
 }
 
-/// Reads must go on without the right to write, and with a full quota or disk.
+/// Whether the server has refused the barrier, as for a missing right to write, a full quota or a full disk.
+/// Reads must still work in those cases, so they go without the barrier.
 fn is_refusal(failure: &Failure) -> bool {
     failure.code == Some(OUT_OF_DISK_SPACE) || (failure.code.is_some() && failure.error.kind != Kind::Connect)
 }

@@ -1,4 +1,4 @@
-//! The collection of records, as the engine sees it.
+//! The record engine's `Store` on a MongoDB collection: it reads, swaps (compare-and-swap) and lists records, each of which is one document.
 
 use crate::client::fault::Failure;
 use crate::client::session::Session;
@@ -19,7 +19,7 @@ use std::time::Duration;
 use tokio::time::timeout_at;
 
 const PAGE: usize = 1000;
-/// How many records a process examines at its start.
+/// How many records `find_leftover` reads when the store opens.
 const SAMPLE: usize = 100;
 
 pub struct Collection {
@@ -28,13 +28,13 @@ pub struct Collection {
     stand_in: StandIn,
     indexes: Indexes,
     has_leftover: bool,
-    /// Whether the primary may have a swap of the work channel that no majority has confirmed.
+    /// Whether a swap of the channel `Work` has failed in a way that may have left it on the primary, unconfirmed by a majority of the replica set.
     has_unconfirmed_swap: Rc<Cell<bool>>,
     confirmation: SingleFlight<Result<()>>,
 }
 
 impl Collection {
-    /// Connects. Unless the client only looks, begins to create what is missing, and looks for a leftover.
+    /// Connects. Unless the client is read-only (`only_looks`), this also starts to create missing indexes, and calls `find_leftover`.
     pub async fn open(server: &Server, context: Context) -> Result<Self> {
         let mut collection = Self {
             client: Client::new(server, context.clone()),
@@ -58,7 +58,13 @@ impl Collection {
         self.exchange(Channel::Work, &[]).await.map(drop)
     }
 
-    /// Opens the connection of renewals with this read. Heartbeats sort first, so a sample with any other record has all of them.
+    /// Whether a dead process seems to have left a record behind, which the engine should then clean up. See [`Store::has_leftover`].
+    ///
+    /// Each process that uses locks renews a heartbeat record (`Space::Beat`).
+    /// The oldest record of a sample counts as left behind if it is older than `ttl` plus the tolerated clock error, and names no process with a fresh
+    /// heartbeat.
+    /// Heartbeats sort first, so a sample that has any other record also has all heartbeats.
+    /// The read uses the channel `Renewal`, so that its connection is open before the first renewal.
     async fn find_leftover(&self) -> Result<bool> {
         let (found, now) = self
             .scan(Channel::Renewal, &[Space::Beat, Space::Door, Space::Lock], "", SAMPLE)
@@ -72,7 +78,7 @@ impl Collection {
         Ok(oldest.is_some_and(|oldest| is_old(&oldest) && !living.any(|(_, id, _)| oldest.body.contains(id))))
     }
 
-    /// The documents of [`commands::list`], and the server's time.
+    /// Runs [`commands::list`]. Returns at most `limit` documents, and the server's time in milliseconds since 1970.
     async fn scan(
         &self,
         channel: Channel,
@@ -90,14 +96,14 @@ impl Collection {
         self.run(channel, read).await
     }
 
-    /// An exchange that notes whether it leaves a swap unconfirmed.
+    /// Performs `operations`, and sets `has_unconfirmed_swap` if they fail after a swap may have reached the server.
     async fn perform_and_note(
         &self,
         session: &mut Session,
         operations: &[Operation],
     ) -> Result<exchange::Outcome, Failure> {
         let had_one = self.has_unconfirmed_swap.get();
-        // Set first, because a timeout drops this future.
+        // The flag is set before the exchange and corrected afterwards. A timeout drops this future, and the flag must then stay set.
         self.has_unconfirmed_swap
             .set(had_one || operations.iter().any(|each| each.swap.is_some()));
         let outcome = exchange::perform(session, operations).await;
@@ -113,7 +119,7 @@ impl Collection {
     }
 }
 
-/// The name of the space, the id and the record of each document that is one of ours.
+/// The name of the key space, the id and the record of each document in `found`. Skips a document that has no valid record.
 fn records(found: &[RawDocumentBuf]) -> impl Iterator<Item = (&str, &str, Record)> {
     found.iter().filter_map(|document| {
         let (space, id) = fields::text(document, "_id")?.split_once('/')?;
@@ -130,7 +136,7 @@ impl Store for Collection {
             max_bytes: 1 << 20,
             max_operations: 256,
             max_exchanges: 1,
-            // With the default `ttl`, a hold outlasts 25 s without a primary.
+            // A hold outlasts an outage of `ttl` less one renewal interval. With the default `ttl` of 30 s, that is 25 s without a primary.
             renewals_per_ttl: 6,
             has_watch: false,
             has_idle_timeout: true,
@@ -140,7 +146,8 @@ impl Store for Collection {
     async fn exchange(&self, channel: Channel, operations: &[Operation]) -> Result<Answers> {
         let perform = async |session: &mut Session| match channel {
             Channel::Work if !operations.is_empty() => self.perform_and_note(session, operations).await,
-            // The next heartbeat finds an unconfirmed one by its conflict.
+            // These exchanges need no tracking. An empty one writes nothing, and the channel `Renewal` swaps the process's heartbeat record.
+            // If such a swap took effect unconfirmed, the next one finds that out, because it meets another version than it expects.
             _ => exchange::perform(session, operations).await,
         };
         let outcome = self.run(channel, perform).await?;
@@ -167,7 +174,9 @@ impl Store for Collection {
         })
     }
 
-    /// Otherwise a cleanup would miss its entry while a secondary lags. All names share one wait, so that queries get their turn.
+    /// Resolves when a majority has confirmed what failed swaps have written, so that a read at `majority` shows it.
+    /// Otherwise, while a secondary lags, the cleanup of a failed request would not see the entry that the request wrote, and would leave the lock held.
+    /// Concurrent callers share one wait. A wait for each lock would keep the connection busy, and hold up queries.
     async fn await_failed_swaps(&self) -> Result<()> {
         if !self.has_unconfirmed_swap.get() {
             return Ok(());
@@ -186,12 +195,14 @@ impl Store for Collection {
         self.confirmation.join(wait).await
     }
 
-    /// The server purges by an index. Lone swaps would not notice that the index was dropped with its collection.
+    /// Removes nothing, because the server's TTL index removes the documents of deleted records. This only makes sure that the index exists.
+    /// If somebody drops the collection, the indexes and the document `clock` go with it.
+    /// A read misses that document and recreates them all, but an exchange of a single swap may send no read.
     async fn purge(&self) -> Result<bool> {
         self.check_clock().await.map(|()| false)
     }
 
-    /// The small tiers of Atlas throttle the whole application.
+    /// True, because the small tiers of MongoDB Atlas limit the operations per second, and then throttle the application's own queries too.
     fn is_metered(&self) -> bool {
         true
     }

@@ -1,6 +1,7 @@
-//! The commands, without their concerns and limits.
+//! Builds the MongoDB commands that read and write records. `Session` adds the read concern or write concern, and the time limit.
 //!
-//! In a pipeline, text that begins with `$` is an expression. So an id stands only in filters, and a body in a pipeline only inside `$literal`.
+//! In an update pipeline, MongoDB evaluates a string that begins with `$` as an expression. A record's id and body can be any text.
+//! So an id appears only in filters, and a body in a pipeline is wrapped in `$literal`.
 
 use crate::document::{CLOCK, COLLECTION, Stored, id_of};
 use bson::raw::cstr;
@@ -19,7 +20,7 @@ pub fn read(ids: &[String]) -> RawDocumentBuf {
     find(rawdoc! { "_id": { "$in": ids } })
 }
 
-/// The live records of `spaces` whose `_id` follows `after`, in the order of the index `list`.
+/// Finds the records of the key spaces `spaces` whose `_id` sorts after `after`, in the order of the index `list`. Deleted records are left out.
 pub fn list(spaces: &[Space], after: &str) -> RawDocumentBuf {
     let names = RawArrayBuf::from_iter(spaces.iter().map(|space| space.name()));
     let mut command = find(rawdoc! { "space": { "$in": names, "$exists": true }, "_id": { "$gt": after } });
@@ -27,7 +28,8 @@ pub fn list(spaces: &[Space], after: &str) -> RawDocumentBuf {
     command
 }
 
-/// A swap that also reads. It has taken place if the answer has its random number `write`.
+/// A compare-and-swap of one record, which also returns the resulting document.
+/// `write` is a random number that a successful swap stores. So the swap has taken place if the returned document has that number.
 pub fn swap(key: &Key, swap: &Swap, write: i64) -> RawDocumentBuf {
     let fits = match &swap.expect {
         None => rawdoc! { "$eq": [{ "$type": "$body" }, "missing"] },
@@ -50,8 +52,12 @@ pub fn swap(key: &Key, swap: &Swap, write: i64) -> RawDocumentBuf {
     }
 }
 
-/// A statement of [`update`]. A reply does not tell which statements have matched, so each is an upsert, and a miss shows:
-/// as a duplicate key, or as an insertion if the document is gone. An insertion stores a body only if `old` has none.
+/// One statement for [`update`]: a compare-and-swap from the state `old` to the state `new`.
+///
+/// The reply to an update does not tell which statements have matched.
+/// So each statement is an upsert, whose mismatch does show in the reply: as a duplicate key if the document has another version, or as an insertion if the
+/// document is gone.
+/// If `old` has a body, such an insertion is a failed swap, and stores only a deleted record. If `old` has none, the insertion creates the record.
 pub fn replacement(key: &Key, old: &Stored, new: &Stored, now: u64) -> RawDocumentBuf {
     let (version, space) = (new.version as i64, key.space.name());
     let change = match (new.body.as_deref(), &old.body) {
@@ -71,12 +77,13 @@ pub fn update(statements: impl IntoIterator<Item = RawDocumentBuf>) -> RawDocume
     rawdoc! { "update": COLLECTION, "ordered": false, "updates": RawArrayBuf::from_iter(statements) }
 }
 
-/// A write that changes nothing. Its write concern still waits for all earlier writes.
+/// A write that changes nothing. Its write concern still makes the server wait until all earlier writes are durable.
 pub fn empty_write() -> RawDocumentBuf {
     update([rawdoc! { "q": { "_id": CLOCK }, "u": { "$unset": { "body": "" } } }])
 }
 
-/// A write that always changes the clock, if that exists.
+/// A write that changes a document but no record: it increments a counter in the document [`CLOCK`], if that exists.
+/// `barrier::prepare_read` sends it before a read, to prove that the server is still the primary.
 pub fn count_read() -> RawDocumentBuf {
     update([rawdoc! { "q": { "_id": CLOCK }, "u": { "$inc": { "reads": 1_i64 } } }])
 }
@@ -89,7 +96,7 @@ pub fn create_indexes(is_standalone: bool) -> RawDocumentBuf {
             { "name": "list", "key": { "space": 1, "_id": 1 }, "partialFilterExpression": { "space": { "$exists": true } } },
         ],
     };
-    // By default, the build waits for a member that is down.
+    // By default, an index build waits for all voting members of a replica set, even for one that is down.
     if !is_standalone {
         command.append(cstr!("commitQuorum"), "majority");
     }

@@ -1,7 +1,8 @@
-//! One exchange of the engine, on one connection.
+//! Performs an *exchange* on one connection: a list of reads and swaps (compare-and-swap operations) that the record engine sends together.
 //!
-//! A lone swap is one command. A batch reads first, which answers its reads and conflicts, and then writes the swaps that fit.
-//! A swap that loses a race between the two begins again with the read.
+//! An exchange of a single swap is normally one `findAndModify`. Any other exchange is a batch, which first reads all its records.
+//! That answers the reads, and the swaps that expect another version. One `update` then writes the remaining swaps.
+//! If another process changes a record between the read and the `update`, the swap of that record starts again with the read.
 
 use crate::client::fault::{DUPLICATE_KEY, Failure, NOT_PRIMARY};
 use crate::client::fields;
@@ -15,13 +16,15 @@ use ipc_mutex_records::store::{Key, Operation, Seen, Space, Swap};
 use std::collections::HashMap;
 
 pub struct Outcome {
-    /// One for each operation.
+    /// One answer for each operation, in their order.
     pub answers: Vec<Result<Seen>>,
-    /// Whether a read has missed the document [`CLOCK`].
+    /// Whether a read has found the document [`CLOCK`] missing, which means that the indexes may be missing too.
     pub lacks_clock: bool,
 }
 
-/// Exclusion survives a stale read of a lock, but jobs and reservations act on what they read.
+/// The read concern for records of these key spaces.
+/// A stale read of a lock cannot give the lock to two holders, because a swap that is based on it fails.
+/// But `once()` and reservations act directly on the records that they read (`Mark` and `Reservation`), so those reads must be linearizable.
 pub fn concern_for(mut spaces: impl Iterator<Item = Space>) -> ReadConcern {
     match spaces.any(|space| matches!(space, Space::Mark | Space::Reservation)) {
         true => ReadConcern::Linearizable,
@@ -29,7 +32,7 @@ pub fn concern_for(mut spaces: impl Iterator<Item = Space>) -> ReadConcern {
     }
 }
 
-/// The server's time from the documents that a read has `found`. Without any, that takes a command.
+/// The server's time, from the field `now` of the documents that a read has `found`. If it has found none, this pings the server for the time.
 pub async fn time_of(session: &mut Session, found: &[RawDocumentBuf]) -> Result<u64, Failure> {
     match found.first() {
         Some(document) => Ok(fields::time(document, "now").ok_or_else(|| session.unexpected())?),
@@ -37,7 +40,7 @@ pub async fn time_of(session: &mut Session, found: &[RawDocumentBuf]) -> Result<
     }
 }
 
-/// Without operations, this only looks for the clock.
+/// Performs `operations`, and answers each. With an empty list, this only checks whether the document [`CLOCK`] exists.
 pub async fn perform(session: &mut Session, operations: &[Operation]) -> Result<Outcome, Failure> {
     if let [
         Operation {
@@ -68,7 +71,8 @@ pub async fn perform(session: &mut Session, operations: &[Operation]) -> Result<
     }
 }
 
-/// `None` if the swap has not taken place, and its answer needs a read.
+/// Performs a single swap by one `findAndModify`.
+/// `None` means that the swap has not taken place, and that the record's state is not known for sure. The caller then runs the swap as a batch.
 async fn swap_alone(session: &mut Session, key: &Key, swap: &Swap) -> Result<Option<Seen>, Failure> {
     let Ok(write) = try_random_word().map(u64::cast_signed) else {
         return Ok(None);
@@ -84,7 +88,8 @@ async fn swap_alone(session: &mut Session, key: &Key, swap: &Swap) -> Result<Opt
     let document = fields::child(&reply, "value");
     let swapped = document.and_then(|document| fields::number(document, "write")) == Some(write);
     session.may_have_written = swapped;
-    // A conflict writes nothing, so a primary that is cut off can report one.
+    // A swap that meets another version writes nothing, so even a former primary that is cut off can answer it, with stale data.
+    // Where reads must be linearizable, that answer is not used.
     let is_conclusive =
         swapped || session.is_standalone() || concern_for([key.space].into_iter()) == ReadConcern::Majority;
     let Some(document) = document.filter(|_| is_conclusive) else {
@@ -104,16 +109,17 @@ struct Batch<'a> {
     lacks_clock: bool,
 }
 
-/// A swap that fits what the read has shown.
+/// A swap whose expected version matches what the read has shown, and which is yet to be written.
 struct Change {
-    /// Of its operation.
+    /// The position of the swap in `Batch::operations`.
     index: usize,
     old: Stored,
     new: Stored,
 }
 
 impl Batch<'_> {
-    /// Answers the open operations, except the swaps that lose a race.
+    /// Performs the operations that have no answer yet, by one read and at most one `update`.
+    /// A swap stays without an answer if another process changes its record between the two.
     async fn round(&mut self) -> Result<(), Failure> {
         let open = Vec::from_iter(
             self.operations
@@ -184,7 +190,8 @@ impl Batch<'_> {
                 })),
             };
         }
-        // A statement that the server has skipped must not count as a swap.
+        // `n` counts the statements that have matched or inserted. Above, each statement without an error was taken to have run.
+        // If `n` disagrees, the server has skipped one, which must not be reported as a successful swap.
         match fields::number(&reply, "n") == Some(applied) {
             true => Ok(()),
             false => Err(self.session.unexpected().into()),
@@ -192,13 +199,15 @@ impl Batch<'_> {
     }
 }
 
-/// Whether a read shows a write that the caller has not seen, and may act on. A heartbeat or door leads only to swaps, which follow it in the journal.
+/// Whether a read shows a write that the caller has not seen before, and may act on. On a standalone server, that write must reach the journal first.
+/// Heartbeats (`Beat`) and the records that keep new waiters out of a contended lock (`Door`) are exempt.
+/// The engine acts on them only by swaps, and a swap is journaled after the write that it was based on.
 fn is_news(operation: &Operation, stored: &Stored) -> bool {
     let is_known = stored.version == 0 || (stored.body.is_some() && stored.body == operation.known);
     !is_known && !matches!(operation.key.space, Space::Beat | Space::Door)
 }
 
-/// For each of `count` statements, its item in the list `name`.
+/// For each of the `count` statements of an `update`, its item in the reply's list `name`, if it has one. `None` if that list is malformed.
 fn by_statement<'a>(reply: &'a RawDocument, name: &str, count: usize) -> Option<Vec<Option<&'a RawDocument>>> {
     let mut items = vec![None; count];
     for item in fields::children(reply, name)? {

@@ -1,4 +1,6 @@
-//! Creates the indexes, and then the clock. That can take seconds, so it has a connection of its own. Locks work meanwhile.
+//! Creates the collection's indexes in the background, and then inserts the document `clock`, whose presence tells all processes that the indexes exist.
+//!
+//! Building indexes can take seconds, so this uses a connection of its own. Locks work in the meantime.
 
 use crate::client::Client;
 use crate::commands;
@@ -13,14 +15,14 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 /// The pause after a failed attempt.
 const RETRY: Duration = Duration::from_secs(30);
-/// How long a closing client waits for an attempt. Otherwise short-lived processes might never finish one.
+/// How long a closing client waits for a running attempt to create the indexes. Without the wait, short-lived processes might never finish one.
 const LAST_WAIT: Duration = Duration::from_secs(1);
-/// An operator has created such an index with another name or other options.
+/// MongoDB's codes for an index that exists with another name or other options. An operator has created that index, and it counts as ours.
 const INDEX_CONFLICTS: [Option<i64>; 2] = [Some(85), Some(86)];
 
 #[derive(Default)]
 pub struct Indexes {
-    /// At most one task, which a drop aborts.
+    /// The running attempt to create the indexes, if any. Dropping the `JoinSet` aborts it.
     attempt: RefCell<JoinSet<()>>,
     failure: Rc<LastFailure>,
 }
@@ -28,12 +30,12 @@ pub struct Indexes {
 #[derive(Default)]
 struct LastFailure {
     at: Cell<Option<Instant>>,
-    /// A refusal, until the user has been warned.
+    /// The error with which the server has refused an attempt. It is kept until `warn_of_refusal` reports it.
     unreported: Cell<Option<Error>>,
 }
 
 impl Indexes {
-    /// Begins an attempt, unless one is under way or has failed recently.
+    /// Starts an attempt to create the indexes, unless one is under way or has failed recently.
     pub fn create(&self, client: &Rc<Client>) {
         let mut attempt = self.attempt.borrow_mut();
         attempt.try_join_next();
@@ -52,7 +54,8 @@ impl Indexes {
         });
     }
 
-    /// To be called after a write. A user who only reads needs no warning.
+    /// Warns if the server has refused to create the indexes.
+    /// Call this only after a successful write: a user who only reads leaves no documents behind, and needs no warning.
     pub fn warn_of_refusal(&self, context: &Context) {
         if let Some(error) = self.failure.unreported.take() {
             context.warn(
@@ -75,7 +78,7 @@ async fn create(client: &Client, deadline: Instant) -> Result<()> {
     {
         return Err(failure.error);
     }
-    // If another process was faster, the reply only lists a duplicate key.
+    // If another process has inserted the document first, the reply lists a duplicate key in `writeErrors`, which does not fail this call.
     session.write(commands::create_clock()).await?;
     Ok(())
 }

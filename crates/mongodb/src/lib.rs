@@ -1,4 +1,6 @@
-//! MongoDB: a driver of the record engine. [`collection`] keeps records in documents, by the [`commands`] that an [`exchange`] sends through [`client`].
+//! Locks on MongoDB. The record engine (`ipc_mutex_records`) implements the locks, and this crate is the driver that stores the engine's records.
+//!
+//! [`collection`] implements the engine's `Store`. [`exchange`] performs its reads and writes, [`commands`] builds the commands, and [`client`] sends them.
 
 mod barrier;
 mod client;

@@ -29,15 +29,15 @@ impl Mechanism {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Options {
     pub auth_source: Option<String>,
-    /// `None` lets the server choose among the two kinds of SCRAM.
+    /// The parameter `authMechanism`. With `None`, the client uses SCRAM-SHA-256 if the server offers that for the user, and otherwise SCRAM-SHA-1.
     pub mechanism: Option<Mechanism>,
     pub replica_set: Option<String>,
-    /// Whether the members that a server names are left alone.
+    /// The parameter `directConnection`: the client contacts only the URL's host, and not the other members of that host's replica set.
     pub is_direct: bool,
     /// Whether the URL's host is a name whose SRV records list the servers.
     pub is_srv: bool,
     pub srv_service: Option<String>,
-    /// Those of Node.js when the mutex opened. Only with `is_srv`.
+    /// The DNS servers that Node.js was using when the mutex opened. Empty unless `is_srv` is set.
     pub name_servers: Vec<SocketAddr>,
 }
 
@@ -59,12 +59,12 @@ impl Options {
     }
 }
 
-/// The database of the locks. The default is that of MongoDB's drivers.
+/// The database that stores the locks: the one in the URL's path, or else `test`, as in MongoDB's own drivers.
 pub fn database(server: &Server) -> &str {
     database_in_path(server).unwrap_or("test")
 }
 
-/// The database that knows the user. `from_dns` is the `authSource` of a TXT record.
+/// The database in which the user is defined, and against which the client authenticates. `from_dns` is the `authSource` of a TXT record.
 pub fn auth_source<'a>(server: &'a Server, from_dns: Option<&'a str>) -> &'a str {
     let own = Options::of(&server.options);
     if own.mechanism == Some(Mechanism::X509) {

@@ -1,4 +1,4 @@
-//! The URLs of MongoDB.
+//! Describes `rpm+mongodb://` URLs to the shared URL parser: their defaults, their parameters, and the advice in error messages.
 
 mod standard;
 
@@ -9,15 +9,15 @@ use ipc_mutex_backend::url::{Server, Variables, refusal};
 use ipc_mutex_core::error::Result;
 use std::time::Duration;
 
-/// Each renewal is a commit.
+/// The allowed range of `ttl`. It starts at one second, because each renewal of a lease costs the server a durable write.
 const TTL: Span = Span::from_ms(1_000, Span::DAY_MS);
 
 pub static SCHEME: Scheme = Scheme {
-    // Both outlast an election, which takes about 12 s after the death of a primary.
+    // The default lease and the default timeout both outlast an election, which takes about 12 s after the death of a primary.
     default_ttl: Some(Duration::from_secs(30)),
     default_connect_timeout: Some(Duration::from_secs(15)),
     socket: Socket::File,
-    // Without a database in the path, the locks and the login have different defaults.
+    // A URL without a database gets the empty name, because no single default fits: the locks then use `test`, and the login uses `admin`.
     default_database: Some(""),
     parameters: &[
         "authSource",
@@ -65,13 +65,15 @@ fn complete(server: &mut Server, variables: Variables) {
         .change(|own: &mut Options| own.name_servers = variables.name_servers());
 }
 
-/// 2.4.0 ignores `dbName`, so a process that obeyed it would not exclude one of that release.
+/// The advice for a URL with the parameter `dbName`, which this package ignores. `None` for any other parameter.
+/// Release 2.4.0 ignores it too. A process that obeyed it would keep its locks in another database, and would not exclude a process of that release.
 fn advise_on_db_name(server: &Server, parameter: &str) -> Option<String> {
     if !parameter.eq_ignore_ascii_case("dbName") {
         return None;
     }
     let (own, source) = (Options::of(&server.options), options::auth_source(server, None));
-    // The path is also the default of `authSource`, unless a TXT record has one.
+    // The database in the path is also the default of `authSource`, so a new path could break the login.
+    // The advice therefore spells out the present `authSource`, except for `mongodb+srv://`, where a TXT record may supply it.
     let login = match server.credentials.user.is_some() && own.auth_source.is_none() && !own.is_srv {
         true => format!("?authSource={source}"),
         false => String::new(),
@@ -106,7 +108,7 @@ fn mechanism(value: &str) -> Result<Option<Mechanism>> {
     if found.is_some() || name == "DEFAULT" {
         return Ok(found);
     }
-    // Any other value may be the rest of a password.
+    // The message repeats the value only if it is a known mechanism. Any other value may be a part of a password that was not percent-encoded.
     let shown = UNSUPPORTED.into_iter().find(|each| *each == name).unwrap_or("it");
     let reason = format!("{shown} is not supported; use SCRAM-SHA-256, SCRAM-SHA-1 or MONGODB-X509");
     Err(refusal::of_parameter("authMechanism", &reason))

@@ -1,4 +1,4 @@
-//! Advice for the hosts of Atlas, which gives no reason when it turns a client away.
+//! Advice in error messages for hosts of MongoDB Atlas. Atlas gives no reason when it refuses a connection, so the advice names likely causes.
 
 use std::io;
 use tokio_rustls::rustls::{self, AlertDescription};
@@ -12,7 +12,8 @@ pub fn has_host(host: &str) -> bool {
         .ends_with(".mongodb.net")
 }
 
-/// Whether a new connection may fail like this if its address is not on the access list. Of the failures of TLS, only an alert fits.
+/// Whether `cause`, the failure of a new connection, may mean that the client's IP address is not on Atlas's access list.
+/// That holds for any network error, and for two TLS alerts from the server. Other TLS errors, such as an invalid certificate, do not count.
 pub fn may_be_refusal(cause: &io::Error) -> bool {
     matches!(
         cause.get_ref().and_then(|inner| inner.downcast_ref()),

@@ -8,7 +8,7 @@ pub const INVALID_NAMESPACE: i64 = 73;
 pub const UNSATISFIABLE_WRITE_CONCERN: i64 = 100;
 pub const READ_CONCERN_MAJORITY_NOT_ENABLED: i64 = 148;
 pub const MECHANISM_UNAVAILABLE: i64 = 334;
-/// Atlas gives this code to all refusals of its proxy.
+/// The code of all errors that come from the proxy of MongoDB Atlas. Only their messages tell them apart.
 pub const ATLAS: i64 = 8000;
 pub const DUPLICATE_KEY: i64 = 11000;
 pub const DATABASE_DIFFER_CASE: i64 = 13297;
@@ -19,7 +19,7 @@ pub const NOT_PRIMARY: i64 = 10107;
 const INTERRUPTED_DUE_TO_REPL_STATE_CHANGE: i64 = 11602;
 const NOT_PRIMARY_NO_SECONDARY_OK: i64 = 13435;
 const NOT_PRIMARY_OR_SECONDARY: i64 = 13436;
-/// The member has stepped down.
+/// The codes that say that the server is not the primary of its replica set, or has just stepped down.
 pub const NO_LONGER_PRIMARY: &[i64] = &[
     PRIMARY_STEPPED_DOWN,
     NOT_PRIMARY,
@@ -34,7 +34,8 @@ const POOLED_CONNECTION_ACQUISITION_REJECTED: i64 = 450;
 const INGRESS_REQUEST_RATE_LIMIT_EXCEEDED: i64 = 462;
 const INGRESS_OPERATION_RATE_LIMIT_EXCEEDED: i64 = 463;
 const INTERRUPTED_DUE_TO_OVERLOAD: i64 = 473;
-/// These have the label `SystemOverloadedError`, but an item of `writeErrors` has no labels.
+/// The codes of an overloaded server. A failed command also has the label `SystemOverloadedError`.
+/// But an item of `writeErrors` has no labels, so the client must know the codes.
 pub const OVERLOADED: &[i64] = &[
     ADMISSION_QUEUE_OVERFLOW,
     RATE_LIMIT_EXCEEDED,
@@ -67,7 +68,7 @@ const SOCKET_EXCEPTION: i64 = 9001;
 const INTERRUPTED_AT_SHUTDOWN: i64 = 11600;
 const INTERRUPTED: i64 = 11601;
 const STALE_CONFIG: i64 = 13388;
-/// Shutdowns, conflicts, killed commands and cursors, and a mongos without its shard.
+/// The codes of temporary failures: shutdowns, conflicts, killed commands and cursors, and a `mongos` router that cannot reach its shard.
 pub const UNAVAILABLE: &[i64] = &[
     HOST_UNREACHABLE,
     HOST_NOT_FOUND,
@@ -101,7 +102,7 @@ const NOT_IMPLEMENTED: i64 = 238;
 const DOCUMENTDB_FEATURE_NOT_SUPPORTED: i64 = 303;
 const UNDEFINED_VARIABLE: i64 = 17276;
 const UNRECOGNIZED_PIPELINE_STAGE: i64 = 40324;
-/// From servers that imitate MongoDB.
+/// The codes for a missing feature. They come from servers that imitate MongoDB, such as DocumentDB.
 pub const UNSUPPORTED: &[i64] = &[
     COMMAND_NOT_FOUND,
     COMMAND_NOT_SUPPORTED,

@@ -1,4 +1,4 @@
-//! One connection, which carries one command at a time.
+//! One connection to a MongoDB server. It sends one command at a time, and reads the reply.
 
 use super::fault::{self, Failure};
 use super::wire;
@@ -15,7 +15,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 pub struct Connection {
     pub server: Rc<Server>,
     pub host: Address,
-    /// `None` for a Unix socket.
+    /// The IP address by which `host` was reached. `None` for a Unix socket.
     address: Option<IpAddr>,
     stream: BufReader<Box<dyn Stream>>,
     last_id: u32,
@@ -32,7 +32,8 @@ impl Connection {
         }
     }
 
-    /// The caller bounds the wait. It must drop the connection if it gives up, or if the failure has no code.
+    /// Sends `command` to `database`, and returns the reply. This has no timeout, so the caller must set one.
+    /// After a timeout, or a failure without a `code`, the stream may be broken or hold an unread reply. The caller must then drop the connection.
     pub async fn run(&mut self, database: &str, mut command: RawDocumentBuf) -> Result<RawDocumentBuf, Failure> {
         command.append(cstr!("$db"), database);
         self.last_id = self.last_id.wrapping_add(1);
@@ -55,12 +56,13 @@ impl Connection {
         fault::of_reply(&reply, host, server).map_or(Ok(reply), Err)
     }
 
-    /// Whether the server has closed this idle connection. A write that is sent to find out could not be repeated.
+    /// Whether the server has closed this idle connection. The check sends nothing, and does not wait.
+    /// Without it, the next write would fail with an unknown outcome, and such a write cannot be retried.
     pub fn has_ended(&mut self) -> bool {
         self.stream.fill_buf().now_or_never().is_some()
     }
 
-    /// Makes new connections prefer the other addresses of the host.
+    /// Records that this connection's IP address has failed, so that new connections prefer the other addresses of the host.
     pub fn blame_address(&self) {
         if let Some(address) = self.address {
             Host::of(&self.host.host, self.host.port).blame(address);

@@ -1,6 +1,7 @@
-//! Asks name servers for SRV and TXT records: those of Node.js in their order, and then the system's.
+//! Looks up the SRV and TXT records of a `mongodb+srv://` URL. It queries the name servers that Node.js uses, in their order, and then the system's.
 //!
-//! A public server denies a private name, often faster than the private server answers. So only SRV records end the search.
+//! A public name server answers "no such record" for a private name, often before the private name server has answered.
+//! So a negative answer does not stop the lookup, which goes on until a server returns SRV records, all have answered or failed, or the deadline passes.
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use hickory_resolver::TokioResolver;
@@ -13,18 +14,19 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// How long a server may be silent before the next one is asked. A late answer still counts.
+/// The longest wait for one name server before the next one is queried too. A later answer from the slow server still counts.
 const LONGEST_TURN: Duration = Duration::from_millis(200);
 
-/// No server has given an SRV record.
+/// The failure of a lookup: no name server has returned an SRV record.
 pub struct NotFound {
-    /// Whether a server has said that there is none.
+    /// Whether a name server has answered that no SRV record exists. Otherwise each server has failed or stayed silent.
     pub is_denied: bool,
-    /// The outcome at each server.
+    /// For the error's cause: what each name server has answered, or why the servers could not be listed.
     pub cause: String,
 }
 
-/// The records of the first server that knows `service` at `name`.
+/// The SRV and TXT records from the first name server that returns an SRV record for `service` at `name`.
+/// `of_node` has the name servers that Node.js uses.
 pub async fn look_up(
     of_node: &[SocketAddr],
     service: &str,
@@ -35,7 +37,7 @@ pub async fn look_up(
         is_denied: false,
         cause,
     })?;
-    // Half of the time is left for connecting.
+    // The wait before the next name server is queried. All queries start in the first half of the time, which leaves the rest for connecting.
     let turn = LONGEST_TURN.min((deadline - Instant::now()) / 2 / servers.len().max(1) as u32);
     let (mut unasked, mut questions) = (servers.iter(), FuturesUnordered::new());
     let (mut outcomes, mut is_denied) = (BTreeMap::new(), false);
@@ -70,12 +72,15 @@ pub async fn look_up(
     })
 }
 
-/// A server in both lists is asked in both ways: with EDNS, which spares long answers the way over TCP, and as the system says.
+/// The name servers to query: first `of_node`, which Node.js uses, and then those of the system's configuration.
+/// The first group is queried with EDNS, so that a long answer needs no retry over TCP. The second is queried with the system's options.
+/// A server that is in both groups is listed twice, once for each way.
 fn name_servers(of_node: &[SocketAddr]) -> Result<Vec<NameServer>, String> {
     let (of_system, options) = match read_system_conf() {
         Ok((config, options)) => (config.name_servers, options),
         Err(error) if of_node.is_empty() => return Err(error.to_string()),
-        // Node.js accepts settings that hickory refuses, such as a search domain with a leading dot.
+        // The resolver library, hickory, refuses some system settings that Node.js accepts, such as a search domain with a leading dot.
+        // The name servers of Node.js are then used alone.
         Err(_) => Default::default(),
     };
     let of_node = of_node.iter().map(|address| {
@@ -100,7 +105,7 @@ struct NameServer {
 }
 
 impl NameServer {
-    /// The final dot of each name rules out the search domains.
+    /// Queries this server for the SRV and TXT records. Each queried name ends with a dot, so that the resolver appends no search domain.
     async fn ask(&self, service: &str, name: &str) -> Result<Vec<RData>, NetError> {
         let config = ResolverConfig::from_name_servers(vec![self.config.clone()]);
         let mut builder =

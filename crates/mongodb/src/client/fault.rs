@@ -1,4 +1,4 @@
-//! What the failures of the server and of the network mean.
+//! Turns MongoDB's error replies and network failures into this package's errors, and classifies them for retries.
 
 use super::{atlas, codes, fields};
 use crate::options::Options;
@@ -20,9 +20,9 @@ pub const NO_MAJORITY: &str =
 #[derive(Debug)]
 pub struct Failure {
     pub error: Error,
-    /// The server's number for it. `None` if the server has not answered properly.
+    /// MongoDB's error code. `None` if no valid reply has arrived, or for a `writeConcernError` other than a timeout.
     pub code: Option<i64>,
-    /// Whether the server has refused only this command, for a reason that passes. A write may still have taken effect.
+    /// Whether the server has refused only this command, for a temporary reason such as overload. A write may still have taken effect.
     pub is_transient: bool,
 }
 
@@ -34,7 +34,7 @@ impl Failure {
         )
     }
 
-    /// Whether the client must look for the primary again.
+    /// Whether the server is unreachable or unavailable, so that the client must drop the connection and search for the primary again.
     pub fn is_outage(&self) -> bool {
         self.error.kind == Kind::Connect && !self.is_timeout() && !self.is_transient
     }
@@ -68,7 +68,7 @@ pub fn silent(peer: &dyn Display, server: &Server) -> Error {
     )
 }
 
-/// No host of a search has answered or failed.
+/// The error for a search for the primary in which every host has stayed silent: none has answered, and no connection has failed.
 pub fn all_silent(seeds: &[Address], server: &Server) -> Error {
     let error = silent(&Vec::from_iter(seeds.iter().map(Address::to_string)).join(","), server);
     match server.addresses.iter().find(|address| atlas::has_host(&address.host)) {
@@ -85,7 +85,8 @@ pub fn unexpected(peer: &Address) -> Error {
     )
 }
 
-/// A server whose TLS settings differ from ours just closes the connection, which then `is_new`.
+/// The error for a failure of the network or of TLS. `is_new` says that the connection has not had a reply yet.
+/// If client and server disagree about TLS, the server closes the new connection without a reason. So the message for that case has advice on TLS.
 pub fn of_network(cause: &io::Error, peer: &Address, server: &Server, is_new: bool) -> Error {
     let of_tls = tls::describe_with(cause, &peer.to_string(), tls::CaAdvice::of(&server.options));
     if is_new && server.options.tls != Tls::Off && atlas::has_host(&peer.host) && atlas::may_be_refusal(cause) {
@@ -108,7 +109,8 @@ pub fn of_network(cause: &io::Error, peer: &Address, server: &Server, is_new: bo
     at(peer, Kind::Connect, what).because(cause)
 }
 
-/// The failure of a command as a whole. A write with a `writeConcernError` may still land, whatever else the reply says.
+/// The failure of the whole command, if `reply` reports one. The failures of single statements, in `writeErrors`, are left to the caller.
+/// A `writeConcernError` outranks the rest of the reply, because it means that the write is unconfirmed and may still take effect.
 pub fn of_reply(reply: &RawDocument, peer: &Address, server: &Server) -> Option<Failure> {
     let Some(report) = fields::child(reply, "writeConcernError") else {
         return (fields::number(reply, "ok") != Some(1)).then(|| of_report(reply, peer, server));
@@ -118,7 +120,7 @@ pub fn of_reply(reply: &RawDocument, peer: &Address, server: &Server) -> Option<
     Some(failure)
 }
 
-/// `report` has the fields `code` and `errmsg`.
+/// The failure that `report` describes by its fields `code` and `errmsg`. `report` is a reply, or an item of a reply's `writeErrors`.
 pub fn of_report(report: &RawDocument, peer: &Address, server: &Server) -> Failure {
     with_labels(report, &fields::texts(report, "errorLabels"), peer, server)
 }
@@ -131,7 +133,7 @@ fn with_labels(report: &RawDocument, labels: &[&str], peer: &Address, server: &S
         true => (Kind::Connect, "refused a command for now: it may be overloaded"),
         false => meaning(code, message, server),
     };
-    // The message may go on to quote the whole command.
+    // The server's message is cut short, because it may quote the whole command.
     let cause = String::from_iter(server.credentials.mask(message).chars().take(240));
     Failure {
         error: at(peer, kind, what).because(format!("{cause} (code {code})")),
@@ -144,7 +146,7 @@ fn is_transient(code: i64, message: &str, labels: &[&str]) -> bool {
     match code {
         _ if codes::NO_LONGER_PRIMARY.contains(&code) => false,
         _ if labels.contains(&"SystemOverloadedError") || codes::OVERLOADED.contains(&code) => true,
-        // The proxy has failed to check the quota. A full quota has another text.
+        // Atlas's proxy sends this text when its check of the quota has failed, which is temporary. A quota that is used up has another text.
         codes::ATLAS if message.contains("internal atlas error") => true,
         _ => labels.contains(&"RetryableError") && !codes::UNAVAILABLE.contains(&code),
     }
@@ -161,7 +163,7 @@ fn meaning(code: i64, message: &str, server: &Server) -> (Kind, &'static str) {
     const DENIED: &str = "denies this user a right: locks need the role readWrite on the URL's database";
     const NO_JOURNAL: &str = "has no journal: locks need the storage engine wiredTiger, with its journal";
     match code {
-        // MongoDB 8.3 does not always use these words.
+        // MongoDB 8.3 does not always say "requires authentication" when a login is missing. So the client also checks whether it has credentials.
         codes::UNAUTHORIZED if !has_login(server) || message.contains("requires authentication") => {
             (Kind::Auth, "requires a login: write <user>:<password>@ before the host")
         }

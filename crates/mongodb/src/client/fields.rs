@@ -1,4 +1,4 @@
-//! Reads the fields of a reply. A field of another type counts as missing.
+//! Typed access to the fields of a BSON reply. A field that does not have the requested type counts as missing.
 
 use bson::{RawBsonRef, RawDocument};
 
@@ -6,7 +6,7 @@ pub fn value<'a>(document: &'a RawDocument, name: &str) -> Option<RawBsonRef<'a>
     document.get(name).ok()?
 }
 
-/// Servers and tools choose freely among the three types of numbers.
+/// An integer field. It may be stored as a 32-bit integer, a 64-bit integer or a double, because servers and tools use all three.
 pub fn number(document: &RawDocument, name: &str) -> Option<i64> {
     match value(document, name)? {
         RawBsonRef::Int32(number) => Some(number.into()),
@@ -28,7 +28,8 @@ pub fn child<'a>(document: &'a RawDocument, name: &str) -> Option<&'a RawDocumen
     value(document, name)?.as_document()
 }
 
-/// Milliseconds since 1970. The bound keeps the microseconds of a version from overflowing.
+/// A date field, in milliseconds since 1970. A date from 2^43 ms on counts as missing.
+/// A record's version is such a time in microseconds, and the bound keeps that multiplication from overflowing.
 pub fn time(document: &RawDocument, name: &str) -> Option<u64> {
     let millis = value(document, name)?.as_datetime()?.timestamp_millis();
     u64::try_from(millis).ok().filter(|millis| *millis < 1 << 43)
@@ -42,7 +43,7 @@ pub fn texts<'a>(document: &'a RawDocument, name: &str) -> Vec<&'a str> {
     items.filter_map(|item| item.ok()?.as_str()).collect()
 }
 
-/// Empty if the field is missing, and `None` if the field is no array of documents.
+/// The documents in the array `name`. Empty if the field is missing, and `None` if the field is not an array of documents.
 pub fn children<'a>(document: &'a RawDocument, name: &str) -> Option<Vec<&'a RawDocument>> {
     let Some(array) = value(document, name) else {
         return Some(Vec::new());

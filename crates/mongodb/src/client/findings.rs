@@ -1,4 +1,6 @@
-//! What a search has heard while no server is writable: whether to go on, and which error names the cause. No I/O.
+//! Collects the answers of the hosts during a search for the primary, as long as no host is writable. It does no I/O.
+//!
+//! The answers decide whether the search goes on, and which error it reports. A *member* here is a host whose last answer was a `Hello`.
 
 use super::fault;
 use super::hello::{Hello, Role};
@@ -19,19 +21,21 @@ impl Findings {
         self.members().next().is_some()
     }
 
-    /// Whether a host has failed for a reason that waiting does not mend, such as its certificate.
+    /// Whether a host has failed for a reason that a retry does not fix, such as an invalid certificate.
     pub fn has_refusal(&self) -> bool {
         self.refusal().is_some()
     }
 
-    /// Whether all `asked` hosts have answered or failed, and no election among those that answer can give a primary.
+    /// Whether waiting for an election is pointless. `asked` is the number of hosts that the search has contacted.
+    /// That is so when each of them has answered or failed, and either none has answered or just one member of a larger replica set.
+    /// One member alone is no majority, so it cannot become the primary.
     pub fn is_hopeless(&self, asked: usize) -> bool {
         let mut members = self.members();
         let is_lone = members.next().is_none_or(|(_, hello)| !hello.others.is_empty()) && members.next().is_none();
         self.0.len() == asked && is_lone
     }
 
-    /// `None` if all hosts are silent.
+    /// The error that best explains why the search has found no primary. `None` if no host has answered or failed yet.
     pub fn error(&self) -> Option<Error> {
         let failure = self.refusal().or(self.failures().min_by_key(|error| &error.message));
         let Some((host, hello)) = self.members().max_by_key(|(_, hello)| hello.role == Role::Secondary) else {

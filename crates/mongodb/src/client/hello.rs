@@ -1,4 +1,4 @@
-//! What a server says about itself.
+//! The `hello` command and its reply, in which a server describes its role and its replica set.
 
 use super::fields::{self, flag, text, texts};
 use crate::options::Mechanism;
@@ -7,7 +7,7 @@ use bson::{RawDocument, RawDocumentBuf, rawdoc};
 use ipc_mutex_backend::url::Address;
 use std::env::consts;
 
-/// That of MongoDB 5.0.
+/// The wire protocol version of MongoDB 5.0, the oldest supported release.
 const OLDEST_WIRE_VERSION: i64 = 13;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -16,9 +16,9 @@ pub enum Role {
     Mongos,
     Primary,
     Secondary,
-    /// An arbiter, or a member that starts or recovers.
+    /// An arbiter, or a member of a replica set that is starting or recovering.
     OtherMember,
-    /// Started with `--replSet`, but in no set.
+    /// A server that was started with `--replSet`, but belongs to no replica set yet.
     Uninitiated,
 }
 
@@ -33,16 +33,17 @@ pub struct Hello {
     pub role: Role,
     pub is_too_old: bool,
     pub set: Option<String>,
-    /// Of a primary. It grows with each election.
+    /// The `electionId`, which a primary reports. It grows with each election.
     pub election: Option<ObjectId>,
-    /// The other members of the set. The server's own name is left out: behind a mapped port, that name leads nowhere, or to another server.
+    /// The addresses of the other members of the replica set, as this server lists them.
+    /// The server's own entry is left out: if the client has come through a mapped port, that address leads nowhere, or to another server.
     pub others: Vec<Address>,
     /// How many members of the set are neither arbiters nor hidden.
     pub data_members: usize,
     pub knows_primary: bool,
-    /// The best one for the user that the command has named.
+    /// The strongest SCRAM mechanism that the server offers for the user whom the command named in `saslSupportedMechs`. The default is SHA-1.
     pub mechanism: Mechanism,
-    /// Milliseconds since 1970.
+    /// The server's time, in milliseconds since 1970.
     pub now: Option<u64>,
 }
 
@@ -81,7 +82,7 @@ impl Hello {
     }
 }
 
-/// Port 0 would stand for a Unix socket, which only the URL may name.
+/// Parses a member's `host:port`. Port 0 is refused: in an `Address` it stands for a Unix socket, which only the URL may name, not a server.
 fn address(name: &str) -> Option<Address> {
     let (host, port) = name.rsplit_once(':')?;
     Some(Address {
@@ -108,7 +109,7 @@ pub fn handshake() -> RawDocumentBuf {
     }
 }
 
-/// The same question later on.
+/// The command that asks for the server's state again, on a connection that has had its handshake.
 pub fn again() -> RawDocumentBuf {
     rawdoc! { "hello": 1 }
 }

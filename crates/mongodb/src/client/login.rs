@@ -1,4 +1,4 @@
-//! The commands of a login.
+//! Authenticates a new connection, with a password (SCRAM) or a client certificate (X.509).
 
 use super::codes::MECHANISM_UNAVAILABLE;
 use super::connection::Connection;
@@ -21,7 +21,7 @@ pub struct Login {
 }
 
 impl Login {
-    /// Asks for the credentials anew.
+    /// Fetches the current credentials, which may have changed since the last login. `source_from_dns` is the `authSource` of a TXT record.
     pub async fn new(server: &Server, source_from_dns: Option<&str>) -> Result<Self> {
         Ok(Self {
             credentials: server.credentials.current(server.options.connect_timeout).await?,
@@ -30,13 +30,14 @@ impl Login {
         })
     }
 
-    /// The user whose mechanisms the handshake asks for.
+    /// The user, as `<database>.<name>`, for whom the handshake should ask which SCRAM mechanisms the server offers.
+    /// `None` if there is no user, or if the URL sets `authMechanism`.
     pub fn user_to_negotiate(&self) -> Option<String> {
         let user = self.credentials.user.as_ref().filter(|_| self.mechanism.is_none())?;
         Some(format!("{}.{user}", self.source))
     }
 
-    /// The caller bounds the wait.
+    /// Logs in on `connection`. A password uses the mechanism `negotiated`, unless the URL sets one. This has no timeout, so the caller must set one.
     pub async fn run(&self, connection: &mut Connection, negotiated: Mechanism, keys: &KeyCache) -> Result<()> {
         let refuse = |what| Err(fault::at(&connection.host, Kind::Auth, what));
         let outcome = match (self.mechanism, &self.credentials.user, &self.credentials.password) {
@@ -91,7 +92,7 @@ impl Login {
         let next = rawdoc! { "saslContinue": 1, "conversationId": conversation };
         let mut reply = self.send(connection, next.clone(), &proof.message).await?;
         proof.verify_server(payload(&reply)).map_err(refuse)?;
-        // A server may ignore `skipEmptyExchange`.
+        // A server that ignores `skipEmptyExchange` expects one more, empty message before it reports `done`.
         if !fields::flag(&reply, "done") {
             reply = self.send(connection, next, "").await?;
         }

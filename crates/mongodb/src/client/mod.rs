@@ -1,4 +1,6 @@
-//! The two connections of a process.
+//! The MongoDB client. It keeps two connections, one for each `Channel`: one for lease renewals, and one for all other work.
+//!
+//! It opens a connection when a call needs one, and retries a call only if the call has written no record.
 
 mod atlas;
 mod codes;
@@ -30,7 +32,7 @@ use ipc_mutex_records::store::Channel;
 use std::rc::Rc;
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// How often a task runs again after a transient refusal.
+/// How many times a task is retried after the server has refused it for a temporary reason, such as overload.
 const MOST_REPEATS: u32 = 3;
 
 pub struct Client {
@@ -46,7 +48,7 @@ impl Client {
         })
     }
 
-    /// Ends the opening.
+    /// To be called once the store has opened. From then on, the start and the end of an outage are reported as events.
     pub fn report_outages(&self) {
         self.pair.report_outages();
     }
@@ -60,12 +62,13 @@ impl Client {
         Instant::now() + self.server().options.patience()
     }
 
-    /// A new session that belongs to no channel. Boxed, so that a call with an open connection needs no room for this.
+    /// Opens a new connection to a writable server, and logs in. The caller owns the session: this function does not store it for a channel.
+    /// The future is boxed, so that it does not enlarge the future of every call, which seldom has to connect.
     pub fn connect(&self, deadline: Instant) -> LocalBoxFuture<'_, Result<Session>> {
         Box::pin(self.topology.connect(deadline))
     }
 
-    /// Runs `task` on one connection. If an old connection fails before the task has written, the task runs again on a new one.
+    /// Runs `task` on the connection of `channel`. If a reused connection fails before the task has written, the task runs again on a new one.
     pub async fn run<T>(
         &self,
         channel: Channel,
@@ -85,7 +88,8 @@ impl Client {
                         continue;
                     }
                 }
-                // The next login may have other credentials.
+                // These failures drop the connection. Without a code, its state is unknown.
+                // After an error of the kind `Auth`, a new login may get other credentials, which the server may accept.
                 Err(failure)
                     if (failure.code.is_none() && !failure.is_transient) || failure.error.kind == Kind::Auth => {}
                 _ => {
@@ -97,7 +101,7 @@ impl Client {
         }
     }
 
-    /// The session for a call, and whether it is the `old` one.
+    /// Returns the session for a call: `old`, which the channel has kept, if that is still alive, or else a new one. The flag is true for `old`.
     async fn prepare(&self, channel: Channel, old: Option<Session>, deadline: Instant) -> Result<(Session, bool)> {
         if self.pair.is_closed() {
             return Err(self.unavailable("is no longer connected"));
@@ -117,7 +121,8 @@ impl Client {
         Ok((session?, false))
     }
 
-    /// After a failure of the other connection, this one must answer a ping: a write could not be repeated.
+    /// Whether the idle `session` can be reused. If either connection has failed since this one last answered, this one must answer a ping first.
+    /// It has probably ended too, and a write that fails on it would have an unknown outcome, and so could not be retried.
     async fn is_alive(&self, channel: Channel, session: &mut Session, deadline: Instant) -> bool {
         if self.pair.has_answered(channel) {
             return !session.connection.has_ended();
@@ -147,12 +152,12 @@ impl Client {
         self.pair.answered_recently()
     }
 
-    /// Closes the connections. The next call opens another.
+    /// Closes the connections of an idle process. The next call reconnects.
     pub async fn rest(&self) {
         self.pair.rest(async |session| drop(session)).await;
     }
 
-    /// A connection that is in use ends with its call.
+    /// Closes the client for good. A connection that a call is using closes when that call ends.
     pub fn close(&self) {
         self.pair.close();
     }
@@ -172,7 +177,9 @@ impl Connections for Client {
     }
 }
 
-/// Repeats only a task that has not written. The engine finds out what became of a write: `mongos` can mislabel one as safe to repeat.
+/// Runs `task`, and retries it with backoff after a temporary refusal, such as for overload.
+/// A task that may have written is not retried, whatever the error's labels say: the router `mongos` can mislabel a write as safe to retry.
+/// The record engine gets that error, and finds out whether the write took effect.
 async fn repeat_if_refused<T>(
     session: &mut Session,
     task: &impl AsyncFn(&mut Session) -> Result<T, Failure>,
@@ -184,7 +191,7 @@ async fn repeat_if_refused<T>(
             outcome => return outcome,
         };
         let pause = backoff.next_pause();
-        // A repeat that runs into the deadline would cost the connection.
+        // Give up if little time is left. If the deadline passed during the retry, the client would drop a connection that still works.
         if Instant::now() + pause * 2 >= session.deadline {
             return Err(failure);
         }

@@ -1,4 +1,6 @@
-//! The client's messages of SCRAM (RFC 5802), as MongoDB varies it: a user's name is never normalized, and SHA-1 takes a digest for the password.
+//! The client's side of SCRAM (RFC 5802), the protocol of a login with a password.
+//!
+//! MongoDB departs from the RFC in two ways. The user name is not normalized, and SCRAM-SHA-1 uses an MD5 digest of user and password as the password.
 
 use crate::options::Mechanism;
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -10,21 +12,22 @@ use std::ops::RangeInclusive;
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 
-/// Fewer would help an impostor to guess the password. More would occupy a thread for a long time.
+/// The PBKDF2 iteration counts that a server may demand.
+/// A lower count would help a fake server to guess the password from the client's proof. A higher count would occupy a thread for a long time.
 const ITERATIONS: RangeInclusive<u32> = 4096..=5_000_000;
 
-/// Continues "MongoDB at host".
+/// Why a login has failed, worded as the rest of an error message that begins with "MongoDB at host".
 pub type Objection = &'static str;
 
 pub struct Scram {
     mechanism: Mechanism,
     password: Secret,
     nonce: String,
-    /// The first message without its header.
+    /// The client's first message without the header `n,,`. The RFC calls this `client-first-message-bare`.
     greeting: String,
 }
 
-/// The client's last message, and what the server must answer.
+/// The client's final message, and the data that verifies the signature in the server's answer.
 pub struct Proof {
     pub message: String,
     server_key: hmac::Key,
@@ -38,7 +41,7 @@ impl Scram {
                 let digest = Md5::digest(format!("{user}:mongo:{password}"));
                 format!("{:032x}", u128::from_be_bytes(digest.into()))
             }
-            // The error of SASLprep would quote the character.
+            // SASLprep's own error is discarded, because it would quote a character of the password.
             _ => stringprep::saslprep(password)
                 .map_err(|_| "takes no password with a character that SASLprep forbids")?
                 .into_owned(),
@@ -112,7 +115,7 @@ impl Proof {
     }
 }
 
-/// All that the salted password depends on.
+/// The inputs from which PBKDF2 derives SCRAM's salted password. Equal inputs give the same result, so `KeyCache` compares them.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Derivation {
     mechanism: Mechanism,
@@ -139,7 +142,8 @@ impl Derivation {
     }
 }
 
-/// The last salted password. Another thread derives it, because this one renews the locks of all servers.
+/// Caches the salted password of the last login, because deriving it is slow.
+/// The derivation runs on another thread. The calling thread renews the leases of the locks on all servers, and must not block.
 #[derive(Default)]
 pub struct KeyCache(Mutex<Option<(Derivation, hmac::Key)>>);
 

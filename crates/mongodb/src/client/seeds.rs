@@ -1,4 +1,4 @@
-//! The hosts at which a search begins: those of the URL, or those that DNS lists for a `mongodb+srv://` name.
+//! The seed list: the hosts at which the search for the primary begins. They come from the URL, or from DNS for a `mongodb+srv://` URL.
 
 use super::{atlas, dns, fault};
 use crate::options::Options;
@@ -11,7 +11,7 @@ use tokio::time::Instant;
 pub struct Seeds {
     /// Never empty.
     pub hosts: Vec<Address>,
-    /// From the TXT record. The URL comes first.
+    /// This field and `replica_set` come from the TXT record of a `mongodb+srv://` name. A parameter in the URL overrides them.
     pub auth_source: Option<String>,
     pub replica_set: Option<String>,
 }
@@ -50,7 +50,8 @@ impl Seeds {
         if hosts.is_empty() {
             return Err(no_record(name));
         }
-        // DNS is not authenticated. A forged record must not lead to a host that has a valid certificate of its own.
+        // Each host must lie in the domain of the URL's name. DNS is not authenticated, so a forged SRV record could name an attacker's host.
+        // TLS would not notice that, because the attacker can have a valid certificate for that host.
         let domain = name
             .split_once('.')
             .map(|(_, rest)| rest)

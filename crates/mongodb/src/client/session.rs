@@ -1,4 +1,4 @@
-//! A connection to a writable server after its login. It adds the concerns and the time limit to each command.
+//! An authenticated connection to a writable server. It adds the read concern or write concern, and a time limit, to each read and write.
 
 use super::connection::Connection;
 use super::fault::{self, Failure};
@@ -12,25 +12,27 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A primary waits this long for a majority, or a third of `connect_timeout` if that is longer.
+/// The time limit of a command on a primary, which includes the wait for a majority of the replica set to confirm it.
+/// A third of `connect_timeout` applies instead if that is longer. The call's deadline can shorten either.
 const MAJORITY_WAIT: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum ReadConcern {
-    /// No failover undoes what the read shows. But a primary that is cut off answers with old data.
+    /// The read shows only writes that no failover can undo. But a former primary that is cut off from its replica set answers with stale data.
     Majority,
-    /// The primary proves its office with a write.
+    /// The read is never stale: before the server answers, it proves that it is still the primary, by a write that a majority confirms.
     Linearizable,
 }
 
 pub struct Session {
     pub connection: Connection,
     pub hello: Rc<Hello>,
-    /// Of the present call.
+    /// The deadline of the call that is using this session.
     pub deadline: Instant,
-    /// Whether the present call has sent a write that may take effect.
+    /// Whether that call has sent a write that may take effect. If so, the client must not retry the call.
     pub may_have_written: bool,
-    /// Until a new primary has committed a write, its majority reads may miss the last writes of its predecessor.
+    /// Whether a read at `majority` may be stale, so that the next read must be linearizable. This is set for a connection made after an election.
+    /// Until a new primary has committed a write, its majority reads may miss the last writes of the former primary.
     may_lag: bool,
 }
 
@@ -73,7 +75,7 @@ impl Session {
         };
         command.append(cstr!("readConcern"), rawdoc! { "level": level });
         command.append(cstr!("limit"), limit as i64);
-        // With room to spare, the server closes the cursor in its first reply.
+        // A batch size above the limit makes the server close the cursor in its first reply, which saves a `getMore`.
         command.append(cstr!("batchSize"), limit as i64 + 1);
         command.append(cstr!("maxTimeMS"), self.time_limit());
         let (mut found, mut batch) = (Vec::new(), "firstBatch");
@@ -93,7 +95,7 @@ impl Session {
         }
     }
 
-    /// Resolves when the write, and all that the server has done before, is durable.
+    /// Runs a write command. Resolves when that write, and all writes that the server has applied before it, are durable.
     pub async fn write(&mut self, mut command: RawDocumentBuf) -> Result<RawDocumentBuf, Failure> {
         let limit = self.time_limit();
         let concern = match self.is_standalone() {
@@ -128,15 +130,16 @@ impl Session {
         outcome
     }
 
-    /// Milliseconds. The server gives up before the client does, and so can name the cause.
+    /// The time limit that the server gets for a command, in milliseconds.
+    /// It ends before the call's deadline, so that the caller gets the server's error, which names the cause, instead of a bare timeout.
     fn time_limit(&self) -> i32 {
         let rest = (self.deadline - Instant::now()) * 9 / 10;
         let limit = match self.hello.role {
             Role::Primary => rest.min(MAJORITY_WAIT.max(self.connection.server.options.connect_timeout / 3)),
-            // A mongos waits for the elections of its shards.
+            // Any other server gets all of `rest`. A `mongos` router needs it, because it holds a command while a shard elects a primary.
             _ => rest,
         };
-        // Zero would mean no limit.
+        // To MongoDB, zero means no limit.
         (limit.as_millis() as i32).max(1)
     }
 }

@@ -1,4 +1,4 @@
-//! Asks several servers side by side what they are.
+//! Sends `hello` to several hosts concurrently, to learn the role of each. The search for the primary uses this.
 
 use super::connection::Connection;
 use super::fault;
@@ -21,14 +21,14 @@ use std::{io, slice};
 use tokio::time::{Instant, sleep};
 use tokio_rustls::TlsConnector;
 
-/// The pause between two questions to one server. The drivers' specification allows no shorter one.
+/// The pause between two `hello` commands to one server. The specification of MongoDB's drivers allows no shorter one.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// A set has at most 50 members, which the URL may know by other names.
+/// The most hosts that one survey contacts. A replica set has at most 50 members, and the URL may list each of them under a second name.
 const MOST_HOSTS: usize = 100;
 
 pub type Answer = Result<(Connection, Hello)>;
 
-/// To drop a survey ends its connections.
+/// The hosts being contacted, and the `hello` commands under way. Dropping a survey closes the connections that it still has.
 pub struct Survey {
     dialer: Rc<Dialer>,
     hosts: Vec<Address>,
@@ -52,7 +52,7 @@ impl Survey {
         &self.hosts
     }
 
-    /// Asks those of `hosts` that are new, after `delay`.
+    /// Adds those of `hosts` that the survey does not have yet, and contacts them after `delay`.
     pub fn add(&mut self, hosts: &[Address], delay: Duration) {
         for host in hosts {
             if self.hosts.len() < MOST_HOSTS && !self.hosts.contains(host) {
@@ -62,12 +62,12 @@ impl Survey {
         }
     }
 
-    /// Asks `host` again after a pause, on the connection of its `last` answer.
+    /// Sends `hello` to `host` again after a pause. This reuses the connection of the `last` answer, or reconnects if `last` is an error.
     pub fn repeat(&mut self, host: Address, last: Answer) {
         self.ask(host, last.ok().map(|(connection, _)| connection), INTERVAL);
     }
 
-    /// The next answer or failure. The caller bounds the wait.
+    /// The next answer or failure of any host. With no command under way, this never resolves, so the caller must set a timeout.
     pub async fn next(&mut self) -> (Address, Answer) {
         match self.questions.next().await {
             Some(answered) => answered,

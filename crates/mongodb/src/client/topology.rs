@@ -1,6 +1,8 @@
-//! The search for a writable server. Nothing watches the servers between two searches.
+//! Server discovery: the search for a writable server, which is a primary, a standalone server or a `mongos` router.
+//! Nothing monitors the servers in the background.
 //!
-//! Safety does not rest on the result: a deposed primary cannot confirm a write or a linearizable read.
+//! The search may pick a former primary that has not noticed its replacement.
+//! Locks stay safe, because such a server cannot confirm a write or a linearizable read.
 
 use super::connection::Connection;
 use super::fault;
@@ -21,15 +23,16 @@ use std::slice;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// How long only the last primary is asked.
+/// How long a search contacts only the last known primary, before it contacts the other hosts too.
 const HEAD_START: Duration = Duration::from_millis(250);
-/// After so long without an answer, a server may be gone.
+/// How long a server may be silent before the client suspects that it is gone.
+/// The client then looks for a newer primary, or stops waiting for that server if another host has refused the client.
 const SUSPICIOUS: Duration = Duration::from_secs(2);
 
 pub struct Topology {
     pub server: Rc<Server>,
     seeds: RefCell<Option<Seeds>>,
-    /// Whether no host has answered in the last search.
+    /// Whether no host has answered in the last search. The seed list may then be out of date, so the next search reads it again.
     are_seeds_stale: Cell<bool>,
     last_primary: RefCell<Option<(Address, Hello)>>,
     first_election: OnceCell<Option<ObjectId>>,
@@ -56,7 +59,8 @@ impl Topology {
             login.map_err(|_| Error::new(Kind::Connect, "the function credentials did not answer in time"))??;
         let found = self.search(&seeds, login.user_to_negotiate(), deadline).await;
         let (mut connection, hello) = found.map_err(|error| match error.kind {
-            // The URL has worked, so this is a failover or maintenance, which waiters outlive.
+            // An earlier connection has succeeded, so the URL is right, and the cause is a failover or maintenance.
+            // The kind `Connect` lets calls that wait for a lock keep waiting.
             Kind::Server if self.first_election.get().is_some() => Error {
                 kind: Kind::Connect,
                 ..error
@@ -71,7 +75,7 @@ impl Topology {
         Ok(Session::new(connection, hello, follows_election, deadline))
     }
 
-    /// Waits for `work` at the server `host` until `deadline`, or until its set has elected another primary.
+    /// Waits for `work`, which runs on the server `host`. Fails at `deadline`, or earlier if the replica set has elected another primary.
     pub async fn bounded<T>(
         &self,
         host: &Address,
@@ -103,7 +107,8 @@ impl Topology {
         }
     }
 
-    /// Asks DNS again only after a search in which no host has answered. The old seeds stay if DNS fails then.
+    /// The hosts at which a search begins. They are cached, and DNS is queried again only after a search in which no host has answered.
+    /// If that query fails, the cached hosts stay in use.
     async fn seeds(&self, deadline: Instant) -> Result<Seeds> {
         let known = self.seeds.borrow().clone();
         let seeds = match known {
@@ -131,7 +136,8 @@ impl Topology {
             survey.add(self.named_by(hello), delay);
         }
         survey.add(&seeds.hosts, delay);
-        // Once a host has refused, silent hosts do not get all of the time.
+        // The search ends at `early` if one host has failed for a lasting reason, such as its certificate, and no host has answered.
+        // The caller then gets that error without waiting until `deadline` for the silent hosts.
         let (early, mut limit) = (deadline.min(Instant::now() + SUSPICIOUS), deadline);
         while let Ok((host, answer)) = timeout_at(limit, survey.next()).await {
             let answer =
@@ -172,7 +178,8 @@ impl Topology {
     }
 }
 
-/// Refuses a server that is unsupported, or that keeps other data than the expected `set` and the other seeds.
+/// Passes a server's answer on, or refuses the server if it is too old or is not in the expected replica set `set`.
+/// A standalone server is also refused if there are several seeds: it shares no data with the other hosts, so their locks would not exclude each other.
 fn admit(connection: Connection, hello: Hello, set: Option<&str>, seed_count: usize) -> Answer {
     let what = match (hello.role, set) {
         _ if hello.is_too_old => "is too old: locks need MongoDB 5.0 or later".to_owned(),

@@ -1,16 +1,17 @@
-//! `OP_MSG` with one document, the only message that this client sends and accepts.
+//! MongoDB's wire protocol. This client sends and accepts only one kind of message: `OP_MSG` with a single document.
 
 use bson::{RawDocument, RawDocumentBuf};
 use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 const OP_MSG: u32 = 2013;
-/// Five words (length, id, the id that is answered, operation, flags), and the kind of the section.
+/// The bytes before the document: five 32-bit integers (length, request id, id of the answered request, opcode, flags),
+/// and one byte for the kind of section.
 const HEADER: usize = 21;
 const CHECKSUM_PRESENT: u32 = 1;
-/// A reader must refuse a message with one of these flags if it does not know the flag.
+/// The low 16 flag bits. The protocol requires a reader to refuse a message that sets one of them that the reader does not know.
 const REQUIRED_FLAGS: u32 = 0xffff;
-/// A server fills a reply with at most 16 MiB of documents.
+/// The longest reply that is accepted, in bytes. A server puts at most 16 MiB of documents into a reply, and the rest is room for other fields.
 pub const LONGEST_REPLY: usize = 17 << 20;
 
 pub fn encode(id: u32, command: &RawDocument) -> Vec<u8> {
@@ -45,6 +46,6 @@ pub async fn read(stream: &mut (impl AsyncRead + Unpin), id: u32) -> io::Result<
         body.truncate(body.len() - 4);
     }
     let reply = RawDocumentBuf::from_bytes(body).ok();
-    // A damaged field would hide the fields behind it, such as an error.
+    // Check each top-level field now. A lookup stops at a malformed field, so later fields, such as an error report, would seem to be missing.
     Ok(reply.filter(|reply| reply.iter().all(|field| field.is_ok())))
 }

@@ -1,4 +1,6 @@
-//! `mongodb://` and `mongodb+srv://`, as the specifications of MongoDB's drivers define them. The names of parameters may have any letter case.
+//! Translates a standard `mongodb://` or `mongodb+srv://` URL into this package's `rpm+mongodb://` form.
+//!
+//! The syntax is the one in the specifications of MongoDB's drivers. The names of their parameters may have any letter case.
 
 use super::{SCHEME, check_host_count, is_database, read_parameter, switch};
 use crate::options::Options;
@@ -8,7 +10,7 @@ use ipc_mutex_backend::url::standard::{Translation, appended_name, is_listed};
 use ipc_mutex_backend::url::{Warning, decode, query, refusal, typed};
 use ipc_mutex_core::error::{Error, Result};
 
-/// Parameters of MongoDB's drivers that mean nothing for a lock, which has its own concerns, connections and time limits.
+/// Parameters of MongoDB's drivers that are accepted and ignored. This client chooses its own read and write concerns, connections and timeouts.
 const IGNORED: &str = "appName w j journal fsync safe wtimeout wtimeoutMS readConcernLevel readPreference readPreferenceTags \
     maxStalenessSeconds localThresholdMS retryReads retryWrites maxAdaptiveRetries enableOverloadRetargeting compressors \
     zlibCompressionLevel maxPoolSize minPoolSize poolSize maxConnecting maxIdleTimeMS waitQueueTimeoutMS waitQueueMultiple \
@@ -58,7 +60,8 @@ fn secondary_reads() -> Warning {
     }
 }
 
-/// Refuses a user or password that is not percent-encoded. A message could otherwise show a part of the password as a host or a database.
+/// Refuses a user or password that is not percent-encoded.
+/// The parser would split such a URL in the wrong place, and an error message could then show a part of the password as a host or a database.
 fn check_login(login: &str, parts: Parts) -> Result<()> {
     let is_foreign = |part: &&str| {
         let name = query::named(part).0;
@@ -78,7 +81,7 @@ fn check_login(login: &str, parts: Parts) -> Result<()> {
     }
 }
 
-/// With its leading slash, or empty.
+/// Checks the database name in `path`. Returns the name with its leading slash, or an empty string if the path has no name.
 fn database(path: &str) -> Result<&str> {
     let path = path.trim_end_matches('/');
     let reason = match decode(path.strip_prefix('/').unwrap_or(path), "database")?.as_str() {
@@ -90,13 +93,13 @@ fn database(path: &str) -> Result<&str> {
     Err(refusal::of_part("database", reason))
 }
 
-/// What the query has said so far.
+/// The settings from the query parameters that have been read so far.
 struct Parameters {
-    /// The parameters of our own URL, apart from `tls`.
+    /// The parameters for the translated URL, as `name=value`. `tls` is added at the end, because several parameters decide it.
     kept: Vec<String>,
     warnings: Vec<Warning>,
     own: Options,
-    /// From `tls` or `ssl`.
+    /// The TLS mode that the parameter `tls` or `ssl` has set.
     switch: Option<Tls>,
     has_file: bool,
     reads_secondaries: bool,
@@ -175,7 +178,7 @@ impl Parameters {
     }
 }
 
-/// Stores `value`, unless an earlier parameter has said otherwise.
+/// Stores `value` in `setting`. Fails if an earlier parameter of the URL has stored a different value.
 fn agree<T: Copy + PartialEq>(setting: &mut Option<T>, value: T, name: &str) -> Result<()> {
     match *setting.get_or_insert(value) == value {
         true => Ok(()),
