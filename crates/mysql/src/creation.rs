@@ -1,4 +1,4 @@
-//! Creates the table of locks, or tells the operator how to.
+//! Creates the table of locks. If that fails, the error gives the SQL that an operator should run.
 
 use super::client::Client;
 use super::client::fault::{self, Failure};
@@ -15,7 +15,8 @@ use tokio::time::Instant;
 const COLUMNS: &str = "(digest BINARY(32) PRIMARY KEY, space VARBINARY(16) NOT NULL, id BLOB NOT NULL, \
      version BIGINT NOT NULL, deleted_at BIGINT NOT NULL, body MEDIUMBLOB, KEY (deleted_at, space)) ENGINE=InnoDB";
 
-/// The SQL for a migration. It leaves out the URL's database, whose name differs between a team's environments.
+/// The SQL that creates the table and grants its use, for an application's migrations.
+/// It does not name the URL's database, because that name differs between environments, such as staging and production.
 pub fn migration(server: &Server) -> Schema {
     let table = format!("`{}`", Options::of(&server.options).table.replace('.', "`.`"));
     schema(&table, &server.credentials)
@@ -31,7 +32,7 @@ fn schema(table: &str, credentials: &Credentials) -> Schema {
 }
 
 pub struct Creation {
-    /// Quoted, with its database.
+    /// The table's name in SQL: quoted, and qualified by its database.
     table: String,
     schema: Schema,
     only_looks: bool,
@@ -48,7 +49,8 @@ impl Creation {
         }
     }
 
-    /// Creates the table, and warns unless another process was faster. A client that only looks gets [`Condition::TableMissing`] instead.
+    /// Creates the table, and warns that it has done so. There is no warning if another process has created the table first.
+    /// A read-only client (`only_looks`) creates nothing, and gets an error with [`Condition::TableMissing`].
     pub async fn run(&self, client: &Client, channel: Channel, deadline: Instant) -> Result<()> {
         let table = &self.table;
         if self.only_looks {
@@ -70,7 +72,8 @@ impl Creation {
         }
     }
 
-    /// Adds the SQL to `error`. `what` continues the server's name, and precedes "the table of locks".
+    /// Replaces the message of `error` by one that gives the SQL for creating the table and granting its use.
+    /// `what` is the verb of that message, such as "cannot create". It stands between the server's name and "the table of locks".
     pub fn advise(&self, client: &Client, error: Error, what: &str) -> Error {
         let (server, sql) = (client.name(), self.schema.in_one_line());
         let message = format!("{server} {what} the table of locks; run: {sql}");

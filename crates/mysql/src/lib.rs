@@ -1,4 +1,6 @@
-//! MySQL and MariaDB: a driver of the record engine. [`table`] keeps records in rows, by the statements of [`sql`], through [`client`].
+//! Locks on MySQL and MariaDB. The record engine (`ipc_mutex_records`) implements the locks, and this crate is the driver that stores the engine's records.
+//!
+//! [`table`] implements the engine's `Store` with one row for each record. [`sql`] builds the statements, and [`client`] sends them.
 
 mod client;
 mod creation;

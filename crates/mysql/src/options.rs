@@ -5,7 +5,7 @@ use std::borrow::Cow;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Options {
-    /// `name` or `database.name`. Each part has only letters, digits, `_` and `-`.
+    /// The table of locks, as `name` or `database.name`. Each part has only letters, digits, `_` and `-`.
     pub table: Cow<'static, str>,
 }
 

@@ -1,4 +1,4 @@
-//! The URLs of MySQL and MariaDB.
+//! Describes `rpm+mysql://` URLs, for MySQL and MariaDB, to the shared URL parser: their defaults, their parameters, and the advice in error messages.
 
 mod standard;
 
@@ -9,12 +9,12 @@ use ipc_mutex_backend::url::query::Query;
 use ipc_mutex_backend::url::scheme::{Advice, Scheme, Socket, Standard};
 use ipc_mutex_core::error::Result;
 
-/// Each renewal is a commit.
+/// The allowed range of `ttl`. It starts at one second, because each renewal of a lease costs the server a commit.
 const TTL: Span = Span::from_ms(1_000, Span::DAY_MS);
 
 pub static SCHEME: Scheme = Scheme {
     socket: Socket::File,
-    // No database exists everywhere. Without one in the path, `table` must name it.
+    // There is no default database, because none exists on every server. If the URL's path has none, the parameter `table` must name it.
     default_database: Some(""),
     has_ssl_modes: true,
     parameters: &["table", "idle_timeout"],
@@ -38,7 +38,8 @@ pub static SCHEME: Scheme = Scheme {
 fn read_table(query: &mut Query, value: String) -> Result<()> {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_-".contains(&byte);
     let is_name = |part: &str| (1..=64).contains(&part.len()) && part.bytes().all(is_plain);
-    // `table=true` is meant as a switch, and would part this process from the others.
+    // Whoever writes `table=true` or `table=false` means a switch, not a name.
+    // Taken as a name, it would put this process's locks into a table of their own, where they would not exclude the other processes.
     if !value.splitn(2, '.').all(is_name) || matches!(value.as_str(), "true" | "false") {
         return Err(invalid(
             "invalid parameter table in URL: expected <table> or <database>.<table>, in letters, digits, _ and -",

@@ -1,21 +1,26 @@
-//! The statements. Ids and bodies are hexadecimal literals, which no `sql_mode` or character set reads differently.
+//! Builds the SQL statements that read and write the record engine's records, one row each.
+//! Ids and bodies are sent as hexadecimal literals, which mean the same under every `sql_mode` and character set.
 //!
-//! A row's version is the server's time of its last write in microseconds, or one more than before. So it also dates the write, and
-//! grows across a purge. Deleting a record only empties its row: concurrent inserts and deletes of one key deadlock in InnoDB.
+//! A row's version is the server's time of its last write in microseconds, or the previous version plus one if that is higher.
+//! So the version also tells when the row was written, and keeps growing even if the row is removed and later inserted again.
+//!
+//! Deleting a record only *empties* its row, by setting `body` to NULL, because concurrent inserts and deletes of one key deadlock in InnoDB.
+//! A *purge* removes the emptied rows later.
 
 use ipc_mutex_records::splice::{Piece, splice};
 use ipc_mutex_records::store::{Key, Operation, Space};
 use sha2::{Digest, Sha256};
 use std::time::Duration;
 
-/// The start of the statement, in microseconds since 1970, in any time zone.
+/// SQL for the time at which the statement began, in microseconds since 1970. It does not depend on the session's time zone.
 const NOW: &str = "TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6))";
-/// How long an emptied row stays, in microseconds. It must exceed any step of the clock plus the longest wait of a statement.
+/// How long an emptied row stays before a purge may remove it, in microseconds. A row that is inserted again takes its version from the clock.
+/// So that this version exceeds the removed one, the retention must exceed any step of the clock plus the longest wait of a statement.
 const RETENTION: u64 = 600_000_000;
-/// The rows of one page, and of one purge.
+/// The most rows that one page of a listing returns, or that one purge removes.
 pub const PAGE: usize = 500;
 
-/// The primary key, in hexadecimal. An id may be longer than an index allows.
+/// The primary key of a record's row, in hexadecimal. It is a hash of the record's key, because an id may be longer than an index allows.
 pub fn digest(key: &Key) -> String {
     hex(&Sha256::digest(format!("{}/{}", key.space.name(), key.id)))
 }
@@ -34,9 +39,10 @@ fn literal(text: &str) -> String {
     format!("X'{}'", hex(text.as_bytes()))
 }
 
-/// An expression for the new body that takes most of it from the `old` one, and the condition that nobody has edited that by hand.
+/// Saves sending a long body whole. Returns an SQL expression that builds `new` from pieces of the stored body `old`, and a condition for the `WHERE`.
+/// The condition checks the stored length, because an edit by hand can change the body without changing the version.
 fn spliced((old, new): (&str, &str)) -> Option<(String, String)> {
-    // A damaged body was read lossily, so its offsets are not the server's.
+    // If the stored body was not valid UTF-8, reading it has put replacement characters into `old`. Offsets in `old` then differ from the server's.
     let pieces = splice(old, new).filter(|_| !old.contains(char::REPLACEMENT_CHARACTER))?;
     let part = |Piece { kept, added }: &Piece| {
         format!(
@@ -50,14 +56,15 @@ fn spliced((old, new): (&str, &str)) -> Option<(String, String)> {
     Some((format!("CONCAT({parts})"), format!(" AND LENGTH(body) = {}", old.len())))
 }
 
-/// The server's time, and the settings that make it read-only.
+/// Selects the server's time, and the two variables that tell whether the server is read-only.
 pub fn status() -> String {
     format!("SELECT {NOW}, @@global.read_only, @@global.innodb_read_only LIMIT 1")
 }
 
-/// Answers a row while `session` waits in a commit. A user sees its own sessions without any right.
-/// After a restart, the id may be another session's, which then delays the caller only while it commits.
-/// On Aurora, an idle session can keep a state such as "delayed commit ok done".
+/// A query that returns a row while the server's session with the id `session` waits in a commit.
+/// A user needs no privilege to see its own sessions in `processlist`.
+/// After a restart of the server, another session may have the same id. That delays the caller only while the other session commits.
+/// Idle sessions (`Sleep`) are excluded, because on Aurora they can keep a state such as "delayed commit ok done".
 pub fn committing(session: u32) -> String {
     format!(
         "SELECT 1 FROM information_schema.processlist WHERE id = {session} AND command <> 'Sleep' \
@@ -67,7 +74,7 @@ pub fn committing(session: u32) -> String {
 
 /// The statements for one table. Each `SELECT` has a `LIMIT`, which overrides the server's `sql_select_limit`.
 pub struct Statements {
-    /// Quoted, with its database.
+    /// The table's name in SQL: quoted, and qualified by its database.
     pub table: String,
 }
 
@@ -77,13 +84,15 @@ impl Statements {
         Self { table: parts.join(".") }
     }
 
-    /// The [`status`], and a read that a proxy cannot answer by itself.
+    /// The statements that check whether an outage is over: [`status`], and a read of the table, which a proxy cannot answer without a server.
     pub fn readiness(&self) -> [String; 2] {
         [status(), format!("SELECT 1 FROM {} LIMIT 1", self.table)]
     }
 
-    /// If the swap took place, the reply's insert id is the new version: see `Reply::written_version`.
-    /// No assignment reads a column that an earlier one has changed.
+    /// The statement for the compare-and-swap of `operation`, or `None` if the operation is a read.
+    /// If the swap takes place, the reply's insert id is the new version: see `Reply::written_version`.
+    ///
+    /// In MySQL, an assignment sees the new values of the columns assigned before it. So the assignments are ordered such that each reads only old values.
     pub fn swap(&self, operation: &Operation, digest: &str) -> Option<String> {
         let (key, swap) = (&operation.key, operation.swap.as_ref()?);
         let (table, next) = (&self.table, format!("GREATEST(version + 1, {NOW})"));
@@ -106,7 +115,8 @@ impl Statements {
         })
     }
 
-    /// Always changes a row, so that its commit waits for the replica. The row is empty, so a purge removes it.
+    /// A write that always changes a row, so that its commit waits for a semi-synchronous replica. `client/unanswered.rs` explains when that is needed.
+    /// The row has no body, like that of a deleted record, so a purge removes it.
     pub fn barrier(&self, id: &str) -> String {
         format!(
             "INSERT INTO {} (digest, space, id, version, deleted_at, body) VALUES (X'{}', 'sync', {}, {NOW}, {NOW}, NULL) \
@@ -117,7 +127,8 @@ impl Statements {
         )
     }
 
-    /// A body is NULL if it is the `known` one of its row.
+    /// Selects the digest, the version and the body of the records with the primary keys `digests`.
+    /// `known` pairs some of those keys with a body that the caller already has. If the stored body is the same, the server sends NULL in its place.
     pub fn read<'a>(&self, digests: &[String], known: impl Iterator<Item = (&'a String, &'a str)>) -> String {
         let case = |(digest, body)| {
             format!(
@@ -137,7 +148,7 @@ impl Statements {
         )
     }
 
-    /// The rows that exist, and those of them that no other transaction has locked.
+    /// Two queries for the rows `digests`: the first selects those that exist, and the second those that no other transaction has locked.
     pub fn lockable(&self, digests: &[String]) -> [String; 2] {
         let rows = format!(
             "SELECT digest FROM {} WHERE digest IN (X'{}') LIMIT {}",
@@ -157,7 +168,8 @@ impl Statements {
         )
     }
 
-    /// Answers a row if the oldest record of a sample is a [leftover](ipc_mutex_records::store::Store::has_leftover).
+    /// A query that returns a row if a dead process seems to have left a [leftover](ipc_mutex_records::store::Store::has_leftover) record behind.
+    /// That is so if the oldest record of a sample is older than `age`, and names no process whose heartbeat record (space `beat`) is younger than `age`.
     pub fn leftover(&self, age: Duration) -> String {
         let (records, age) = (format!("{} WHERE deleted_at = 0", self.table), age.as_micros());
         format!(
@@ -174,7 +186,8 @@ impl Statements {
         )
     }
 
-    /// By primary key: a range of `deleted_at` would lock the gaps into which swaps write.
+    /// Removes those of the rows `digests` that are still empty and past their retention.
+    /// It selects them by primary key. A range of `deleted_at` would take gap locks in that index, and block the swaps that write into those gaps.
     pub fn purge(&self, digests: &[String]) -> String {
         format!(
             "DELETE FROM {} WHERE digest IN (X'{}') AND body IS NULL AND version <= {NOW} - {RETENTION} LIMIT {PAGE}",

@@ -1,4 +1,9 @@
-//! Records as rows. An exchange is one message: its swaps in one transaction, then a read of all its keys.
+//! The record engine's `Store` on a MySQL table, with one row for each record.
+//!
+//! The engine sends its reads and swaps (compare-and-swap writes) in batches, called *exchanges*.
+//! An exchange is one message to the server: its swaps in one transaction, and then a read of all its records.
+//!
+//! Deleting a record only empties its row. A *purge* removes the rows that have been empty for a while.
 
 use super::client::Client;
 use super::client::fault::{self, Failure};
@@ -21,25 +26,26 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// The shortest pause between two checks of a stalled commit.
+/// The pause after finding that an earlier commit is still stalled on the server. It keeps the engine's retries from checking more often.
 const STALL_POLL: Duration = Duration::from_millis(100);
 
 pub struct Table {
-    /// Since the last purge. A process purges more rows than it leaves, however short its life.
+    /// How many records this process has deleted since `purge_for` last purged.
+    /// Purging in step with deletions lets even a short-lived process remove more rows than it leaves behind.
     deletions: Cell<usize>,
     client: Rc<Client>,
     stand_in: StandIn,
     has_leftover: bool,
     sql: Statements,
     creation: Creation,
-    /// For each channel.
+    /// For each channel, the commit that was sent but not answered, if any. The index is `Channel as usize`.
     unanswered: [UnansweredCommit; 2],
-    /// Names the barrier rows of this process.
+    /// This process's id. It names the rows that the process writes as barriers, which `exchange` explains.
     instance: String,
 }
 
 impl Table {
-    /// Connects. Unless the client only looks, creates the table if it is missing, purges once, and looks for a leftover.
+    /// Connects. Unless the client is read-only (`only_looks`), this also creates the table if it is missing, purges once, and calls `find_leftover`.
     pub async fn open(server: &Server, context: Context) -> Result<Self> {
         let name: &str = &Options::of(&server.options).table;
         let default = server.database.as_deref().unwrap_or_default();
@@ -65,14 +71,16 @@ impl Table {
         } else {
             let (expired, has_leftover) = tokio::try_join!(table.expired(), table.find_leftover(server.options.ttl))?;
             table.has_leftover = has_leftover;
-            // A user who may only read can still query.
+            // A failed purge is ignored, so that a user without the right to delete can still open the store and query locks.
             let _ = table.remove(&expired).await;
         }
         table.client.keep_alive();
         Ok(table)
     }
 
-    /// Opens the connection of renewals with this query. A server that refuses the query, as without the table, has no leftover.
+    /// Whether a dead process seems to have left a record behind, which the engine should then clean up. See [`Store::has_leftover`].
+    /// If the server refuses the query, for example because the table is missing, the answer is false.
+    /// The query uses the channel `Renewal`, so that its connection is open before the first renewal.
     async fn find_leftover(&self, ttl: Duration) -> Result<bool> {
         let script = Script::new(Vec::new(), [self.sql.leftover(ttl + self.terms().slack)]);
         match self.client.run(Channel::Renewal, &script, self.client.deadline()).await {
@@ -82,13 +90,15 @@ impl Table {
         }
     }
 
-    /// Whose connection carries the next message of `channel`. After `deadline`, the message fails on its own connection.
+    /// The channel whose connection should carry the next message of `channel`. That is the other channel if `channel` cannot open its own connection.
+    /// If the choice is not made by `deadline`, this returns `channel`, and the message then times out there.
     async fn carrier(&self, channel: Channel, deadline: Instant) -> Channel {
         let chosen = timeout_at(deadline, self.stand_in.choose(&self.client, channel)).await;
         chosen.unwrap_or(channel)
     }
 
-    /// Creates the table only once it is missed: without the right, `CREATE TABLE IF NOT EXISTS` fails though the table exists.
+    /// Runs `script`. If the table is missing, creates it and runs the script again.
+    /// The table is not created in advance: for a user without the right to create it, `CREATE TABLE IF NOT EXISTS` fails even if the table exists.
     async fn run(&self, channel: Channel, script: &Script, deadline: Instant) -> Result<Vec<Reply>, Failure> {
         let mut outcome = self.client.run(channel, script, deadline).await;
         if outcome
@@ -115,7 +125,7 @@ impl Table {
 
     fn with_advice(&self, error: Error, code: Option<u16>) -> Error {
         match code {
-            // Without any right, the server does not tell whether the table exists.
+            // A user with no right on the table gets this error whether or not the table exists. So the advice both creates the table and grants its use.
             Some(fault::TABLE_DENIED) => self.creation.advise(&self.client, error, "denies access to"),
             Some(fault::NO_COLUMN) => self.advise(
                 error,
@@ -132,7 +142,8 @@ impl Table {
         }
     }
 
-    /// Whether `session` still waits in its commit. A server that refuses the query is taken to say no, and the barrier finds out by waiting.
+    /// Whether the server's session with the id `session` still waits in its commit.
+    /// If the server refuses the query, the answer is false. That is safe, because the barrier that `exchange` writes next waits for a stalled commit too.
     async fn is_committing(&self, channel: Channel, session: u32, deadline: Instant) -> Result<bool> {
         let script = Script::new(Vec::new(), [sql::committing(session)]);
         match self
@@ -151,7 +162,7 @@ impl Table {
             .await
     }
 
-    /// Commits `writes`, and then runs `select`.
+    /// Commits `writes`, and then reads the server's time and runs `select`, all in one message. Fails if the server is read-only.
     async fn snapshot(
         &self,
         channel: Channel,
@@ -167,7 +178,8 @@ impl Table {
             .pop()
             .and_then(|mut reply| reply.rows.pop())
             .ok_or_else(fault::unreadable)?;
-        // A demoted primary keeps its connections, answers reads, and lets an administrator write.
+        // A primary that a failover has made read-only keeps its connections, answers reads, and lets an administrator's account write.
+        // So success alone does not show that the server is still the primary.
         if is_read_only(&status)? {
             return Err(self.client.leave_replica(channel).into());
         }
@@ -184,7 +196,7 @@ impl Table {
     ) -> Result<Answers> {
         let digests = Vec::from_iter(operations.iter().map(|operation| sql::digest(&operation.key)));
         let keyed = || operations.iter().zip(&digests);
-        // The keys are sorted, so all processes lock rows in one order.
+        // The engine sorts the operations by key. So all processes lock rows in the same order, which avoids deadlocks between them.
         let swaps = keyed().filter_map(|(operation, digest)| self.sql.swap(operation, digest));
         let known = keyed().filter_map(|(operation, digest)| Some((digest, &**operation.likely_body()?)));
         let read = self.sql.read(&digests, known);
@@ -217,7 +229,7 @@ impl Table {
         Ok(Answers::Each(answers.collect()))
     }
 
-    /// Purges twice as many rows as `operations` have emptied, once that fills a page.
+    /// Counts the records that `operations` delete. For each half page of deletions, purges up to a whole page of rows, so that purging keeps ahead.
     async fn purge_for(&self, operations: &[Operation]) {
         let swaps = operations.iter().filter_map(|operation| operation.swap.as_ref());
         let deletions = self.deletions.get() + swaps.filter(|swap| swap.body.is_none()).count();
@@ -244,7 +256,7 @@ impl Table {
 
 struct Snapshot {
     writes: Vec<Reply>,
-    /// Milliseconds since 1970.
+    /// The server's time, in milliseconds since 1970.
     now: u64,
     rows: Vec<Row>,
 }
@@ -261,12 +273,12 @@ fn digest(row: &Row) -> Result<String> {
     Ok(sql::hex(&column::<Vec<u8>>(row, 0)?))
 }
 
-/// Lossy, so that one damaged row does not fail the others of its exchange.
+/// A column as text. Invalid UTF-8 is replaced rather than refused, so that one damaged row does not fail the other operations of its exchange.
 fn text(row: &Row, index: usize) -> Result<Arc<str>> {
     Ok(String::from_utf8_lossy(&column::<Vec<u8>>(row, index)?).into())
 }
 
-/// The read leaves out a body that the caller has.
+/// The record in `row`, which answers `operation`. The server sends NULL for a body that equals `likely_body()`, and this puts that body back.
 fn answered(row: &Row, operation: &Operation) -> Result<Record> {
     match operation.likely_body() {
         Some(body) if row.as_ref(2) == Some(&Value::NULL) => Ok(record(column(row, 1)?, body.clone())),
@@ -280,7 +292,7 @@ fn stored(row: &Row) -> Result<Record> {
 
 #[async_trait(?Send)]
 impl Store for Table {
-    /// The largest exchange stays below 16 MB, which is MariaDB's default `max_allowed_packet`.
+    /// The limits keep the message of the largest exchange below 16 MB, which is MariaDB's default `max_allowed_packet`.
     fn terms(&self) -> Terms {
         Terms {
             slack: Duration::from_secs(2),
@@ -296,7 +308,10 @@ impl Store for Table {
 
     async fn exchange(&self, channel: Channel, operations: &[Operation]) -> Result<Answers> {
         let (deadline, unanswered) = (self.client.deadline(), &self.unanswered[channel as usize]);
-        // A backup blocks the barrier, and must not block the reads that do not need it.
+        // After a commit that got no answer, a read may show data that no replica has yet.
+        // An exchange then includes the *barrier*, an extra write whose commit waits for the replica (see `client/unanswered.rs`).
+        // But a backup can block all writes, and reads should go on meanwhile.
+        // So an exchange of only reads is tried without the barrier first, and its answers are used if none of them may show the unanswered commit.
         if unanswered.session().is_some()
             && operations.iter().all(|operation| operation.swap.is_none())
             && let Answers::Each(answers) = self.perform(channel, operations, None, deadline).await?
@@ -308,7 +323,8 @@ impl Store for Table {
         {
             return Ok(Answers::Each(answers));
         }
-        // A stalled commit keeps its session though the connection has ended. Each further write would leave another one.
+        // A commit that waits for a replica keeps its session on the server, even after its connection has closed.
+        // Each further write would stall too, and leave another session behind. So nothing is written until that commit has ended.
         if let Some(session) = unanswered.session()
             && self.is_committing(channel, session, deadline).await?
         {

@@ -1,4 +1,4 @@
-//! What the failures of the server and of mysql_async mean.
+//! Turns the errors of the MySQL server, and of the client library mysql_async, into this package's errors.
 
 use ipc_mutex_backend::net::tls;
 use ipc_mutex_backend::url::Server;
@@ -12,14 +12,15 @@ pub const NO_COLUMN: u16 = 1054;
 pub const TABLE_FULL: u16 = 1114;
 pub const TABLE_DENIED: u16 = 1142;
 pub const NO_TABLE: u16 = 1146;
-/// The server has rolled the statement back.
+/// A statement has timed out waiting for a lock. The server has rolled that statement back.
 pub const LOCK_WAIT: u16 = 1205;
-/// The server has rolled the transaction back.
+/// The server has found a deadlock, and has rolled the whole transaction back.
 pub const DEADLOCK: u16 = 1213;
 
-/// Vitess gives this number to outages, but also to lasting refusals, such as that of `CREATE TABLE`.
+/// MySQL's "unknown error". The sharding proxy Vitess uses it for outages, but also for permanent refusals, such as that of `CREATE TABLE`.
+/// So only the message tells whether the error is an outage.
 const UNKNOWN: u16 = 1105;
-/// Parts of the messages by which Vitess reports a failover, or a tablet that is down.
+/// Parts of the messages by which Vitess reports a failover, or that one of its database servers (a "tablet") is down.
 const VITESS_OUTAGES: [&str; 11] = [
     "primary is not serving",
     "no healthy tablet",
@@ -37,17 +38,17 @@ const VITESS_OUTAGES: [&str; 11] = [
 const READ_ONLY: &str = "is read-only, as a replica is: connect to the primary";
 pub const UNSUPPORTED_LOGIN: &str = "wants an unsupported login: use caching_sha2_password or mysql_native_password";
 
-/// A script's failure.
+/// The failure of a `Script`: the SQL statements that were sent in one message.
 pub struct Failure {
     pub error: Error,
-    /// The server's number for it.
+    /// MySQL's error number. `None` if the error is not an answer from the server.
     pub code: Option<u16>,
-    /// Whether the writes are known not to be committed.
+    /// Whether it is certain that the script has committed no write. If false, its writes may or may not have taken effect.
     pub is_undone: bool,
 }
 
 impl Failure {
-    /// Whether the script has waited in vain for another transaction, and has written nothing.
+    /// Whether the script has timed out waiting for a lock of another transaction, and has written nothing.
     pub fn is_blocked(&self) -> bool {
         self.code == Some(LOCK_WAIT) && self.is_undone
     }

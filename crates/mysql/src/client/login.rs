@@ -1,4 +1,4 @@
-//! From a URL to a session on a writable server.
+//! Opens a connection: finds a writable server among the URL's hosts, logs in, and sets the session's variables.
 
 use super::fault;
 use super::script::{Script, is_read_only};
@@ -15,23 +15,26 @@ use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-/// The server ends a session that is silent for so long. That frees the rows of a failed transaction whose client has vanished.
+/// The `wait_timeout` of each session: the server ends a session that is silent for this long.
+/// If a statement fails and the client's host vanishes before it can roll back, this frees the rows that the transaction has locked.
 pub const IDLE_LIMIT: Duration = Duration::from_secs(30);
-/// mysql_async excuses a wrong host name only if the error's text has the word `NotValidForName`. rustls does not print that word, but
-/// prints the expected name, and only in this error.
+/// The host name that the certificate is checked against with `Tls::Chain`, which must accept a certificate for any name.
+/// mysql_async ignores a mismatched name only if the error's text contains `NotValidForName`. rustls does not print that word.
+/// But it prints the expected name, and only in the error for a mismatch. So this name puts the word into the text of that error.
 const ANY_NAME: &str = "NotValidForName.invalid";
 
 pub struct Session {
     pub connection: Conn,
     pub host: Address,
-    /// `None` for a Unix socket.
+    /// The IP address and port by which `host` was reached. `None` for a Unix socket.
     pub address: Option<SocketAddr>,
 }
 
 pub struct Login {
     pub server: Server,
     pub endpoints: Endpoints,
-    /// Whether a writable server was ever found. From then on, a read-only one means a failover, which waiters outlive.
+    /// Whether a writable server was ever found. From then on, a read-only server means a failover, not a wrong URL.
+    /// Its error then has the kind `Connect`, which lets calls that wait for a lock keep waiting.
     had_primary: Cell<bool>,
 }
 
@@ -67,7 +70,7 @@ impl Login {
         worst.unwrap_or_else(|| self.silent(&self.endpoints.current()))
     }
 
-    /// Asks for the credentials and reads the certificates anew.
+    /// The settings of mysql_async for one login. This fetches the credentials and reads the certificates each time, because they may have changed.
     async fn settings(&self) -> Result<OptsBuilder> {
         let Server {
             credentials,
@@ -81,12 +84,12 @@ impl Login {
             .pass(given.password.as_ref().map(|password| password.reveal()))
             .db_name(database.as_ref().filter(|name| !name.is_empty()))
             .ssl_opts(self.tls().await?)
-            // The tokens of cloud providers are sent so.
+            // Cloud providers need their login tokens sent as clear-text passwords. That is allowed only over TLS with a verified certificate.
             .enable_cleartext_plugin(matches!(options.tls, Tls::Verify | Tls::Chain))
-            // Otherwise mysql_async moves to any local socket that has the path of the server's.
+            // Otherwise mysql_async asks the server for the path of its Unix socket, and reconnects to that local path, where another server may listen.
             .prefer_socket(false)
             .tcp_keepalive(Some(IDLE_LIMIT))
-            // With these two, mysql_async does not spend a round trip on asking.
+            // mysql_async would spend a round trip on asking the server for these two values, unless both are given.
             .max_allowed_packet(Some(1 << 25))
             .wait_timeout(Some(IDLE_LIMIT.as_secs() as usize)))
     }
@@ -101,7 +104,7 @@ impl Login {
         let settings = SslOpts::default()
             .with_client_identity(identity.map(|(crt, key)| ClientIdentity::new(crt.into(), key.into())))
             .with_root_certs(roots.iter().map(|root| root.to_vec().into()).collect())
-            // mysql_async needs some root even if it verifies nothing.
+            // The built-in root certificates stay on when nothing is verified, because mysql_async needs at least one root even then.
             .with_disable_built_in_roots(verifies)
             .with_danger_accept_invalid_certs(!verifies)
             .with_danger_skip_domain_validation(options.tls == Tls::Chain)
@@ -109,7 +112,8 @@ impl Login {
         Ok(Some(settings))
     }
 
-    /// mysql_async dials by itself, so each address of `host` is tried like a host of its own.
+    /// Logs in at one of the IP addresses of `host`.
+    /// mysql_async opens its sockets itself, so the addresses are tried by the logic for several hosts (`any_host`), each with a whole login.
     async fn reach(&self, host: &Address, settings: &OptsBuilder, deadline: Instant) -> Result<Session> {
         let peer = host.to_string();
         if host.port == 0 {
@@ -149,7 +153,7 @@ impl Login {
                 outcome => outcome,
             }
         };
-        // mysql_async panics at MariaDB's plugins ed25519 and parsec.
+        // mysql_async panics if the server asks for MariaDB's authentication plugin ed25519 or parsec. The panic becomes an error.
         let outcome = AssertUnwindSafe(handshake).catch_unwind().await;
         let outcome = outcome.map_err(|_| fault::at(peer, Kind::Auth, fault::UNSUPPORTED_LOGIN))?;
         let mut connection = outcome.map_err(describe)?;
@@ -175,12 +179,15 @@ impl Login {
         })
     }
 
-    /// Makes the session independent of the server's defaults.
+    /// The first statements of a session. They make it independent of the server's defaults, and ask whether the server is read-only.
     fn setup(&self) -> Script {
-        // A blocked write outlives its connection, and would land whenever the row becomes free.
-        // All names of a batch wait for its locked row, so that wait is as short as the server allows.
+        // The server limits the waits for locks, because a blocked write outlives its connection, and would take effect whenever the lock becomes free.
+        // `wait` is the limit for table locks.
+        // The limit for row locks is 1 s, the shortest that the server allows: one transaction writes the records of many lock names, and one locked row
+        // holds up all of them.
         let wait = self.server.options.connect_timeout.as_secs().clamp(1, 60);
-        // The server answers each swap before the commit, so it keeps the rows locked while it waits for a client that has vanished.
+        // The limit for sending a reply. The server sends the result of each write before it reaches `COMMIT`.
+        // If the client's host has vanished, that sending can block, and the rows stay locked until this limit ends the session.
         let write = self.server.options.ttl.as_secs().clamp(1, 60).min(wait);
         let variables = format!(
             "SET autocommit = 1, completion_type = 0, sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION', \
@@ -189,7 +196,7 @@ impl Login {
         );
         let statements = [
             variables.as_str(),
-            // READ COMMITTED cannot write where `binlog_format` is STATEMENT.
+            // The level is not READ COMMITTED, because a server whose `binlog_format` is STATEMENT refuses writes at that level.
             "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ",
             "SELECT @@global.read_only, @@global.innodb_read_only LIMIT 1",
         ];
@@ -197,7 +204,8 @@ impl Login {
     }
 }
 
-/// Another host may have other users, or be the primary.
+/// Classifies a failed login for `Endpoints::any_host`.
+/// No error is `Final`, which would skip the remaining hosts: another host may accept the user, or be the writable primary.
 fn severity(error: &Error) -> Severity {
     match error.kind {
         Kind::Connect => Severity::Unavailable,

@@ -1,4 +1,6 @@
-//! The two connections of a process.
+//! The MySQL client. It keeps two connections, one for each `Channel`: one for lease renewals, and one for all other work.
+//!
+//! It runs scripts of SQL statements on them, reconnects when necessary, and reports outages.
 
 pub mod fault;
 mod login;
@@ -22,7 +24,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 pub struct Client {
     login: Login,
-    /// The ping during an outage. Its first row tells whether the server is read-only.
+    /// The script that `ping` runs during an outage, to check that the server is usable again. Its first row tells whether the server is read-only.
     readiness: Script,
     pair: ConnectionPair<Channel, Session>,
 }
@@ -36,7 +38,8 @@ impl Client {
         })
     }
 
-    /// Ends the opening. From now on outages are reported, and idle connections are pinged well within [`IDLE_LIMIT`].
+    /// To be called once the store has opened. From then on, outages are reported as events.
+    /// Idle connections are also pinged, well before the server would close them at [`IDLE_LIMIT`].
     pub fn keep_alive(self: &Rc<Self>) {
         self.pair.report_outages();
         for channel in [Channel::Work, Channel::Renewal] {
@@ -46,7 +49,7 @@ impl Client {
                     sleep(IDLE_LIMIT / 6).await;
                     let Some(client) = client.upgrade() else { return };
                     if !client.pair.is_resting() && !client.pair.answered_within(channel, IDLE_LIMIT / 3) {
-                        // A failure is reported as an event.
+                        // The result is not needed, because `run` reports an outage as an event.
                         let _ = client.ping(channel).await;
                     }
                 }
@@ -54,7 +57,7 @@ impl Client {
         }
     }
 
-    /// For messages.
+    /// The server's name, for error messages.
     pub fn name(&self) -> String {
         self.login.server.to_string()
     }
@@ -80,7 +83,8 @@ impl Client {
 
     async fn run_in_turn(&self, channel: Channel, script: &Script, deadline: Instant) -> Result<Vec<Reply>, Failure> {
         let mut slot = self.pair.begin_call(channel).await;
-        // mysql_async notices the end of an idle connection only when it is used, and a write cannot be repeated then.
+        // Ping a connection that has not answered recently, and drop it if the ping fails. mysql_async notices a closed connection only when it is used.
+        // A write that failed that way would have an unknown outcome, and could not be retried.
         if let Some(doubted) = slot.take_if(|_| !self.pair.answered_within(channel, IDLE_LIMIT * 2 / 3)) {
             let halfway = deadline - (deadline - Instant::now()) / 2;
             let _ = self
@@ -112,7 +116,8 @@ impl Client {
         }
     }
 
-    /// Puts `session` into `slot` if it is fit for another script. Closing it rolls back what is open.
+    /// Runs `script` once, until `limit`. Afterwards, puts `session` back into `slot` if it can run another script.
+    /// Otherwise the connection is dropped, which makes the server roll back any open transaction.
     async fn attempt(
         &self,
         slot: &mut Option<Session>,
@@ -139,9 +144,9 @@ impl Client {
         outcome
     }
 
-    /// Ends a connection whose server has become read-only, so that the next call looks for the primary.
+    /// Drops the connection of `channel`, whose server has become read-only, so that the next call looks for the primary. Returns the error to report.
     pub fn leave_replica(&self, channel: Channel) -> Error {
-        // If another call has the connection, the next read finds the same.
+        // A connection that another call is using is not dropped. The next read on it finds the server read-only again, and calls this function again.
         self.pair.drop_idle(channel);
         self.pair.note_outage(channel);
         fault::read_only(&self.login.endpoints.current().to_string(), Kind::Connect)
@@ -151,14 +156,14 @@ impl Client {
         self.pair.answered_recently()
     }
 
-    /// Closes the connections. The next call opens another.
+    /// Closes the connections of an idle process. The next call reconnects.
     pub async fn rest(&self) {
         self.pair
             .rest(async |session| disconnect(session, self.deadline()).await)
             .await;
     }
 
-    /// A connection that is in use ends with its call.
+    /// Closes the client for good. A connection that a call is using closes when that call ends.
     pub async fn close(&self) {
         let deadline = self.deadline();
         for session in self.pair.close() {
@@ -174,7 +179,7 @@ impl Connections for Client {
 
     async fn ping(&self, channel: Channel) -> Result<()> {
         let deadline = self.deadline();
-        // A demoted primary, or a cluster that serves no table, may still answer `SELECT 1`.
+        // During an outage, `SELECT 1` does not prove recovery: a demoted primary, or a cluster that cannot serve any table, may still answer it.
         if self.pair.is_down() {
             match self.run(channel, &self.readiness, deadline).await {
                 Ok(replies) => {
@@ -184,7 +189,7 @@ impl Connections for Client {
                         false => Ok(()),
                     };
                 }
-                // A missing table or right is no outage.
+                // An error such as a missing table or a missing right is not an outage, so the plain ping below decides.
                 Err(failure) if failure.code.is_some() && failure.error.kind != Kind::Connect => {}
                 Err(failure) => return Err(failure.error),
             }

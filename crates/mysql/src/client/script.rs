@@ -1,4 +1,4 @@
-//! Several statements in one message.
+//! A *script* is a list of SQL statements that go to the server in one message: first any writes, which commit together, and then other statements.
 
 use super::fault;
 use super::unanswered::UnansweredCommit;
@@ -8,7 +8,7 @@ use mysql_async::{Conn, Row};
 
 pub struct Script {
     text: String,
-    /// The number of statements up to and including the commit.
+    /// The number of statements up to and including the one that commits: `COMMIT`, or a single write with autocommit. Zero without writes.
     until_commit: usize,
     statements: usize,
     unanswered: Option<UnansweredCommit>,
@@ -16,15 +16,17 @@ pub struct Script {
 
 /// The answer to one statement.
 pub struct Reply {
-    /// `None` for zero.
+    /// The value that the statement has set by `LAST_INSERT_ID(value)`. `None` if that is zero.
     insert_id: Option<u64>,
     affected_rows: u64,
     pub rows: Vec<Row>,
 }
 
 impl Reply {
-    /// The insert id of a write that took place. Neither sign is enough alone: with the flag `FOUND_ROWS` an unchanged row counts too,
-    /// and TiDB keeps the id of an attempt that it has rolled back.
+    /// The row's new version, if the statement has written the row. The statements in `sql.rs` report that version as their insert id.
+    ///
+    /// A write must have both an insert id and an affected row. With the flag `FOUND_ROWS`, an unchanged row counts as affected too.
+    /// And TiDB reports the insert id of an attempt that it has rolled back.
     pub fn written_version(&self) -> Option<u64> {
         self.insert_id.filter(|_| self.affected_rows > 0)
     }
@@ -38,7 +40,8 @@ pub struct Interruption {
 }
 
 impl Script {
-    /// Commits `writes` together. The `repeatable` statements follow the commit, so a client that is slow to read rows holds no row lock.
+    /// A script that commits `writes` together, and then runs the `repeatable` statements, such as reads, which are safe to run twice.
+    /// Those come after the commit, so that no row stays locked while a slow client receives their results.
     pub fn new(mut writes: Vec<String>, repeatable: impl IntoIterator<Item = String>) -> Self {
         if writes.len() > 1 {
             writes.insert(0, "START TRANSACTION".to_owned());
@@ -54,7 +57,7 @@ impl Script {
         }
     }
 
-    /// Makes a script that writes note in `unanswered` whether its commit is answered.
+    /// Makes the script record in `unanswered` whether the server has answered its commit. This has no effect on a script without writes.
     pub fn tracked_by(mut self, unanswered: &UnansweredCommit) -> Self {
         self.unanswered = (self.until_commit > 0).then(|| unanswered.clone());
         self
@@ -64,8 +67,8 @@ impl Script {
         Self::new(Vec::new(), ["SELECT 1".to_owned()])
     }
 
-    /// One reply for each statement that [`Script::new`] was given. If this is dropped, `connection` must be dropped too: its next
-    /// query would get the old rows.
+    /// Runs the script, and returns one reply for each statement that [`Script::new`] was given.
+    /// If the future is dropped, `connection` must be dropped too: its next query would get the unread results of this script.
     pub async fn run(&self, connection: &mut Conn) -> Result<Vec<Reply>, Interruption> {
         match &self.unanswered {
             Some(unanswered) => unanswered.track(connection.id(), self.send(connection)).await,
@@ -90,7 +93,8 @@ impl Script {
         Ok(replies)
     }
 
-    /// Counts the statements, because `QueryResult::is_empty` hides the error of a later one.
+    /// Sends the script, and appends the result of each statement to `replies`.
+    /// The loop counts the statements. Ending it by `QueryResult::is_empty` would hide the error of a statement after the first.
     async fn read_into(&self, replies: &mut Vec<Reply>, connection: &mut Conn) -> mysql_async::Result<()> {
         let mut result = connection.query_iter(self.text.as_str()).await?;
         for _ in 0..self.statements {
@@ -114,7 +118,8 @@ pub fn column<T: FromValue>(row: &Row, index: usize) -> Result<T> {
     row.get_opt(index).and_then(Result::ok).ok_or_else(fault::unreadable)
 }
 
-/// For a row that ends with `read_only` and `innodb_read_only`. A server gives them as numbers or as words.
+/// Whether the server is read-only, from a row whose last two columns are the variables `read_only` and `innodb_read_only`.
+/// A server gives their values as numbers or as words, such as `OFF`.
 pub fn is_read_only(row: &Row) -> Result<bool> {
     let is_on = |back| column(row, row.len().saturating_sub(back)).map(|value: String| value != "0" && value != "OFF");
     Ok(is_on(2)? || is_on(1)?)

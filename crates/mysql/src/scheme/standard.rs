@@ -1,4 +1,5 @@
-//! `mysql://[<user>[:<password>]@]<host>[:<port>]/<database>`, with the parameters of mysql2, Prisma and MySQL's own tools.
+//! Translates a standard URL, `mysql://[<user>[:<password>]@]<host>[:<port>]/<database>`, into this package's `rpm+mysql://` form.
+//! It understands the parameters of mysql2, Prisma and MySQL's own tools.
 
 use super::SCHEME;
 use ipc_mutex_backend::options::{Span, Tls};
@@ -8,13 +9,13 @@ use ipc_mutex_backend::url::{invalid, protection, query, typed};
 use ipc_mutex_core::error::Result;
 use serde_json::{Map, Value};
 
-/// Parameters of other clients that mean nothing for a lock.
+/// Parameters of other MySQL clients that have no bearing on locks. They are accepted and ignored.
 const IGNORED: &str = "charset collation timezone serverTimezone serverVersion encoding parseTime reconnect pool schema connectionLimit \
     connectTimeout acquireTimeout idleTimeout maxIdle queueLimit waitForConnections enableKeepAlive keepAliveInitialDelay compress \
     dateStrings decimalNumbers supportBigNumbers bigNumberStrings multipleStatements namedPlaceholders pool_timeout socket_timeout \
     statement_cache_size max_connection_lifetime max_idle_connection_lifetime prefer_socket";
 
-/// What Vitess allows behind the name of a database.
+/// The suffixes of a database name by which the sharding proxy Vitess lets a client choose the primary or a replica.
 const TABLET_TYPES: [&str; 4] = ["@primary", "@master", "@replica", "@rdonly"];
 
 pub fn translate(text: &str) -> Result<Translation> {
@@ -52,12 +53,12 @@ pub fn translate(text: &str) -> Result<Translation> {
             "tls" | "ssl" | "sslmode" | "sslaccept" => demands.switches.push((name, value)),
             "sslcert" if has_key => parameters.push(format!("crt={raw}")),
             "sslkey" => parameters.push(format!("key={raw}")),
-            // To Prisma, `sslcert` is the CA.
+            // Without a key, `sslcert` is read as in Prisma, where it names the CA's certificate and not the client's.
             "ca" | "sslca" | "sslcert" => {
                 demands.has_ca = true;
                 parameters.push(format!("ca={raw}"));
             }
-            // To Prisma, zero means no limit.
+            // To Prisma, zero means no limit. So it becomes the longest timeout that this package allows.
             _ if part == "connect_timeout=0" => {
                 parameters.push(format!("{name}={}", Span::CONNECT_TIMEOUT.max.as_secs()));
             }
@@ -81,12 +82,12 @@ pub fn translate(text: &str) -> Result<Translation> {
     Ok(Translation { url, warnings })
 }
 
-/// One spelling for `ssl-mode`, `ssl_mode` and `sslMode`.
+/// Lowercases `text` and removes `-` and `_`, so that spellings such as `ssl-mode`, `ssl_mode` and `sslMode` compare equal.
 fn folded(text: &str) -> String {
     text.to_ascii_lowercase().replace(['-', '_'], "")
 }
 
-/// With its leading slash, or empty.
+/// Checks that `path` has at most one segment, the database. Returns that name with its leading slash, or an empty string if there is none.
 fn database(path: &str) -> Result<&str> {
     let path = path.trim_end_matches('/');
     match path.matches('/').count() {
@@ -97,7 +98,7 @@ fn database(path: &str) -> Result<&str> {
     }
 }
 
-/// Prisma and MySQL Shell allow parentheses around the path.
+/// Turns the path of a Unix socket into the percent-encoded host of a URL. Prisma and MySQL Shell allow parentheses around the path.
 fn socket(value: &str) -> Result<String> {
     let path = value
         .strip_prefix('(')
@@ -114,15 +115,16 @@ fn socket(value: &str) -> Result<String> {
 /// What the parameters say about TLS.
 #[derive(Default)]
 struct Demands {
-    /// Names and values.
+    /// The name and the value of each parameter that sets a TLS mode, such as `ssl` or `sslmode`.
     switches: Vec<(String, String)>,
     has_ca: bool,
-    /// Without TLS, mysql_async always asks the server for its RSA key.
+    /// Whether `allowPublicKeyRetrieval` forbids fetching the server's RSA key, which encrypts the password on a connection without TLS.
+    /// mysql_async has no setting against that fetch, so the parameter can be obeyed only with TLS.
     forbids_key_retrieval: bool,
 }
 
 impl Demands {
-    /// The strongest demand wins.
+    /// The TLS mode that the parameters ask for, if any. If they ask for several, the strictest one wins.
     fn tls(&self) -> Result<Option<Tls>> {
         const RISING: [Tls; 5] = [Tls::Off, Tls::Prefer, Tls::Insecure, Tls::Chain, Tls::Verify];
         let all = self.switches.iter().map(|(name, value)| self.meaning(name, value));
@@ -141,7 +143,7 @@ impl Demands {
         let wrong = |expected| invalid(format!("invalid parameter {name} in URL: expected {expected}"));
         match (folded(name).as_str(), folded(value).as_str()) {
             ("tls", _) => query::tls_mode(&SCHEME, value),
-            // A profile of mysql2 stands for certificates that only mysql2 has.
+            // In mysql2, `ssl=Amazon RDS` selects CA certificates that ship with mysql2. This package lacks them, so the URL must name a CA file.
             ("ssl", "amazon rds") if self.has_ca => Ok(Tls::Verify),
             ("ssl", "amazon rds") => Err(invalid(
                 "parameter ssl=Amazon RDS in URL needs Amazon's bundle of certificates: add ca=<path of global-bundle.pem>",
@@ -165,7 +167,7 @@ impl Demands {
     }
 }
 
-/// mysql2's `ssl` as JSON. `None` if a field cannot be obeyed.
+/// The TLS mode for mysql2's option `ssl`, given as a JSON object. `None` if the text is not such an object, or has a field that cannot be obeyed.
 fn ssl_object(json: &str) -> Option<Tls> {
     let fields: Map<String, Value> = serde_json::from_str(json).ok()?;
     let is_obeyed = |(name, value): (&String, &Value)| match name.as_str() {
