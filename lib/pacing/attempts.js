@@ -167,7 +167,7 @@ class Attempts {
     }
 
     /**
-     * If this call has met an outage, waits for two of the longest pauses, so that other processes can retry their pending writes first.
+     * If this call has met an outage, waits for twice `LONGEST_PAUSE`, so that other processes can retry their pending writes first.
      * The wait does not count against the timeout. `isKnownFromOthers` says that another job of the manager has just met an outage.
      */
     async yieldAfterOutage (isKnownFromOthers = false) {

@@ -31,7 +31,7 @@ const MIN_SLOTS = 128
 const FIRST_SLOTS = 64
 /** The limit is this many slots per millisecond of the round trip, if that exceeds `MIN_SLOTS`. A distant server needs more requests in flight. */
 const SLOTS_PER_MILLISECOND = 10
-/** A task of the kind "idle" starts only while fewer than this many slots are taken. */
+/** A task of the kind "idle" gets a slot only while fewer than this many slots are taken. */
 const IDLE_SLOTS = 2
 /** The most slots, and the most reads of schedules at a time, including reads that have started without a slot. It is enough to fill the stores' batches. */
 const MAX_READS = 1000

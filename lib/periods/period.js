@@ -11,7 +11,10 @@ const { outOfRange, wrongType, wrongValue } = require("../messages/argument-erro
 const { warnOnce } = require("../messages/index.js")
 const { TimeZone } = require("./time-zone.js")
 
-/** In milliseconds. A caller's timer can fire a little early, so a call up to this long before a period counts for that period. */
+/**
+ * In milliseconds. A caller's timer can fire a little early, so a call without `at` that comes just before a period counts for that period.
+ * The margin is this long, or a tenth of the period if that is shorter.
+ */
 const EARLY = 1000
 /** How far the clocks of a fleet may differ without a warning, in milliseconds. */
 const MAX_SKEW = 300_000
