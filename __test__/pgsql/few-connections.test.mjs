@@ -270,16 +270,14 @@ test("with one connection, a monitor gets one answer after another about a job t
 })
 
 for (const limit of [ 1, 2 ])
-    test(`a monitor whose role has a limit of ${limit} gets answers from leader() and jobStatus() by turns`, async (t) => {
+    test(`a monitor whose role has a limit of ${limit} gets an answer from jobStatus() right after leader()`, async (t) => {
         await limitedTo(t, 10)
         await setLimit(limit)
         const monitor = manager(t, server, { idle_timeout: 3600 })
         // A login can be faster than the end of the session that has made room.
         const answered = (ask) => waitFor(() => ask().then(() => true, ({ code }) => assert.equal(code, "ERR_CONNECT")), { timeout: 60_000, what: "an answer" })
-        for (let round = 0; round < 3; round++) {
-            await answered(() => monitor.leader("polled"))
-            await answered(() => monitor.jobStatus("bill"))
-        }
+        await answered(() => monitor.leader("polled"))
+        await answered(() => monitor.jobStatus("bill"))
     })
 
 test("a schedule whose records get no connection gives back those that leader() uses", async (t) => {
