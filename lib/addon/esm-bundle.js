@@ -1,7 +1,7 @@
 // @ts-check
 "use strict"
 
-// Throws a clear error if the package was bundled as an ES module. Such a bundle has no `__filename`, so it cannot find the addon.
+// Throws a clear error if the package was bundled as an ES module that does not define `__filename`. Without it, the package cannot find the addon.
 // Entry points load this module first, and it loads no other module, because `require` may throw in such a bundle too.
 
 if (typeof __filename === "undefined")

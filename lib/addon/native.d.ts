@@ -2,7 +2,7 @@
 // which use Node-API directly.
 // Each function is documented where `src/binding/` defines it; `__test__/spm/addon.test.mjs` compares the names.
 // Within a major version this interface only grows; see `PROTOCOL` in `src/binding/copies.rs`.
-// 
+//
 // Terms of the lock tables, which serve the URLs without a server: a ticket is the table's id of a request, and a cookie is the number by which
 // JavaScript recognizes that request's grant. A handle identifies an open mutex. An owner is a thread, or on `mpm:` a client in a cluster's worker.
 

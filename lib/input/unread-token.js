@@ -13,7 +13,7 @@ const UNREAD = Symbol.for("ipc-mutex: unread token")
 const { toString } = Function.prototype
 
 /**
- * Matches the source of an arrow function without parameters. Any other function could still reach the lock through `arguments`.
+ * Matches the source of an arrow function without parameters. Other kinds of function could reach the lock through `arguments`.
  * A bound function or a proxy does not match, because its source reads "native code".
  */
 const NO_PARAMETERS = /^(?:async\s*)?\(\s*\)\s*=>/

@@ -99,7 +99,7 @@ const listed = (items, most, show) => [ ...items.slice(0, most).map(show), ...it
 /**
  * The message and the enumerable fields of an object. Calls no getter but that of the message.
  * An object with a message, or an HTTP response with its status, already says what failed, so only its `LISTED_FIELD` strings are shown.
- * In any other object only the fields can say what failed, so their strings are shown whatever the field's name, unless `isSecretField()` hides them.
+ * In any other object only the fields can say what failed, so their strings are shown, unless `isSecretField()` or `texts` hides them.
  * @param {any} object
  * @param {number} nesting
  * @param {string[]} [except]

@@ -31,7 +31,7 @@ export interface Model {
     ask (request: Request): void
     /**
      * Withdraws a request. Returns a promise unless the coordinator forgets the request at once.
-     * The promise resolves to true if the request was waiting for a hold of this same process.
+     * On a server, the promise resolves to a truthy value if the request was waiting for a hold of this same process.
      */
     cancel (request: Request, isClosing: boolean): Promise<unknown> | void
     /** Rejects with ERR_CLOSED the calls that wait on a fast path (see `join()`), and so have no `Request` to cancel. */

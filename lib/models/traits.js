@@ -13,8 +13,8 @@
  */
 
 /**
- * The traits of a lock table in shared memory. It keeps few spare sessions, because its room is fixed: for each thread it has 64 ids and 64 blocks
- * of text, and one name may need two blocks.
+ * The traits of a lock table in shared memory. It keeps few spare sessions, because up to 1,024 threads share its fixed room.
+ * That leaves 64 ids and 64 blocks of text for each thread, and one name may need two blocks.
  */
 const SHARED_TABLE = { opensAtOnce: false, isRemote: false, spareSessions: 8, slack: 8 }
 
@@ -29,7 +29,10 @@ const TRAITS = {
     rpm: { opensAtOnce: false, isRemote: true, spareSessions: 0, slack: 16 }
 }
 
-/** The traits of a server that stores only hashes of names. It cannot list names, so a query asks for the names of the sessions that are still open. */
+/**
+ * The traits of a server that stores only hashes of names. It cannot list names, so a query asks it about the names of the open sessions.
+ * Spare sessions keep recently used names among those.
+ */
 const HASHING = { ...TRAITS.rpm, spareSessions: 256 }
 
 /**

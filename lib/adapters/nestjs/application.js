@@ -28,7 +28,10 @@ const BARRIER = Symbol("LocksModule: barrier")
 
 /** The milliseconds from `SLOW_STOP` to a full minute. After a minute of waiting, any call is assumed to be a loop that needs a later hook to end. */
 const REST_OF_MINUTE = 60_000 - SLOW_STOP
-/** The milliseconds to pause after calls have ended and before later hooks run early. If the shutdown's wait ends in that time, no hook runs early. */
+/**
+ * The milliseconds to pause after calls have ended and before later hooks run early. The shutdown's wait learns of a call's end a little later.
+ * If those calls were the last, the wait ends during this pause, and calls no hook early.
+ */
 const SETTLING = 250
 /** The milliseconds after a signal at which the application in docs/nestjs.md forces its exit. */
 const EXIT_DEADLINE = 25_000
@@ -37,7 +40,7 @@ const EXIT_DEADLINE = 25_000
  * How many milliseconds the shutdown's next wait lasts before it calls later hooks early. The hooks that have just run early may have stopped
  * a loop under `lock()`, which needs time for its last batch. But that loop's hook may also be yet to come, and must then run before
  * `EXIT_DEADLINE`. So the time is shortened by `postponed`, unless that deadline would be missed anyway.
- * @param {number} postponed the milliseconds for which the early hooks had to wait for calls that are not resident
+ * @param {number} postponed the milliseconds for which the early hooks had to wait for calls and holds that are not resident
  */
 const lastBatchTime = (postponed) => SLOW_STOP + postponed < EXIT_DEADLINE ? Math.max(0, SLOW_STOP - postponed) : SLOW_STOP
 
@@ -262,7 +265,7 @@ class Application {
     }
 
     /**
-     * Calls later hooks early while `wait` lasts. The hooks of users run once the calls that are not resident have ended, or after a minute.
+     * Calls later hooks early while `wait` lasts. The hooks of users run once the calls and holds that are not resident have ended, or at `#deadline`.
      * The hooks of sources run if a resident call still runs `REST_OF_MINUTE` after those other calls have ended.
      * Calls that begin from now on do not delay the hooks: a loop may take a new lock for each of its items, and a new call may queue behind the loop.
      * @param {Promise<unknown>} wait

@@ -196,7 +196,7 @@ function decoratorsFor ({ Inject, Optional }) {
     function Scheduled (name, options) {
         if (typeof name !== "string" || name === "" || typeof options !== "object")
             throw wrongType("@Scheduled needs a name and a pattern, as in @Scheduled(\"report\", { cron: \"0 3 * * *\" })")
-        // The options are checked now. Later, the module would log the error and restart the schedule forever.
+        // Wrong options must throw now. If they threw only when the schedule starts, the module would log the error and restart the schedule forever.
         scheduleOptions(options, name)
         /** @type {Start} */
         const start = (schedule, method) => schedule(name, options, (run) => {

@@ -1,7 +1,7 @@
 // @ts-check
 "use strict"
 
-/* `LockBusyFilter`, the exception filter that answers an HTTP request with 503 if it could not get its lock. */
+/* `LockBusyFilter`, the exception filter that answers an HTTP request with 503 if its wait for a lock timed out, or the queue was full. */
 
 const { MutexError } = require("../../../index.js")
 

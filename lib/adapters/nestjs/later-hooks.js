@@ -6,7 +6,7 @@
  *
  * LocksModule's shutdown waits for the calls that run under locks. A provider may run an endless loop under a lock, and stop it in a hook that NestJS
  * calls only after that wait. The module cannot tell which provider made a call, and giving up the wait would let the database close under every
- * other long call. So a wait that lasts too long calls the hooks of all providers that use locks, and keeps waiting. Each hook still runs only once:
+ * other long call. So a wait that lasts too long calls the hooks of the providers that use locks, and keeps waiting. Each hook still runs only once:
  * at its turn, NestJS gets the result of the early call.
  *
  * Such a hook may close a database too. So it runs after 10 s only if all remaining calls have been running since the application's start,

@@ -11,7 +11,7 @@ const { Background } = require("./background.js")
 const { Binding, MANAGER } = require("./decorators.js")
 const { Running, STOP_LOOPS } = require("./running.js")
 
-/** The lifecycle hooks of one LocksModule. NestJS calls them in the order in which the global modules were imported, or in its reverse. */
+/** The lifecycle hooks of one LocksModule. It is a global module, so the order of imports decides when they run among those of other global modules. */
 class Lifecycle {
     #binding
     #background

@@ -33,8 +33,8 @@ class Meter {
         const earlier = this.#metrics.get(registry)
         if (earlier?.isRegistered)
             return earlier.expect(expected)
-        // If earlier metrics exist, the application has removed some from its registry, so all are replaced. The new ones subscribe before the earlier
-        // ones unsubscribe, because `Activity` forgets the present holds when its last listener leaves.
+        // Earlier metrics may exist but be incomplete, as after the application has cleared its registry. All are then replaced.
+        // The new ones subscribe before the earlier ones unsubscribe, because `Activity` forgets the present holds when its last listener leaves.
         earlier?.unregister()
         const metrics = new Metrics(client, registry, this.#activity)
         earlier?.end()

@@ -34,7 +34,7 @@ function beforeFatalSignal (giveBack) {
             if (giveBack())
                 process.nextTick(() => process.exit(128 + constants.signals[signal]))
             process.removeListener(signal, listener)
-            // The signal is sent again, now for its default effect. Windows cannot send SIGHUP, so it gets SIGTERM.
+            // The signal is sent again, now for its default effect. Windows cannot send SIGHUP, so SIGTERM stands in for each signal there.
             if (process.listenerCount(signal) === 0)
                 process.kill(process.pid, process.platform === "win32" ? "SIGTERM" : signal)
         }

@@ -18,7 +18,7 @@ const BATCH_SIZE = 128
  */
 
 /**
- * Queues the operations on the files in which `lpm:` stores reservations and the marks of jobs (a job's last period).
+ * Queues the operations on the files in which `lpm:` stores reservations, the records of runs, or the marks of jobs (a job's last period).
  * A thread of the addon performs them in call order, one batch at a time. The event loop gets a turn before each batch.
  */
 class FileQueue {
@@ -51,7 +51,8 @@ class FileQueue {
     }
 
     /**
-     * Rejects the waiting calls with ERR_CLOSED. Their jobs can no longer start, so writing their marks would use up a period in which nothing ran.
+     * Rejects the waiting calls with ERR_CLOSED. A model that closes calls this on its queue of marks.
+     * The jobs can no longer start then, so writing their marks would use up a period in which nothing ran.
      * The batch that is under way is still written, although its jobs do not start either.
      * @returns {Promise<unknown> | undefined} resolves when the batch that is under way has finished
      */
