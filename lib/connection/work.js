@@ -74,7 +74,7 @@ class Work {
             this.#count++
     }
 
-    /** @returns {Promise<void>} resolves when the last counted call or hold ends. Calls that begin after this one are not counted. */
+    /** @returns {Promise<void>} resolves when the last counted call or hold ends, so check `isIdle` before awaiting it. Later calls are not counted. */
     finish () {
         return new Promise((resolve) => { this.#onFinished = resolve })
     }

@@ -58,8 +58,8 @@ class FastHold {
     }
 
     /**
-     * Ends the fast hold if the lock was taken from it and this thread has not been told yet. Runs before each grant to the session: the lost hold then
-     * stands before the new one in `session.unreleased`, so the next `release()` reports the loss.
+     * Ends the fast hold if the lock was taken from it and this thread has not been told yet. A request calls this before it records its own grant. The
+     * lost hold then stands before the new one in `session.unreleased`, so the next `release()` reports the loss.
      */
     verify () {
         if (this.#taker !== undefined)
@@ -67,8 +67,7 @@ class FastHold {
     }
 
     /**
-     * Ends as lost every hold that was taken through the word, promoted or not. There may be two: a `steal` can take the lock from the first unnoticed, and
-     * the session can then take the word again.
+     * Ends as lost every hold of the session that was taken through the word: the fast hold, and any `Hold` with the key `BY_WORD`.
      * @param {Error} error
      */
     lose (error) {
