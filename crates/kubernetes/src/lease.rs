@@ -69,7 +69,7 @@ pub fn request(key: &Key, swap: &Swap) -> Value {
         .expect
         .as_ref()
         .map(|version| version.tag.as_deref().unwrap_or_default());
-    // `record` makes tags of the form "<resourceVersion> <uid>". Any other tag gets values that match no Lease, so the swap fails as a conflict.
+    // `record` makes tags of the form "<resourceVersion> <uid>". A tag without a space gets values that match no Lease, so the swap fails as a conflict.
     let (version, uid) = tag.map(|tag| tag.split_once(' ').unwrap_or(("1", "none"))).unzip();
     let Some(body) = swap.body.as_deref() else {
         return json!({ "preconditions": { "resourceVersion": version, "uid": uid } });
@@ -105,7 +105,7 @@ pub fn record(lease: &Value, now: u64) -> Result<Record> {
     })
 }
 
-/// The `resourceVersion` of a Lease or a list, as a number below 2^53, the limit of JavaScript's exact integers.
+/// The `resourceVersion` of a Lease or a list, as a number below 2^53, which [`Version`] requires.
 /// Some servers use a time in nanoseconds, which is larger. It is cut to microseconds, which still tell the writes of one Lease apart.
 pub fn version(object: &Value) -> Result<u64> {
     match metadata(object, "resourceVersion").parse::<u64>() {

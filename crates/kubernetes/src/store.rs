@@ -22,7 +22,7 @@ const TERMS: Terms = Terms {
     max_bytes: 240 << 10,
     max_operations: 64,
     max_exchanges: 2,
-    // With six renewals per `ttl`, a hold survives an outage of five sixths of `ttl`.
+    // With six renewals per `ttl`, a hold survives an outage of nearly five sixths of `ttl`.
     // That matches client-go, whose leader survives 10 to 12 s of its 15 s lease.
     renewals_per_ttl: 6,
     has_watch: true,
@@ -82,7 +82,7 @@ impl Leases {
     }
 
     /// Shortens the pause of a throttled request if the server's `Retry-After` is too long for the call's timeout.
-    /// The request then keeps its slot of the window while it pauses, so that the window also limits such early repeats.
+    /// If the window has shrunk, the request then keeps its slot while it pauses, so that the window also limits such early repeats.
     fn shorten_pause(&self, error: Error) -> Error {
         let Some(Condition::Throttled { pause_ms }) = error.condition else {
             return error;
@@ -153,7 +153,7 @@ impl Store for Leases {
         TERMS
     }
 
-    /// The timeout applies to each request and not to the whole exchange, so a large exchange succeeds even on a slow server.
+    /// The timeout applies to each request and not to the whole exchange, so a large exchange can succeed on a slow server.
     async fn exchange(&self, channel: Channel, operations: &[Operation]) -> Result<Answers> {
         let list = &match self.read_together(channel, operations).await {
             Err(error) if !is_throttled(&error) => return Err(error),

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep, timeout};
 const SPACE: Space = Space::Lock;
 /// The interval at which waiters poll while the watch is broken, or lags behind what they have read.
 const POLL: Duration = Duration::from_secs(1);
-/// The length of a *round*: one listing of the Leases and the watch that follows it.
+/// The time limit of a *round*: one listing of the Leases and the watch that follows it.
 /// The watch is restarted this often, because a dead connection looks like a quiet one.
 const ROUND: Duration = Duration::from_secs(60);
 /// The pause after the server has denied the watch.

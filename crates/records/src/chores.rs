@@ -1,5 +1,5 @@
 //! Background maintenance. While the application uses the engine, a process *sweeps* (removes the entries and records of dead processes) and
-//! *purges* (lets the driver remove the remains of deleted records). An idle process *rests*: it sends nothing, and closes its connections.
+//! *purges* (lets the driver remove the remains of deleted records). An idle process *rests*: it sends nothing, and by default closes its connections.
 
 use super::session::Session;
 use super::sweep::sweep;
@@ -16,7 +16,8 @@ const PURGES_PER_SWEEP: u32 = 5;
 /// After this long without a use, a process stops sweeping and purging. By default it also closes its connections then.
 /// The manual promises closed connections after 10 s. The remaining second is for deleting the heartbeat, the record that shows that the process lives.
 const IDLE: Duration = Duration::from_secs(9);
-/// The lower limit for the idle time. The loop in `run` wakes once per idle time while the process is in use, so a tiny `idle_timeout` would make it spin.
+/// The shortest time without a use after which a process rests, however short `idle_timeout` is.
+/// While the process is in use, `run` wakes at that interval to check whether the use has ended, so this limits how often it wakes.
 const SHORTEST_IDLE: Duration = Duration::from_millis(100);
 /// How long overdue sweeps and purges wait after a rest, so that they do not delay the call that has ended the rest.
 const HEAD_START: Duration = Duration::from_secs(1);

@@ -30,7 +30,8 @@ pub enum Turn {
     Given,
     /// Only the waiter's own process may promote it, so a waiter that has died is not promoted. Until then, its share of the lock is kept free.
     Claims,
-    /// The waiter did not claim its turn in time. It keeps its position in the queue, but other processes skip it until its own process writes again.
+    /// The waiter may be dead, because a turn has stayed unclaimed for too long. That turn may have been another waiter's, see `waiting/turns.rs`.
+    /// The waiter keeps its position in the queue, but other processes skip it until its own process writes again.
     Missed,
 }
 

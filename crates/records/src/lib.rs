@@ -73,8 +73,8 @@ impl Engine {
         options: &RemoteOptions,
         context: Context,
     ) -> Result<Rc<dyn Backend>> {
-        // The caller gives this whole function `connect_timeout`.
-        // So the wait for the initial cleanup ends after half of that time, and cannot fail the start.
+        // The caller limits this whole function to `connect_timeout`, plus the store's `login_time`.
+        // So the wait for the initial cleanup ends after half of `connect_timeout`, and does not make the start time out.
         let halfway = clock::now() + options.connect_timeout / 2;
         let store = Rc::new(connecting.await?);
         let engine = Self::of(Session::new(new_id(), store, options, context));
@@ -135,7 +135,7 @@ impl Backend for Engine {
         let _use = self.session.activity.begin();
         let store = &self.session.store;
         let (work, renewal) = join(store.ping(Channel::Work), store.ping(Channel::Renewal)).await;
-        // One answer is enough, because either connection can carry the messages of both channels.
+        // One answer is enough, because a driver with one connection per channel can send the messages of both over either, see `stand_in.rs`.
         work.or_else(|error| renewal.map_err(|_| error))
     }
 
@@ -242,7 +242,7 @@ impl Storage for Engine {
         let _use = self.session.activity.begin();
         let previous = mark::raise(&self.session.work, id.clone(), period).await?;
         // Raising a mark to 0 only reads it. The `once()` of older releases does that before it tries the lock, so `jobs` notes that a job's request follows.
-        // It reads the mark again while it holds the lock. No request follows that read, so it is not noted.
+        // The job reads the mark again while it holds the lock. No request follows that read, so it is not noted.
         let is_held = self
             .locks
             .borrow()

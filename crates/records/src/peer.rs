@@ -40,7 +40,7 @@ pub struct Peer {
     /// The tickets up to this one were issued more than `ttl` ago.
     old: u64,
     reading: Option<Reading>,
-    /// The last heartbeat that was found on the server. The tickets that it proves dead stay dead after it is deleted.
+    /// The last heartbeat that was found on the server. It still proves tickets dead after it is deleted, unless it is a seal that has been forgotten.
     verdicts: Heartbeat,
     /// The highest ticket that a seal has declared dead. It is kept apart from `verdicts`, because a later seal may cover fewer tickets.
     sealed: u64,
@@ -117,7 +117,7 @@ impl Peer {
         ticket <= self.sealed || self.verdicts.proves_dead(ticket)
     }
 
-    /// Whether the entry is *suspect*: older than half of `ttl`. A living peer has listed it in a heartbeat by then, so the heartbeat is worth reading.
+    /// Whether the entry is *suspect*: older than half of `ttl`. A living peer should have renewed it by then, so the heartbeat is worth reading.
     pub fn is_suspect(&self, entry: &Entry, time: ServerTime, now: Moment) -> bool {
         entry.ticket <= self.old || entry.at.is_some_and(|at| time.since(at, now) > self.ttl / 2)
     }

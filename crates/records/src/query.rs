@@ -46,7 +46,7 @@ async fn living(session: &Session, stored: Option<&Record>, time: ServerTime) ->
     let mut record = LockRecord::decode(stored);
     match session.liveness.check(&record, time, Reach::Everybody).await {
         // Proving a process dead takes a write to its heartbeat record.
-        // A user with read-only access gets `Kind::Auth` for that, and may so see dead entries too.
+        // A user with read-only access gets `Kind::Auth` for that, so their result may include dead entries.
         Err(error) if error.kind != Kind::Auth => return Err(error),
         _ => record.retain(|entry| !session.liveness.is_dead(entry)),
     }

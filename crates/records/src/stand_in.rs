@@ -14,7 +14,8 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::task::spawn_local;
 
-/// How long a message waits for the login of its own connection. A slower login may be stuck in the queue of a connection pooler.
+/// How long a message waits for the login of its own connection before the other connection is tried.
+/// A slower login may be stuck in the queue of a connection pooler.
 const SLOW_LOGIN: Duration = Duration::from_secs(1);
 /// The pause after a failed login.
 const RETRY: Duration = Duration::from_millis(250);

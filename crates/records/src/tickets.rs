@@ -185,7 +185,7 @@ impl Heartbeats {
     }
 
     /// After a conflict on the heartbeat, ends the tickets that another process may have declared dead. `found` is the record that the swap found.
-    /// Those tickets have normally lapsed already, unless the server's clock has jumped ahead.
+    /// Those tickets have normally lapsed already, unless the server's clock has jumped ahead or the store has lost its data.
     fn obey_seal(&self, stored: &Stored, found: Option<&Record>) {
         let up_to = match found {
             Some(record) => Heartbeat::decode(record)

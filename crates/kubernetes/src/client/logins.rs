@@ -1,5 +1,5 @@
 //! Caches the credentials for the API server, and refreshes them in the background. Requests use the old credentials until the new ones have arrived,
-//! so the renewal of a lock does not wait for a file or an exec plugin.
+//! so the renewal of a lock waits for a file or an exec plugin only if the server has refused the old credentials.
 
 use crate::config::{Config, Login};
 use ipc_mutex_backend::SingleFlight;

@@ -1,8 +1,9 @@
 //! The HTTP client for the Lease objects of one namespace. It repeats a request only after status 401 or 429.
 //! The server sends these before it acts, so a write cannot take effect twice.
 //!
-//! The server answers 429 when an account has used up its *seats*, the concurrent requests that API Priority and Fairness allows it.
-//! *Renewals* are the requests that keep held locks alive. They have their own [`Pool`], and go before the other requests, which are called *work*.
+//! The server answers 429 when it has no free *seat* for a request. Seats are the concurrent requests that API Priority and Fairness allows.
+//! *Renewals* are the requests that keep held locks alive. They have their own [`Pool`]. The other reads and writes are called *work*.
+//! If a renewal is refused twice, work may be held back to free a seat for it.
 
 mod logins;
 pub mod reply;
@@ -30,12 +31,12 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 /// How many idle connections a pool keeps.
 pub const POOL_SIZE: usize = 32;
-/// How long an idle connection is kept. Load balancers silently drop connections that have been idle for four minutes or more.
+/// How long an idle connection is kept. A load balancer may silently drop a connection that has been idle for four minutes or more.
 const IDLE: Duration = Duration::from_secs(80);
 const RECENT: Duration = Duration::from_secs(1);
 /// The shortest timeout of a renewal, however short `ttl` is.
 const LEAST_PATIENCE: Duration = Duration::from_secs(1);
-/// The largest `Retry-After` that is obeyed, in seconds.
+/// A longer `Retry-After` is shortened to this many seconds.
 const LONGEST_RETRY_AFTER: u64 = 60;
 /// The most that is added to a pause, so that refused requests do not come back together.
 const JITTER: Duration = Duration::from_millis(250);
@@ -264,7 +265,8 @@ impl Client {
     }
 
     /// The timeout of a request.
-    /// A renewal gets two fifths of `ttl`: that allows for a slow server, and leaves time for a second attempt if the connection is dead.
+    /// A renewal gets two fifths of `ttl`, or `LEAST_PATIENCE` if that is longer.
+    /// Two fifths allow for a slow server, and leave time for a second attempt if the connection is dead.
     fn limit(&self, pool: &Pool) -> Duration {
         pool.lease
             .map_or(self.patience(), |ttl| LEAST_PATIENCE.max(ttl * 2 / 5))

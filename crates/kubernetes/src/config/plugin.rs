@@ -13,8 +13,8 @@ use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
-/// The shortest time before the plugin runs again.
-/// A plugin may keep printing a cached token that is about to expire, and would otherwise run in a tight loop.
+/// The shortest time before a credential is refreshed because of its expiry.
+/// A plugin may keep printing a cached token that is about to expire, and would otherwise run again for nearly every request.
 const SHORTEST_USE: Duration = Duration::from_secs(1);
 
 /// Adds the token or the certificate that `command` prints. Kills the plugin after `limit`.

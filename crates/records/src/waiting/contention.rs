@@ -35,7 +35,8 @@ pub struct Contention {
     /// How many conflicts in a row, and since when they count towards closing the door.
     streak: Option<(u32, Moment)>,
     door: Door,
-    /// When to read the door again. `None` until the first conflict or `READ_AFTER_WINS` swaps, so that a quiet lock costs no reads of the door.
+    /// When to read the door again. `None` until the first conflict, `READ_AFTER_WINS` swaps or a call of `read_door_now`.
+    /// So a quiet lock costs no reads of the door.
     next_read: Option<Moment>,
     wins: u64,
 }
@@ -76,7 +77,8 @@ impl Contention {
 
     /// Notes a conflict, closes the door if conflicts persist, and returns how long to back off.
     /// The first conflict needs no backoff, because it only shows that this process's copy of the record was outdated.
-    /// The backoff is a random part of a limit: `round_trips` round trips if given, and otherwise a number that doubles with each conflict.
+    /// The backoff is a random part of a limit, and at most `LONGEST_BACKOFF`. `round_trips` gives that limit as a multiple of the last swap's duration.
+    /// If it is `None`, the limit doubles with each conflict.
     pub async fn lost(
         &mut self,
         session: &Session,

@@ -13,12 +13,13 @@ use std::time::Duration;
 
 /// A record with at least this many holders and waiters is crowded.
 const CROWD: usize = 32;
-/// With a backlog, a write waits until it has one release for every this many bytes of the record. So a larger record is written less often.
+/// With a backlog, a write waits for a number of releases: the record's size divided by this. So a larger record is written less often.
 const BYTES_PER_RELEASE: usize = 4600;
-/// Multiplied by the record's size, this gives the longest wait for more releases, and the pause between two polls of a process with a backlog.
+/// For a process with a backlog, this times the record's size is the longest wait for more releases, and the shortest pause between two polls.
+/// `LONGEST_PAUSE` caps both.
 const PAUSE_PER_BYTE: Duration = Duration::from_micros(20);
 pub const LONGEST_PAUSE: Duration = Duration::from_millis(250);
-/// A process that holds no permit polls this many times as often.
+/// A process that has a backlog but holds no permit may poll this many times as often as one that holds a permit.
 /// It writes no releases, whose replies would show the record, so only polls tell it of its turn.
 const POLLS_WITHOUT_HOLD: u32 = 5;
 /// How long the release of a reader waits for those of its process's other readers.
@@ -50,8 +51,9 @@ pub struct Crowd {
     quickest: Option<Duration>,
     /// When the oldest delayed release of a reader began to wait.
     gathering: Option<Moment>,
-    /// Each release counts for `BYTES_PER_RELEASE` bytes, and a write is due when the sum reaches the record's size.
-    /// `credit` is the surplus of the last write, which counts towards the next one. `next_credit` becomes `credit` when the planned write succeeds.
+    /// With a backlog, each release counts for `BYTES_PER_RELEASE` bytes, and a write is due at the latest when the sum reaches the record's size.
+    /// `credit` is the surplus of the last write, up to `BYTES_PER_RELEASE`, and counts towards the next write.
+    /// `next_credit` becomes `credit` when the planned write succeeds.
     credit: usize,
     next_credit: usize,
 }
@@ -63,7 +65,7 @@ impl Crowd {
         self.timed(view);
     }
 
-    /// Notes a conflict. If the record has only readers, returns the limit for the backoff, in round trips.
+    /// Notes a conflict. If the record has only readers and no waiters, returns the limit for the backoff, in round trips.
     ///
     /// The limit depends on the number of processes and not on `conflicts`, because a growing backoff would make an early loser keep losing.
     /// A fast server completes the most writes without any backoff, so up to `RACERS` processes do not back off.

@@ -8,7 +8,8 @@
 //! | has lost a swap | a backoff | [`Contention::lost`] |
 //! | has answered all calls | the next call, for [`LINGER`] | [`Waiting::refresh_pause`] |
 //!
-//! A new call for the lock ends each of these waits. Only `contention.rs` reads the clock and does I/O. Its I/O is for the lock's *door*: a record by which
+//! A new call for the lock wakes the worker from each of these waits.
+//! Only `contention.rs` reads the clock and does I/O. Its I/O is for the lock's *door*: a record by which
 //! a process that keeps losing swaps asks the others not to join the lock.
 //! `tests/costs.rs` checks how many round trips the engine needs.
 
@@ -35,7 +36,7 @@ pub const LINGER: Duration = Duration::from_millis(250);
 /// The interval at which the worker rereads the record during [`LINGER`], if this process holds the lock and others wait.
 const REFRESH: Duration = Duration::from_millis(16);
 /// The longest pause between polls on a store that reports changes through a watch.
-/// A watch can break unnoticed, so waiters still poll once per `ttl` or this time.
+/// A watch can break unnoticed, so waiters still poll: after `ttl` or after this time, whichever is shorter.
 const LONGEST_WATCH: Duration = Duration::from_secs(90);
 /// How often in one `ttl` a waiter wakes to check whether the processes ahead of it are alive. Most of these checks send nothing.
 const CHECKS_PER_TTL: u32 = 20;
@@ -157,7 +158,7 @@ impl Waiting {
         self.crowd.wrote(view);
     }
 
-    /// Notes a conflict. If the lock has only shared holders, returns the limit in round trips for the backoff of [`Contention::lost`].
+    /// Notes a conflict. If the lock has only shared holders and no waiters, returns the limit in round trips for the backoff of [`Contention::lost`].
     pub fn lost(&mut self, view: &View, demand: Demand) -> Option<u32> {
         self.crowd.lost(view, self.contention.conflicts() + 1, demand)
     }

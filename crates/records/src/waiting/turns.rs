@@ -27,7 +27,8 @@ pub struct Turns {
 
 impl Turns {
     /// Notes the unclaimed turns of other processes, and estimates when each began.
-    /// `has_watch` says that the store reports changes at once. A new turn is then assumed to begin now, unless the record is certainly older.
+    /// `has_watch` says that the store reports changes at once. In that case, and in the first view, a new turn is dated as late as possible:
+    /// when `view` arrived, or earlier if the server's clock proves that the record is older.
     pub fn observe(&mut self, view: &View, process: &str, has_watch: bool) {
         let (time, now) = (view.time, view.time.received);
         // A turn that is new in this view began after the previous read, and no later than the record's last write.
