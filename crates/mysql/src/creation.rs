@@ -1,4 +1,4 @@
-//! Creates the table of locks. If that fails, the error gives the SQL that an operator should run.
+//! Creates the table of locks. If the server refuses that, the error gives the SQL that an operator should run.
 
 use super::client::Client;
 use super::client::fault::{self, Failure};

@@ -15,7 +15,8 @@ use std::time::Duration;
 /// SQL for the time at which the statement began, in microseconds since 1970. It does not depend on the session's time zone.
 const NOW: &str = "TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6))";
 /// How long an emptied row stays before a purge may remove it, in microseconds. A row that is inserted again takes its version from the clock.
-/// So that this version exceeds the removed one, the retention must exceed any step of the clock plus the longest wait of a statement.
+/// That version must exceed the removed one, although the clock can be set back, and `NOW` stands still while a statement waits.
+/// So the retention must exceed any backward step of the clock plus the longest wait of a statement.
 const RETENTION: u64 = 600_000_000;
 /// The most rows that one page of a listing returns, or that one purge removes.
 pub const PAGE: usize = 500;
@@ -169,7 +170,8 @@ impl Statements {
     }
 
     /// A query that returns a row if a dead process seems to have left a [leftover](ipc_mutex_records::store::Store::has_leftover) record behind.
-    /// That is so if the oldest record of a sample is older than `age`, and names no process whose heartbeat record (space `beat`) is younger than `age`.
+    /// It samples the heartbeats, doors and locks, whose spaces sort before `mark`.
+    /// The oldest record of the sample counts if it is older than `age`, and names no process whose heartbeat (space `beat`) is younger than `age`.
     pub fn leftover(&self, age: Duration) -> String {
         let (records, age) = (format!("{} WHERE deleted_at = 0", self.table), age.as_micros());
         format!(

@@ -1,7 +1,7 @@
 //! The record engine's `Store` on a MySQL table, with one row for each record.
 //!
 //! The engine sends its reads and swaps (compare-and-swap writes) in batches, called *exchanges*.
-//! An exchange is one message to the server: its swaps in one transaction, and then a read of all its records.
+//! An exchange is normally one message to the server: its swaps in one transaction, and then a read of all its records.
 //!
 //! Deleting a record only empties its row. A *purge* removes the rows that have been empty for a while.
 
@@ -30,8 +30,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 const STALL_POLL: Duration = Duration::from_millis(100);
 
 pub struct Table {
-    /// How many records this process has deleted since `purge_for` last purged.
-    /// Purging in step with deletions lets even a short-lived process remove more rows than it leaves behind.
+    /// How many deletions this process has sent since `purge_for` last purged.
+    /// A process purges when it opens the store, and then in step with its deletions. So purging keeps up even if all processes are short-lived.
     deletions: Cell<usize>,
     client: Rc<Client>,
     stand_in: StandIn,
@@ -90,7 +90,7 @@ impl Table {
         }
     }
 
-    /// The channel whose connection should carry the next message of `channel`. That is the other channel if `channel` cannot open its own connection.
+    /// The channel whose connection should carry the next message of `channel`. That may be the other channel, if `channel` cannot open its own connection.
     /// If the choice is not made by `deadline`, this returns `channel`, and the message then times out there.
     async fn carrier(&self, channel: Channel, deadline: Instant) -> Channel {
         let chosen = timeout_at(deadline, self.stand_in.choose(&self.client, channel)).await;
@@ -324,7 +324,7 @@ impl Store for Table {
             return Ok(Answers::Each(answers));
         }
         // A commit that waits for a replica keeps its session on the server, even after its connection has closed.
-        // Each further write would stall too, and leave another session behind. So nothing is written until that commit has ended.
+        // Each further write would stall too, and leave another session behind. So this channel sends no swap or barrier until that commit has ended.
         if let Some(session) = unanswered.session()
             && self.is_committing(channel, session, deadline).await?
         {

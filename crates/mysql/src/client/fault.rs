@@ -41,7 +41,7 @@ pub const UNSUPPORTED_LOGIN: &str = "wants an unsupported login: use caching_sha
 /// The failure of a `Script`: the SQL statements that were sent in one message.
 pub struct Failure {
     pub error: Error,
-    /// MySQL's error number. `None` if the error is not an answer from the server.
+    /// MySQL's error number, if the server has refused a statement of the script. `None` for other failures, such as a failed login.
     pub code: Option<u16>,
     /// Whether it is certain that the script has committed no write. If false, its writes may or may not have taken effect.
     pub is_undone: bool,

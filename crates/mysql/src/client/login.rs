@@ -182,9 +182,9 @@ impl Login {
     /// The first statements of a session. They make it independent of the server's defaults, and ask whether the server is read-only.
     fn setup(&self) -> Script {
         // The server limits the waits for locks, because a blocked write outlives its connection, and would take effect whenever the lock becomes free.
-        // `wait` is the limit for table locks.
-        // The limit for row locks is 1 s, the shortest that the server allows: one transaction writes the records of many lock names, and one locked row
-        // holds up all of them.
+        // `wait` limits the wait for a lock on the whole table or server, such as a backup takes.
+        // The wait for a row lock is limited to 1 s, the least that MySQL allows.
+        // One transaction writes the records of many lock names, so one locked row holds up all of those names.
         let wait = self.server.options.connect_timeout.as_secs().clamp(1, 60);
         // The limit for sending a reply. The server sends the result of each write before it reaches `COMMIT`.
         // If the client's host has vanished, that sending can block, and the rows stay locked until this limit ends the session.

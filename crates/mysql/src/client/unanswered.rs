@@ -58,7 +58,7 @@ impl UnansweredCommit {
     }
 
     /// Runs `commit`, which is sent on the server's session `session`, and records whether it was answered.
-    /// If the future is dropped, the commit counts as unanswered.
+    /// The commit counts as unanswered if the future is dropped, or after an error that leaves open whether it took place.
     pub async fn track<T>(
         &self,
         session: u32,
@@ -70,6 +70,7 @@ impl UnansweredCommit {
             Ok(_) => None,
             // A write that is refused for a missing right or a full disk does not count as unanswered.
             // Otherwise later reads could need a barrier, which the server would refuse too, and reads must work in both cases.
+            // After a missing right, an `earlier` unanswered commit is forgotten as well.
             Err(stop) => match fault::code(&stop.cause) {
                 Some(fault::TABLE_DENIED) => None,
                 Some(fault::DISK_FULL | fault::TABLE_FULL) => earlier,
