@@ -1,6 +1,6 @@
 //! Write barriers: writes that change no record, and are sent before or after a read.
 //!
-//! The server answers a write only when its write concern is met, which covers all earlier writes too. So a barrier makes those writes durable.
+//! The server confirms a write only when its write concern is met, which covers all earlier writes too. So a confirmed barrier proves those durable.
 
 use crate::client::fault::{Failure, OUT_OF_DISK_SPACE};
 use crate::client::fields;
@@ -11,7 +11,7 @@ use bson::RawDocumentBuf;
 use ipc_mutex_core::error::Kind;
 
 /// Resolves when all writes that the server has applied are durable. A read at `majority` then shows them.
-/// If the server refuses the barrier, this succeeds too: a server that refuses this user's writes has no write of ours to wait for.
+/// If the server refuses the barrier, this succeeds too. It assumes that such a server has also refused this client's earlier writes.
 pub async fn await_earlier_writes(session: &mut Session) -> Result<(), Failure> {
     unless_refused(write(session, commands::empty_write()).await).map(drop)
 }

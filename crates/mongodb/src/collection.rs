@@ -146,8 +146,8 @@ impl Store for Collection {
     async fn exchange(&self, channel: Channel, operations: &[Operation]) -> Result<Answers> {
         let perform = async |session: &mut Session| match channel {
             Channel::Work if !operations.is_empty() => self.perform_and_note(session, operations).await,
-            // These exchanges need no tracking. An empty one writes nothing, and the channel `Renewal` swaps the process's heartbeat record.
-            // If such a swap took effect unconfirmed, the next one finds that out, because it meets another version than it expects.
+            // These exchanges are not tracked. An empty one writes nothing, and `await_failed_swaps` covers only the channel `Work`.
+            // If a failed swap of the heartbeat, on the channel `Renewal`, took effect after all, the next such swap finds that out by its version conflict.
             _ => exchange::perform(session, operations).await,
         };
         let outcome = self.run(channel, perform).await?;
@@ -197,7 +197,7 @@ impl Store for Collection {
 
     /// Removes nothing, because the server's TTL index removes the documents of deleted records. This only makes sure that the index exists.
     /// If somebody drops the collection, the indexes and the document `clock` go with it.
-    /// A read misses that document and recreates them all, but an exchange of a single swap may send no read.
+    /// A read by id notices that `clock` is missing, and starts to recreate them all. But a process whose exchanges are single swaps may never send that read.
     async fn purge(&self) -> Result<bool> {
         self.check_clock().await.map(|()| false)
     }

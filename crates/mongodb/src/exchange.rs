@@ -24,7 +24,7 @@ pub struct Outcome {
 
 /// The read concern for records of these key spaces.
 /// A stale read of a lock cannot give the lock to two holders, because a swap that is based on it fails.
-/// But `once()` and reservations act directly on the records that they read (`Mark` and `Reservation`), so those reads must be linearizable.
+/// But a job runs or not by the `Mark` that was read, and reservations also act on what they read. So reads of those two spaces must be linearizable.
 pub fn concern_for(mut spaces: impl Iterator<Item = Space>) -> ReadConcern {
     match spaces.any(|space| matches!(space, Space::Mark | Space::Reservation)) {
         true => ReadConcern::Linearizable,
@@ -199,9 +199,10 @@ impl Batch<'_> {
     }
 }
 
-/// Whether a read shows a write that the caller has not seen before, and may act on. On a standalone server, that write must reach the journal first.
+/// Whether a read shows a write that the caller has not seen before, and may act on.
+/// On a standalone server, that write must reach the journal before the caller gets the answer.
 /// Heartbeats (`Beat`) and the records that keep new waiters out of a contended lock (`Door`) are exempt.
-/// The engine acts on them only by swaps, and a swap is journaled after the write that it was based on.
+/// A grant can follow from them only through a swap, and a swap is journaled after the write that it was based on.
 fn is_news(operation: &Operation, stored: &Stored) -> bool {
     let is_known = stored.version == 0 || (stored.body.is_some() && stored.body == operation.known);
     !is_known && !matches!(operation.key.space, Space::Beat | Space::Door)

@@ -73,7 +73,7 @@ fn advise_on_db_name(server: &Server, parameter: &str) -> Option<String> {
     }
     let (own, source) = (Options::of(&server.options), options::auth_source(server, None));
     // The database in the path is also the default of `authSource`, so a new path could break the login.
-    // The advice therefore spells out the present `authSource`, except for `mongodb+srv://`, where a TXT record may supply it.
+    // So if the URL has a user but no `authSource`, the advice spells out the present default. With `mongodb+srv://`, a TXT record may supply that instead.
     let login = match server.credentials.user.is_some() && own.auth_source.is_none() && !own.is_srv {
         true => format!("?authSource={source}"),
         false => String::new(),

@@ -8,7 +8,7 @@ pub const INVALID_NAMESPACE: i64 = 73;
 pub const UNSATISFIABLE_WRITE_CONCERN: i64 = 100;
 pub const READ_CONCERN_MAJORITY_NOT_ENABLED: i64 = 148;
 pub const MECHANISM_UNAVAILABLE: i64 = 334;
-/// The code of all errors that come from the proxy of MongoDB Atlas. Only their messages tell them apart.
+/// The code with which the proxy of MongoDB Atlas refuses a command, for various reasons. Only the message tells the reason.
 pub const ATLAS: i64 = 8000;
 pub const DUPLICATE_KEY: i64 = 11000;
 pub const DATABASE_DIFFER_CASE: i64 = 13297;

@@ -33,7 +33,7 @@ impl Connection {
     }
 
     /// Sends `command` to `database`, and returns the reply. This has no timeout, so the caller must set one.
-    /// After a timeout, or a failure without a `code`, the stream may be broken or hold an unread reply. The caller must then drop the connection.
+    /// If the caller stops waiting, or no valid reply arrives, the stream may be broken or hold an unread reply. The caller must then drop the connection.
     pub async fn run(&mut self, database: &str, mut command: RawDocumentBuf) -> Result<RawDocumentBuf, Failure> {
         command.append(cstr!("$db"), database);
         self.last_id = self.last_id.wrapping_add(1);

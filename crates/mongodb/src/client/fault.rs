@@ -20,7 +20,7 @@ pub const NO_MAJORITY: &str =
 #[derive(Debug)]
 pub struct Failure {
     pub error: Error,
-    /// MongoDB's error code. `None` if no valid reply has arrived, or for a `writeConcernError` other than a timeout.
+    /// MongoDB's error code. `None` if the server has not reported the error, as after a network failure, and for a `writeConcernError` other than a timeout.
     pub code: Option<i64>,
     /// Whether the server has refused only this command, for a temporary reason such as overload. A write may still have taken effect.
     pub is_transient: bool,

@@ -26,9 +26,9 @@ impl Findings {
         self.refusal().is_some()
     }
 
-    /// Whether waiting for an election is pointless. `asked` is the number of hosts that the search has contacted.
-    /// That is so when each of them has answered or failed, and either none has answered or just one member of a larger replica set.
-    /// One member alone is no majority, so it cannot become the primary.
+    /// Whether the search should end without waiting for an election. `asked` is the number of hosts that the search has contacted.
+    /// The search ends when all of them have failed, or all but one member of a larger replica set.
+    /// A lone member is normally no majority of its set, so it cannot become the primary.
     pub fn is_hopeless(&self, asked: usize) -> bool {
         let mut members = self.members();
         let is_lone = members.next().is_none_or(|(_, hello)| !hello.others.is_empty()) && members.next().is_none();

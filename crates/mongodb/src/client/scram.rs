@@ -1,6 +1,6 @@
 //! The client's side of SCRAM (RFC 5802), the protocol of a login with a password.
 //!
-//! MongoDB departs from the RFC in two ways. The user name is not normalized, and SCRAM-SHA-1 uses an MD5 digest of user and password as the password.
+//! Unlike in the RFC, the user name is not normalized, and SCRAM-SHA-1 uses an MD5 digest of user and password as the password.
 
 use crate::options::Mechanism;
 use base64::prelude::{BASE64_STANDARD, Engine};

@@ -50,7 +50,8 @@ impl Seeds {
         if hosts.is_empty() {
             return Err(no_record(name));
         }
-        // Each host must lie in the domain of the URL's name. DNS is not authenticated, so a forged SRV record could name an attacker's host.
+        // Each host must lie below the parent domain of `name`, or below `name` itself if that has fewer than three labels.
+        // DNS is not authenticated, so a forged SRV record could otherwise name an attacker's host.
         // TLS would not notice that, because the attacker can have a valid certificate for that host.
         let domain = name
             .split_once('.')

@@ -31,8 +31,9 @@ pub struct Session {
     pub deadline: Instant,
     /// Whether that call has sent a write that may take effect. If so, the client must not retry the call.
     pub may_have_written: bool,
-    /// Whether a read at `majority` may be stale, so that the next read must be linearizable. This is set for a connection made after an election.
+    /// Whether a read at `majority` may be stale, so that the next read must be linearizable.
     /// Until a new primary has committed a write, its majority reads may miss the last writes of the former primary.
+    /// So a session starts with this flag if there has been an election since the client's first connection.
     may_lag: bool,
 }
 

@@ -67,7 +67,7 @@ impl Survey {
         self.ask(host, last.ok().map(|(connection, _)| connection), INTERVAL);
     }
 
-    /// The next answer or failure of any host. With no command under way, this never resolves, so the caller must set a timeout.
+    /// The next answer or failure of any host. This waits forever if the hosts stay silent or no command is under way, so the caller must set a timeout.
     pub async fn next(&mut self) -> (Address, Answer) {
         match self.questions.next().await {
             Some(answered) => answered,

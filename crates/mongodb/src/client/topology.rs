@@ -26,7 +26,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 /// How long a search contacts only the last known primary, before it contacts the other hosts too.
 const HEAD_START: Duration = Duration::from_millis(250);
 /// How long a server may be silent before the client suspects that it is gone.
-/// The client then looks for a newer primary, or stops waiting for that server if another host has refused the client.
+/// A call then looks for a newer primary. A search then ends if one host has failed for a lasting reason, and no host has answered.
 const SUSPICIOUS: Duration = Duration::from_secs(2);
 
 pub struct Topology {
