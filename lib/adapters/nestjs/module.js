@@ -31,7 +31,8 @@ class Lifecycle {
     onApplicationBootstrap () {
         if (this.#application.binding !== this.#binding)
             return
-        // `Background` does not wrap a `schedule()` that a subclass overrides. It is wrapped here, so that `@Scheduled` still stops at the shutdown.
+        // `supervised()` makes a schedule stop at the shutdown. `Background` applies it only to the `schedule()` of `LockManager` itself, so
+        // `@Scheduled` applies it here too, in case a subclass of `LockManager` overrides that method.
         const schedule = this.#background.supervised((...args) => this.#binding.locks.schedule(...args))
         for (const [ instance, { campaigns } ] of this.#application.decorated())
             for (const { title, name, start } of campaigns)
