@@ -98,7 +98,7 @@ async function boxOffice (t) {
 
 test("the page shows the files of the example", () => {
     const shown = blocks("docs/recipes.md", [ "js" ])
-    assert.equal(shown.length, 4)
+    assert.equal(shown.length, 3)
     for (const { file, code } of shown)
         assert.equal(code, page(`examples/recipes/${file}`))
 })
