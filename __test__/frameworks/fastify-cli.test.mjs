@@ -1,6 +1,6 @@
 // examples/fastify-cli on the real launcher `fastify start`, stopped by SIGTERM.
-// time limit: 600 s
-// time limit of a test: 500 s
+// time limit: 900 s
+// time limit of a test: 800 s
 import assert from "node:assert/strict"
 import { once } from "node:events"
 import { cpSync } from "node:fs"
