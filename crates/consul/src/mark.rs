@@ -1,4 +1,4 @@
-//! The mark of `once()`: a key without a session.
+//! Consul as a [`Storage`]. The mark of a job is a key without a session.
 
 use super::client::kv;
 use super::client::plain_keys::PlainKeys;

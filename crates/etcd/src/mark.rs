@@ -1,4 +1,4 @@
-//! The mark of `once()`: a key without a lease.
+//! etcd as a [`Storage`]. The mark of a job is a key without a lease.
 //!
 //! A batch reads its keys, and writes those that must change if none has changed since. Its transactions are flat, because etcd 3.4 does not check
 //! a user's rights inside nested ones.

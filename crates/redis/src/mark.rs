@@ -1,4 +1,4 @@
-//! The mark of `once()`: a key without expiry, in the slot of its lock.
+//! Redis as a [`Storage`]. The mark of a job is a key without expiry, in the slot of its lock.
 
 use super::client::Client;
 use super::client::scan;
