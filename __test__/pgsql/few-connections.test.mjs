@@ -237,22 +237,15 @@ for (const [ method, isAnswer ] of Object.entries({ jobStatus: (status) => statu
         await waitFor(() => monitor[method]("watched").then(isAnswer, ({ code }) => assert.equal(code, "ERR_CONNECT")), { timeout: 60_000, what: "an answer" })
     })
 
-for (const [ method, ask ] of Object.entries({
-    leader: (locks) => locks.leader("polled"),
-    isLocked: (locks) => locks.isLocked("polled"),
-    query: (locks) => locks.query()
-}))
-    test(`a refused jobStatus() leaves the connections that ${method}() uses, also in another manager`, async (t) => {
-        await limitedTo(t, 10)
-        const [ monitor, poller ] = [ 1, 2 ].map(() => manager(t, server, { connect_timeout: 30, idle_timeout: 3600 }))
-        const answer = await ask(poller)
-        await setLimit(0)
-        for (const locks of [ monitor, poller ]) {
-            await assert.rejects(locks.jobStatus("bill"), { code: "ERR_CONNECT" })
-            assert.deepEqual(await ask(poller), answer)
-        }
-        assert.equal(await poller.withLock("order", { token: false }, () => "ran"), "ran")
-    })
+test("with idle_timeout=0, a refused jobStatus() leaves the connections that leader() uses", async (t) => {
+    await limitedTo(t, 10)
+    const locks = manager(t, server, { idle_timeout: 0 })
+    await locks.leader("polled")
+    await setLimit(0)
+    await assert.rejects(locks.jobStatus("bill"), { code: "ERR_CONNECT" })
+    assert.equal(await locks.leader("polled"), null)
+    assert.equal(await locks.withLock("order", () => "ran"), "ran")
+})
 
 test("with one connection, a monitor gets one answer after another about a job that is running", async (t) => {
     await limitedTo(t, 10)

@@ -338,9 +338,6 @@ export declare function remoteMakeRoomForQuery(env: number, call: number, mutex:
 /** Tells that the mutex's manager calls `once()`. */
 export declare function remoteNoteOnce(mutex: number): void
 
-/** Tells that the application asks who holds a lock. `remoteMakeRoomForQuery` then closes nothing for the URL's `idle_timeout`. */
-export declare function remoteNoteQuery(mutex: number): void
-
 /**
  * Returns the mutex's number; `call` is answered when it is open. `provider`, if it is not 0, receives questions for credentials.
  * `variables` has the values of those that the URL's target lists. A client that `only_looks` creates no table.

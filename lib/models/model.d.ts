@@ -59,11 +59,6 @@ export interface Model {
      * The addon of 2.1.0 has no function for this, and reads all waiters. The models of a test server that 2.1.0 has made lack the method.
      */
     queryInBackground? (): Promise<object>
-    /**
-     * As `query()`, for a query about a job. Unlike `query()`, it does not count as a recent query of locks for `makeRoomForQuery()`.
-     * Otherwise one query about a job could keep the next from getting a connection.
-     */
-    queryForJob? (): Promise<object>
     /** Lists all locks of the coordinator. `ids` are those that the caller uses, for a server that stores only hashes of ids and cannot list names. */
     queryAll (ids: string[]): Promise<Array<[ id: string, seen: object ]>>
 
@@ -79,8 +74,8 @@ export interface Model {
     /** Closes the connections that only serve schedules, so that a server at its connection limit has room. Undefined with an addon before 2.8.0. */
     makeRoom? (): Promise<unknown> | undefined
     /**
-     * As `makeRoom()`, so that a query can connect. It closes nothing if an open model with this URL, in any thread, has called `noteOnce()`,
-     * and may close nothing after a recent query of locks. Resolves to whether a connection was closed; always false with an addon before 2.9.0.
+     * As `makeRoom()`, so that a query can connect. It closes nothing if an open model with this URL, in any thread, has called `noteOnce()`.
+     * Resolves to whether a connection was closed; always false with an addon before 2.9.0.
      */
     makeRoomForQuery? (): Promise<boolean>
     /** Notes that the manager uses `once()`. From then until this model closes, `makeRoomForQuery()` closes no connection. */

@@ -38,7 +38,7 @@ class FullServer {
 
     /**
      * Runs `step`, which accesses the run records for a query or `unschedule()`.
-     * If the server is full, closes the unused connections, unless `noteOnce()` or a recent query of locks forbids that.
+     * If the server is full, closes the unused connections, unless `noteOnce()` forbids that.
      * Repeats the step only if a connection was closed.
      * @template T
      * @param {() => Promise<T>} step

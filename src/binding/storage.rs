@@ -50,12 +50,6 @@ pub fn remote_note_once(mutex: u32) -> guard::Result<()> {
     guard::run(|| send([Command::NoteOnce { mutex: MutexId(mutex) }]))
 }
 
-/// Tells that the application asks who holds a lock. `remoteMakeRoomForQuery` then closes nothing for the URL's `idle_timeout`.
-#[napi]
-pub fn remote_note_query(mutex: u32) -> guard::Result<()> {
-    guard::run(|| send([Command::NoteQuery { mutex: MutexId(mutex) }]))
-}
-
 /// `call` receives the mark, in decimal. Unlike `remoteRaiseMark` with a period of 0, this does not announce the try of a job.
 #[napi]
 pub fn remote_read_mark(env: u32, call: u32, mutex: u32, id: String) -> guard::Result<()> {

@@ -47,7 +47,7 @@ use tokio::sync::mpsc;
 pub use descriptor::{Capabilities, Descriptor, OtherUrl};
 pub use limit::{Extension, Limit, MaxHold};
 pub use request::{LockRequest, Owner, Stage};
-pub use storage::{Receipt, RoomFor, Storage};
+pub use storage::{Receipt, Storage};
 pub use task::background::{Background, SingleFlight};
 pub use task::batcher::{Batcher, Exchange, Part};
 pub use task::catch_panic::catch_panic;

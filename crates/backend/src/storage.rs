@@ -12,15 +12,6 @@ use std::sync::Arc;
 /// Names one write of a mark; see [`Storage::claim_mark`].
 pub type Receipt = Rc<Cell<Option<String>>>;
 
-/// What a full server has refused a connection for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RoomFor {
-    /// A job that may be due. Instances that kept their connections for queries could block each other's jobs forever.
-    Schedule,
-    /// A query about a job, or `unschedule()`. Neither may lose to other clients the connections that queries of locks use.
-    Query,
-}
-
 /// A call of a [`Storage`], as it travels to the runtime's thread. `Claim` has the number under which the caller hears the [`Receipt`].
 #[derive(Debug)]
 pub enum Operation {
@@ -59,11 +50,8 @@ pub trait Storage {
         Ok(false)
     }
 
-    /// The application asks who holds a lock, and may soon ask again. See [`RoomFor::Query`].
-    fn note_query(&self) {}
-
     /// The server is full. Closes the connections that no lock or run needs, and returns whether there were any.
-    async fn make_room(&self, _purpose: RoomFor) -> bool {
+    async fn make_room(&self) -> bool {
         false
     }
 

@@ -118,8 +118,6 @@ pub enum Command {
     MakeRoomForQuery { mutex: MutexId, call: Call },
     /// The mutex's manager calls `once()`.
     NoteOnce { mutex: MutexId },
-    /// See [`ipc_mutex_backend::Storage::note_query`]. No answer.
-    NoteQuery { mutex: MutexId },
     /// The mutex's event loop has turned. Its holds are lost unless the next heartbeat comes within `limit`. No answer.
     Heartbeat { mutex: MutexId, limit: Duration },
     /// Withdraws and frees everything of the mutex; its requests hear no more. `Done` comes within `connect_timeout` and a

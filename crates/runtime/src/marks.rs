@@ -4,7 +4,7 @@ use super::commands::{Call, Notice};
 use super::query::{repeat_if, repeat_if_cut, still_open};
 use super::server::{RemoteServer, no_answer};
 use ipc_mutex_backend::storage::Operation;
-use ipc_mutex_backend::{Receipt, RoomFor, catch_panic};
+use ipc_mutex_backend::{Receipt, catch_panic};
 use ipc_mutex_core::error::{Condition, Error, Kind, Result};
 use ipc_mutex_core::reservation;
 use std::sync::Arc;
@@ -36,7 +36,7 @@ pub async fn perform(server: &RemoteServer, id: Arc<str>, call: Call, operation:
             Ok(Notice::Mark(is_own.into()))
         }
         Operation::MakeRoom => {
-            make_room(server, RoomFor::Schedule).await;
+            make_room(server).await;
             Ok(Notice::Done)
         }
         Operation::List => {
@@ -61,8 +61,8 @@ pub async fn perform(server: &RemoteServer, id: Arc<str>, call: Call, operation:
 }
 
 /// Not [`bounded`], whose success counts as an answer of the server.
-pub async fn make_room(server: &RemoteServer, purpose: RoomFor) -> bool {
-    let has_closed = tokio::time::timeout(server.timeout(), server.backend.storage().make_room(purpose)).await;
+pub async fn make_room(server: &RemoteServer) -> bool {
+    let has_closed = tokio::time::timeout(server.timeout(), server.backend.storage().make_room()).await;
     has_closed.unwrap_or(false)
 }
 

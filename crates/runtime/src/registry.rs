@@ -10,7 +10,7 @@ use super::request::{Caller, Phase, Request};
 use super::server::{Process, RemoteServer, no_answer};
 use super::{lifecycle, limits, marks, query, stall};
 use ipc_mutex_backend::url::Remote;
-use ipc_mutex_backend::{Background, LockRequest, Owner, RoomFor};
+use ipc_mutex_backend::{Background, LockRequest, Owner};
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind};
 use ipc_mutex_core::spread::BuildSpread;
@@ -128,11 +128,6 @@ impl Registry {
             Command::NoteOnce { mutex } => {
                 if let Some(open) = self.mutexes.borrow().get(&mutex) {
                     open.calls_once.set(true);
-                }
-            }
-            Command::NoteQuery { mutex } => {
-                if let Some(open) = self.mutexes.borrow().get(&mutex) {
-                    open.server.backend.storage().note_query();
                 }
             }
             Command::Heartbeat { mutex, limit } => {
@@ -364,7 +359,7 @@ impl Registry {
         let this = self.clone();
         self.answer(mutex.into(), call, async move |server, _| {
             let callers = this.mutexes_where(|open| open.calls_once.get() && Rc::ptr_eq(&open.server, server));
-            let has_closed = callers.is_empty() && marks::make_room(server, RoomFor::Query).await;
+            let has_closed = callers.is_empty() && marks::make_room(server).await;
             Ok(Notice::Mark(has_closed.into()))
         });
     }

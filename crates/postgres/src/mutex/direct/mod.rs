@@ -51,8 +51,7 @@ use crate::session::group::Purpose;
 use async_trait::async_trait;
 use ipc_mutex_backend::url::Server;
 use ipc_mutex_backend::{
-    AcquireError, Attempt, Backend, Grant, LockRequest, Owner, Receipt, Released, RoomFor, Snapshot, Snapshots, Stage,
-    Storage,
+    AcquireError, Attempt, Backend, Grant, LockRequest, Owner, Receipt, Released, Snapshot, Snapshots, Stage, Storage,
 };
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind, Result};
@@ -161,12 +160,8 @@ impl Storage for Direct {
         self.marks.owns_mark(id, receipts).await
     }
 
-    fn note_query(&self) {
-        self.usage.note_query();
-    }
-
-    async fn make_room(&self, purpose: RoomFor) -> bool {
-        self.usage.make_room(&self.locks, purpose).await
+    async fn make_room(&self) -> bool {
+        self.usage.make_room(&self.locks).await
     }
 
     async fn list_marks(&self) -> Result<Vec<Listed>> {

@@ -5,7 +5,7 @@
 
 use super::locks::Locks;
 use crate::client::budget::Shortage;
-use ipc_mutex_backend::{Attempt, LockRequest, RoomFor};
+use ipc_mutex_backend::{Attempt, LockRequest};
 use std::cell::{Cell, RefCell};
 use std::collections::HashSet;
 use std::rc::Rc;
@@ -19,8 +19,6 @@ const MAX_ANNOUNCED: usize = 4096;
 #[derive(Default)]
 pub struct Usage {
     last_work: Cell<Option<Instant>>,
-    /// When the application last asked who holds a lock.
-    last_query: Cell<Option<Instant>>,
     /// The jobs that have written their mark, and not yet released their lock.
     running: RefCell<HashSet<Arc<str>>>,
     /// The jobs of a copy of the package before 2.8.0 that shares this addon. It raises a mark to 0, and then tries that lock without `is_job`.
@@ -34,10 +32,6 @@ impl Usage {
         if self.running.borrow_mut().remove(&request.id) || !is_job {
             self.last_work.set(Some(Instant::now()));
         }
-    }
-
-    pub fn note_query(&self) {
-        self.last_query.set(Some(Instant::now()));
     }
 
     /// The period 0 announces a job.
@@ -59,13 +53,13 @@ impl Usage {
         loop {
             Shortage::Records.reported().await;
             if !self.announced.borrow().is_empty() {
-                self.make_room(&locks, RoomFor::Schedule).await;
+                self.make_room(&locks).await;
             }
         }
     }
 
     /// Closes the sessions, unless work has used them within `idle_timeout`. Returns whether it has closed one.
-    pub async fn make_room(&self, locks: &Locks, purpose: RoomFor) -> bool {
+    pub async fn make_room(&self, locks: &Locks) -> bool {
         if !self.needs_sessions(locks) {
             // The login for a mark may still be under way.
             locks.control.await_commits().await;
@@ -73,48 +67,20 @@ impl Usage {
         if self.needs_sessions(locks) {
             return false;
         }
-        let is_queried = purpose == RoomFor::Query && is_recent(self.last_query.get(), locks);
-        // Work may begin while the server answers.
-        if is_queried && (others_may_take_room(locks).await || self.needs_sessions(locks)) {
-            return false;
-        }
-        let had_session = count_sessions(locks) > 0;
+        let has_session = || {
+            let Locks { main, control, .. } = locks;
+            main.current()
+                .or(control.current())
+                .or(control.tokens.current())
+                .is_some()
+        };
+        let had_session = has_session();
         locks.leave_if_unused();
-        had_session && count_sessions(locks) == 0
+        had_session && !has_session()
     }
 
     fn needs_sessions(&self, locks: &Locks) -> bool {
-        is_recent(self.last_work.get(), locks) || Rc::strong_count(&locks.queries) > 1
+        let has_worked_within = |longest| self.last_work.get().is_some_and(|work| work.elapsed() < longest);
+        locks.idle_timeout().is_none_or(has_worked_within) || Rc::strong_count(&locks.queries) > 1
     }
-}
-
-/// Whether a use lies within `idle_timeout`. Without that timeout, the sessions always count as used.
-fn is_recent(used: Option<Instant>, locks: &Locks) -> bool {
-    (locks.idle_timeout()).is_none_or(|longest| used.is_some_and(|used| used.elapsed() < longest))
-}
-
-fn count_sessions(locks: &Locks) -> usize {
-    let Locks { main, control, .. } = locks;
-    let mut open = Vec::from_iter(
-        [main.current(), control.current(), control.tokens.current()]
-            .into_iter()
-            .flatten(),
-    );
-    open.dedup_by(|one, other| Rc::ptr_eq(one, other));
-    open.len()
-}
-
-/// Whether other clients compete for the connections that this process would give up, so that its next query of a lock might get none.
-/// They do not if this process's sessions alone fill the limit of its role. A monitor with such a role can only work by turns.
-async fn others_may_take_room(locks: &Locks) -> bool {
-    let sql = |_| "SELECT rolconnlimit FROM pg_catalog.pg_roles WHERE rolname = session_user".to_owned();
-    // Without an answer, the sessions serve no query either.
-    let Ok(rows) = locks.control.ask(sql, &[]).await else {
-        return false;
-    };
-    // -1 means no limit.
-    let limit = rows
-        .first()
-        .and_then(|row| usize::try_from(row.try_get::<_, i32>(0).ok()?).ok());
-    !limit.is_some_and(|limit| (1..=count_sessions(locks)).contains(&limit))
 }
