@@ -14,7 +14,6 @@ import { watchLeaks } from "../support/leaks.mjs"
 import { lockFolder } from "../support/lock-folder.mjs"
 import { redis } from "../support/servers.mjs"
 import { onUnix } from "../support/systems.mjs"
-import { served } from "../testing/served.mjs"
 import { standardUrl } from "./urls.mjs"
 
 watchLeaks()
@@ -141,36 +140,13 @@ test("a request whose release fails gets 200, and one whose lock was lost gets 5
 
 const withFastify = { skip: Number.parseInt(process.versions.node) < 20 && "Fastify 5 needs Node.js 20" }
 
-/** A Fastify application with the page's error handler. */
-async function fastifyApp (t) {
+test("the error handler for Fastify answers 503 for a busy lock, and 500 for other errors", withFastify, async (t) => {
     const [ , handler ] = /^```js file=busy\.mjs\n([^]*?)^```$/m.exec(PAGE)
     const { answerBusy } = await import(`data:text/javascript,${encodeURIComponent(handler)}`), { default: Fastify } = await import("fastify")
-    const app = Fastify().setErrorHandler(answerBusy)
-    t.after(() => app.close())
-    return app
-}
-
-test("the error handler for Fastify answers 503 for a busy lock, and 500 for other errors", withFastify, async (t) => {
-    const app = await fastifyApp(t), locks = new LockManager("spm:")
-    t.after(() => locks.close())
+    const app = Fastify().setErrorHandler(answerBusy), locks = new LockManager("spm:")
+    t.after(() => Promise.all([ app.close(), locks.close() ]))
     app.get("/:name", ({ params }) => locks.withLock(params.name, { timeout: 1 }, () => Promise.reject(new Error("a fault of the route"))))
     await locks.lock("held")
     const busy = await app.inject("/held"), faulty = await app.inject("/free")
     assert.deepEqual([ busy.statusCode, busy.headers["retry-after"], faulty.statusCode ], [ 503, "1", 500 ])
-})
-
-test("the error handler for Fastify sends the result if only the release fails, and 500 after a loss", withFastify, async (t) => {
-    const app = await fastifyApp(t), { server: store, locks } = served(t)
-    app.get("/lost/:method", ({ params }) => locks[params.method]("lost", async () => {
-        await store.lose("lost")
-        return { saved: true }
-    }))
-    app.get("/outage", () => locks.withLock("outage", () => {
-        store.disconnect()
-        return { saved: true }
-    }))
-    for (const method of [ "withLock", "request" ])
-        assert.equal((await app.inject(`/lost/${method}`)).statusCode, 500, method)
-    const finished = await app.inject("/outage")
-    assert.deepEqual([ finished.statusCode, finished.json() ], [ 200, { saved: true } ])
 })
