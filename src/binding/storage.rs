@@ -65,8 +65,10 @@ pub fn remote_list_marks(env: u32, call: u32, mutex: u32) -> guard::Result<()> {
 /// `call` receives the JSON `[marks, { locks, runs, reservations }]` of the ids with one of the `prefixes`, or nothing from a store with an index.
 #[napi]
 pub fn remote_survey(env: u32, call: u32, mutex: u32, prefixes: Vec<String>, reads_marks: bool) -> guard::Result<()> {
-    let operation = Operation::Survey(Scope { prefixes, reads_marks });
-    guard::run(|| send([command(env, call, mutex, None, operation)]))
+    guard::run(|| {
+        let operation = Operation::Survey(Scope { prefixes, reads_marks });
+        send([command(env, call, mutex, None, operation)]);
+    })
 }
 
 /// Stores the larger of `period` and the mark. `call` receives the previous mark, in decimal.
@@ -78,9 +80,11 @@ pub fn remote_raise_mark(env: u32, call: u32, mutex: u32, id: String, period: f6
 /// As `remoteRaiseMark`. Before `call` is answered, `receipt` receives the write's receipt, if the store gives one.
 #[napi]
 pub fn remote_claim_mark(env: u32, call: u32, mutex: u32, id: String, period: f64, receipt: u32) -> guard::Result<()> {
-    let (period, listener) = (period as u64, receipt);
-    let operation = Operation::Claim { period, listener };
-    guard::run(|| send([command(env, call, mutex, Some(id), operation)]))
+    guard::run(|| {
+        let (period, listener) = (period as u64, receipt);
+        let operation = Operation::Claim { period, listener };
+        send([command(env, call, mutex, Some(id), operation)]);
+    })
 }
 
 /// `call` receives "1" if a write with one of these receipts has set the mark, and nobody else has tried to write it since; else "0".
