@@ -14,6 +14,11 @@ export const RECORD_FAULTS = [
         tests: [ "the_first_living_waiter_enters", "a_try_passes_over_a_killed_waiter", "a_semaphore_keeps_half_of_its_pace" ]
     },
     {
+        name: "a read that may not be durable grants a lock",
+        changes: [ [ `${SOURCE}/claim.rs`, "if is_durable && let Some(grant)", "if let Some(grant)" ] ],
+        tests: [ "no_guarantee_breaks_under_faults" ]
+    },
+    {
         name: "a process keeps its holds when its heartbeat is sealed",
         changes: [ [ `${SOURCE}/tickets.rs`, "self.obey_seal(&stored, reply.record.as_ref());", "" ] ],
         tests: [ "a_seal_ends_the_holds_of_its_owner" ]

@@ -2,7 +2,9 @@
 // time limit: 600 s
 import assert from "node:assert/strict"
 import { after, test } from "node:test"
+import { atEnd } from "../support/ending.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
+import { startProxy } from "../support/proxy.mjs"
 import { mysql } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { cycle, failure, manager } from "./managers.mjs"
@@ -51,19 +53,83 @@ test("a commit that is visible but unconfirmed grants no lock, and sessions do n
     await locks.close().catch((error) => assert.equal(error.code, "ERR_CONNECT"))
 })
 
-test("a waiter that can read the release gets no lock before its own commit is confirmed", async (t) => {
-    const holder = manager(t, server), lock = await holder.lock("handed")
+/**
+ * Lets `wait` queue up behind `hold`, and then stalls a commit that replaces the record by what `change` makes of the waiter's entry.
+ * The holder's own release cannot serve: its first swap conflicts, and MariaDB stalls that one too.
+ */
+async function handOver (t, name, [ hold, wait ], change) {
+    const lock = await hold(manager(t, server), name), releaser = server.session()
+    atEnd(t, () => releaser.disconnect())
     let isGranted = false
-    const granted = manager(t, server).lock("handed").then(() => { isGranted = true })
-    await waitFor(async () => (await holder.query()).pending.some(({ name }) => name === "handed"), { ...LONG, what: "the waiter's entry" })
+    const granted = wait(manager(t, server), name).then(() => { isGranted = true })
+    const record = async () => (await admin.records()).find(({ space, id }) => space === "lock" && id.endsWith(name))
+    const waiter = await waitFor(async () => JSON.parse((await record()).body).queue[0], { ...LONG, what: "the waiter's entry" })
+    const { id } = await record(), body = JSON.stringify({ v: 1, ...change(waiter) })
     await stall(true)
-    const released = lock.release()
+    const released = releaser.query(`UPDATE ipc_mutex_records SET version = version + 1, body = '${body}' WHERE digest = UNHEX(SHA2('lock/${id}', 256))`)
     try {
-        await waitFor(async () => isGranted || (await stalled()).length >= 2, { ...LONG, what: "the commits of the release and of the claim" })
+        await waitFor(async () => isGranted || (await stalled()).length >= 2, { ...LONG, what: "the commits of the release and of the waiter" })
         assert.equal(isGranted, false)
     }
     finally {
         await stall(false)
+        await Promise.all([ granted, released, lock.release().catch(() => {}) ])
     }
-    await Promise.all([ granted, released ])
+}
+
+const exclusive = (locks, name) => locks.lock(name)
+const permit = (locks, name) => locks.semaphore(name, { permits: 1 }).lock()
+const CALLS = { lock: [ exclusive, exclusive ], share: [ exclusive, (locks, name) => locks.lock(name, { shared: true }) ], permit: [ permit, permit ] }
+
+test("a waiter that can read the release gets no lock before its own commit is confirmed", (t) =>
+    handOver(t, "handed", CALLS.lock, (waiter) => ({ held: [], queue: [ waiter ] })))
+
+// A release promotes a waiter that was passed over and has come back.
+for (const [ kind, calls ] of Object.entries(CALLS))
+    test(`a waiter that another process has promoted gets no ${kind} before a commit of its own is confirmed`, (t) =>
+        handOver(t, `promoted-${kind}`, calls, (waiter) => ({ held: [ { ...waiter, turn: undefined } ], queue: [] })))
+
+test("a right that is revoked during a stalled commit grants no lock", async (t) => {
+    await admin.query("CREATE USER demoted")
+    await admin.query("GRANT SELECT, INSERT, UPDATE, DELETE ON ipc_mutex_records TO demoted")
+    const locks = manager(t, server, { connect_timeout: 2 }, { user: "demoted" }), unlogged = server.session()
+    t.after(() => unlogged.disconnect())
+    await unlogged.query("SET sql_log_bin = 0")
+    await waitFor(() => locks.open().then(() => true), LONG)
+    await stall(true)
+    try {
+        const outcomes = Array.from({ length: 20 }, (_, number) => locks.lock(`revoked-${number}`).then(() => "granted", ({ code }) => code))
+        await waitFor(async () => (await admin.records()).some(({ id }) => id.startsWith("revoked-")), { ...LONG, what: "the visible commit" })
+        await waitFor(async () => (await stalled()).length > 0, { ...LONG, what: "the stalled session" })
+        await unlogged.query("REVOKE INSERT, UPDATE ON ipc_mutex_records FROM demoted")
+        for (const id of await stalled())
+            await admin.query(`KILL ${id}`)
+        assert.deepEqual(new Set(await Promise.all(outcomes)), new Set([ "ERR_AUTH" ]))
+        await waitFor(() => locks.isLocked("other").then((isLocked) => !isLocked), { ...LONG, what: "a read without the right to write" })
+    }
+    finally {
+        await stall(false)
+        await unlogged.query("GRANT INSERT, UPDATE ON ipc_mutex_records TO demoted")
+        await locks.close().catch(() => {})
+    }
 })
+
+for (const [ kind, options ] of Object.entries({ lock: { timeout: LONG.timeout }, share: { shared: true, timeout: LONG.timeout }, theft: { steal: true } }))
+    test(`a ${kind} whose every write loses its answer is granted by the barrier`, async (t) => {
+        const proxy = await startProxy(server)
+        atEnd(t, () => proxy.close())
+        const locks = manager(t, server, {}, proxy.port), before = await barriers()
+        await locks.open()
+        let isWriting = false, lost = 0
+        proxy.screen((request) => { isWriting ||= request.includes(Buffer.from('"held"').toString("hex")) })
+        proxy.translate(() => {
+            if (isWriting) {
+                isWriting = false
+                lost++
+                proxy.reset()
+            }
+        })
+        await locks.lock(`unanswered ${kind}`, options)
+        assert.ok(lost > 0)
+        assert.ok(await barriers() > before)
+    })

@@ -91,7 +91,7 @@ impl Statements {
     }
 
     /// The statement for the compare-and-swap of `operation`, or `None` if the operation is a read.
-    /// If the swap takes place, the reply's insert id is the new version: see `Reply::written_version`.
+    /// If the swap takes place, the reply's insert id is the new version: see `Reply::effect`.
     ///
     /// In MySQL, an assignment sees the new values of the columns assigned before it. So the assignments are ordered such that each reads only old values.
     pub fn swap(&self, operation: &Operation, digest: &str) -> Option<String> {

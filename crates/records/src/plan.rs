@@ -11,10 +11,12 @@ use ipc_mutex_core::rules::{self, Storage};
 use std::convert::Infallible;
 
 /// A request that has no live entry in the record, and the entry to write for it.
-/// That entry has a new ticket, the number by which its process keeps it alive.
+/// That entry has a new ticket, the number by which its process keeps it alive. A confirmation is the exception to both.
 pub struct Arrival {
     pub attempt: Attempt,
     pub entry: Entry,
+    /// Whether the record has this entry among its holders already, and the write only makes that durable. See `Claim::arrival`.
+    pub is_confirmation: bool,
 }
 
 pub struct Limits<'a> {
@@ -33,7 +35,7 @@ pub struct Limits<'a> {
 
 pub struct Plan {
     pub record: LockRecord,
-    /// Whether the write frees anything that others may wait for, or claims a turn.
+    /// Whether the write frees anything that others may wait for, claims a turn, or confirms a hold.
     pub is_urgent: bool,
     /// The requests that tried and found the lock busy.
     pub refused: Vec<u64>,
@@ -58,6 +60,7 @@ pub fn plan(before: &LockRecord, is_gone: impl Fn(&Entry) -> bool, arrivals: Vec
         .robbed
         .retain(|entry| limits.now.saturating_sub(entry.at.unwrap_or(0)) <= entry.ttl);
     let mut is_urgent = record.present().count() < before.present().count();
+    is_urgent |= arrivals.iter().any(|arrival| arrival.is_confirmation);
     let mut draft = Draft {
         room: if record.is_foreign() {
             0
@@ -221,7 +224,7 @@ impl Draft<'_> {
         arrival.attempt == Attempt::Try && !self.front.admits(&self.record, arrival.entry.mode())
     }
 
-    fn enter(&mut self, Arrival { attempt, entry }: Arrival) {
+    fn enter(&mut self, Arrival { attempt, entry, .. }: Arrival) {
         if self.grants == GRANTS_PER_WRITE {
             return;
         }

@@ -22,13 +22,23 @@ pub struct Reply {
     pub rows: Vec<Row>,
 }
 
+/// What the reply to a swap says about its row.
+pub enum Effect {
+    Nothing,
+    /// The row has this new version. The statements in `sql.rs` report it as their insert id.
+    Wrote(u64),
+    /// The row may have been written. A trigger makes the server forget the insert id. And with the flag `FOUND_ROWS`, an unchanged row counts as affected too.
+    Affected,
+}
+
 impl Reply {
-    /// The row's new version, if the statement has written the row. The statements in `sql.rs` report that version as their insert id.
-    ///
-    /// A write must have both an insert id and an affected row. With the flag `FOUND_ROWS`, an unchanged row counts as affected too.
-    /// And TiDB reports the insert id of an attempt that it has rolled back.
-    pub fn written_version(&self) -> Option<u64> {
-        self.insert_id.filter(|_| self.affected_rows > 0)
+    /// An insert id alone proves no write, because TiDB reports the insert id of an attempt that it has rolled back.
+    pub fn effect(&self) -> Effect {
+        match (self.affected_rows, self.insert_id) {
+            (0, _) => Effect::Nothing,
+            (_, Some(version)) => Effect::Wrote(version),
+            (_, None) => Effect::Affected,
+        }
     }
 }
 

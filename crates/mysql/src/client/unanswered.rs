@@ -5,12 +5,13 @@
 //!
 //! A replica confirms commits in order.
 //! So the answer to a later commit proves that a replica has the unanswered one too, provided that the later commit changes a row.
-//! The *barrier* is a write that always changes a row, and is sent for that purpose.
+//! The *barrier* is a write that always changes a row, and is sent for that purpose. Its answer stands in for the answer that was lost.
 
 use super::fault;
 use super::script::Interruption;
+use ipc_mutex_core::error::Result;
 use ipc_mutex_records::may_share_process;
-use ipc_mutex_records::store::{Key, Operation, Record, Seen, Space, Swap};
+use ipc_mutex_records::store::{Key, Operation, Record, Seen, Space, Swap, Version};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -25,6 +26,19 @@ struct State {
     session: Cell<Option<u32>>,
     /// The distinct swaps (compare-and-swap writes) that were sent since the last answered commit, by the key of their record.
     swaps: RefCell<HashMap<Key, Vec<Swap>>>,
+    /// The records that the last barrier has confirmed.
+    confirmed: RefCell<Sightings>,
+}
+
+/// The versions that reads have shown, by key. `None` stands for an absent record.
+pub type Sightings = HashMap<Key, Option<Version>>;
+
+/// The versions in those `answers` to `reads` that `counts` accepts.
+pub fn sightings(reads: &[Operation], answers: &[Result<Seen>], counts: impl Fn(&Key, &Seen) -> bool) -> Sightings {
+    let seen = (reads.iter().zip(answers)).filter_map(|(read, answer)| Some((&read.key, answer.as_ref().ok()?)));
+    seen.filter(|(key, seen)| counts(key, seen))
+        .map(|(key, seen)| (key.clone(), seen.record.as_ref().map(|record| record.version.clone())))
+        .collect()
 }
 
 impl UnansweredCommit {
@@ -55,6 +69,20 @@ impl UnansweredCommit {
         let swaps = self.0.swaps.borrow();
         let mut sent = swaps.get(key).into_iter().flatten();
         sent.any(|swap| may_result_from(swap, key.space, seen.record.as_ref()))
+    }
+
+    /// Notes the versions that `reads` have shown both `before` a barrier and in the `answers` that came with its commit.
+    /// A replica has those. A version that only the later read shows may have been committed after the barrier.
+    ///
+    /// The engine then need not repeat a lock's swap. If each such swap outlasted `connect_timeout`, no repetition would ever be answered.
+    pub fn confirm(&self, before: &Sightings, reads: &[Operation], answers: &[Result<Seen>]) {
+        let mut after = sightings(reads, answers, |_, _| true);
+        after.retain(|key, version| before.get(key) == Some(version));
+        self.0.confirmed.replace(after);
+    }
+
+    pub fn has_confirmed(&self, key: &Key, version: &Version) -> bool {
+        self.0.confirmed.borrow().get(key).and_then(Option::as_ref) == Some(version)
     }
 
     /// Runs `commit`, which is sent on the server's session `session`, and records whether it was answered.

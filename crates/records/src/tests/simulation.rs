@@ -301,6 +301,7 @@ fn each_check_catches_a_broken_variant() {
         (Flaw::BlindSwap(Space::Mark), Check::Marks),
         (Flaw::StoppedClock, Check::Progress),
         (Flaw::EmptyLists, Check::Cleanup),
+        (Flaw::TrustedReads, Check::Durability),
     ];
     for (flaw, check) in variants.into_iter().take(fuzz::bound(1, usize::MAX)) {
         let seed = (1..100).find(|seed| {

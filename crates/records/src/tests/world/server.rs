@@ -39,6 +39,8 @@ pub enum Flaw {
     /// The server's time tells no age.
     StoppedClock,
     EmptyLists,
+    /// The driver calls each read durable, so the engine grants locks by reads.
+    TrustedReads,
 }
 
 #[derive(Debug, Clone, Copy)]
