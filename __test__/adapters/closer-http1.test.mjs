@@ -6,6 +6,7 @@ import { createServer } from "node:http"
 import { createSecureServer } from "node:http2"
 import { createServer as createHttpsServer } from "node:https"
 import { connect, createServer as createTcpServer } from "node:net"
+import { Duplex } from "node:stream"
 import { test } from "node:test"
 import { connect as connectTls } from "node:tls"
 import { allServersCloser, serverCloser } from "ipc-mutex/shutdown"
@@ -234,6 +235,28 @@ test("a close() that throws rejects, and leaves the sockets as they were", BOUND
     t.mock.method(server, "close", () => assert.fail("not now"), { times: 1 })
     await assert.rejects(close(), /not now/)
     assert.equal(socket.destroy().destroyed, true)
+})
+
+test("a plain Duplex that still writes its response gets all of it, and is then ended", BOUNDED, async (t) => {
+    const { server, close } = await listen(t, createServer()), unwritten = []
+    let text = ""
+    const stream = new Duplex({
+        read () {},
+        write (chunk, _encoding, done) {
+            text += chunk
+            unwritten.push(done)
+        }
+    })
+    server.emit("connection", stream)
+    stream.push(GET)
+    const [ , response ] = await once(server, "request")
+    response.end("done")
+    await close()
+    await waitFor(() => {
+        unwritten.shift()?.()
+        return stream.writableFinished
+    })
+    assert.match(text, /done$/)
 })
 
 test("a server that never listened closes, also one of node:net", BOUNDED, async () => {

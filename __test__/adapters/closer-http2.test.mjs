@@ -10,6 +10,8 @@ import { BOUNDED, CA, FIRST_REQUEST, HOST, IDENTITY, READING, listen, record } f
 
 /** What a client sends first: the preface, and an empty frame of settings. */
 const GREETING = Buffer.concat([ Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), Buffer.from([ 0, 0, 0, 4, 0, 0, 0, 0, 0 ]) ])
+/** The frame by which the server acknowledges those settings. */
+const SETTINGS_RECEIVED = "\0\0\0\x04\x01\0\0\0\0"
 
 const KEEPING_SESSIONS = { ...BOUNDED, skip: parseInt(process.versions.node) > 20 && "server.close() of Node.js closes all sessions" }
 
@@ -86,6 +88,23 @@ for (const [ scheme, create ] of Object.entries({ http: () => createServer(), ht
             }, { what: "the close" })
             assert.equal(client.writableEnded, false)
         })
+
+    test(`${scheme}: an unused session of a vanished client is cut off, also if server.close() has closed it`, BOUNDED, async (t) => {
+        const { server, close, pass, port } = await listen(t, create()), address = { host: HOST, port, allowHalfOpen: true }
+        const client = record(t, scheme === "http" ? connectTcp(address) : secure(address))
+        client.write(GREETING)
+        const [ [ socket ], [ session ] ] = await Promise.all([ once(server, scheme === "http" ? "connection" : "secureConnection"), once(server, "session") ])
+        await waitFor(() => client.text.includes(SETTINGS_RECEIVED))
+        const closed = close()
+        // Since Node.js 24, server.close() closes the session, which ends its socket before the first second has passed.
+        if (!session.closed)
+            pass(FIRST_REQUEST)
+        await once(socket, "finish")
+        pass(FIRST_REQUEST)
+        pass(READING)
+        await closed
+        assert.equal(client.writableEnded, false)
+    })
 }
 
 for (const event of [ "request", "stream" ])

@@ -1,0 +1,106 @@
+// serverCloser() on HTTP/1 connections that a route or an early answer has promised to keep alive.
+import assert from "node:assert/strict"
+import { once } from "node:events"
+import { createServer } from "node:http"
+import { createServer as createHttpsServer } from "node:https"
+import { test } from "node:test"
+import { waitFor } from "../support/waiting.mjs"
+import { BOUNDED, FIRST_REQUEST, GET, IDENTITY, ask, listen, open } from "./closing.mjs"
+
+const connectionHeaders = (text) => text.match(/(?<=^Connection: ).*/gim)
+
+async function connected (t, server = createServer()) {
+    return { ...await listen(t, server), ...await open(t, server) }
+}
+
+const COOKIES = [ [ "Set-Cookie", "a=1" ], [ "Set-Cookie", "b=2" ] ], cookies = [ "a=1", "b=2" ]
+
+/** The ways in which a route sets the header. The lists are frozen, because a route may use them for all of its responses. */
+const ROUTES = {
+    "setHeader()": (response, value) => response.setHeader("Connection", value).setHeader("Set-Cookie", cookies),
+    "an object": (response, value) => response.writeHead(200, Object.freeze({ "connection": value, "Set-Cookie": cookies })),
+    "an object after a reason": (response, value) => response.writeHead(200, "Fine", { "Connection": value, "Set-Cookie": cookies }),
+    "a flat list": (response, value) => response.writeHead(200, Object.freeze([ "Connection", value, ...COOKIES.flat() ])),
+    "a list of pairs": (response, value) => response.writeHead(200, [ Object.freeze([ "Connection", value ]), ...COOKIES ])
+}
+
+for (const [ way, route ] of Object.entries(ROUTES))
+    for (const [ arrival, value, sent ] of [
+        [ "before", "keep-alive", "close" ], [ "during", "keep-alive", "close" ], [ "during", "Upgrade, Keep-Alive", "Upgrade, close" ]
+    ])
+        test(`a request from ${arrival} the close ends its connection, although its route sets "${value}" by ${way}`, BOUNDED, async (t) => {
+            const { server, close, client } = await connected(t)
+            const running = arrival === "before" ? await ask(server, client) : undefined, closed = close()
+            route(running ?? await ask(server, client), value).end("done")
+            await closed
+            assert.deepEqual(connectionHeaders(await client.ended), [ sent ])
+            assert.match(client.text, /a=1[^]*b=2[^]*done/)
+            assert.equal(client.errored, null)
+        })
+
+test("a route's keep-alive stays where a pipelined request needs it, and so do its other headers", BOUNDED, async (t) => {
+    const { server, close, client } = await connected(t)
+    const first = await ask(server, client), closed = close(), second = await ask(server, client)
+    for (const response of [ first, second ])
+        await once(response.writeHead(200, { "Connection": "keep-alive", "X-Mode": "keep-alive" }).end(), "finish")
+    await closed
+    assert.deepEqual(connectionHeaders(await client.ended), [ "keep-alive", "close" ])
+    assert.equal(client.text.match(/^X-Mode: keep-alive/gm).length, 2)
+})
+
+test("a middleware's own writeHead() still runs, and a second call still throws", BOUNDED, async (t) => {
+    const { server, close, client } = await connected(t), response = await ask(server, client)
+    const writeHead = t.mock.method(response, "writeHead"), closed = close()
+    response.setHeader("Connection", "keep-alive").end()
+    assert.equal(writeHead.mock.callCount(), 1)
+    assert.throws(() => response.writeHead(500), { code: "ERR_HTTP_HEADERS_SENT" })
+    await closed
+})
+
+for (const [ scheme, create ] of Object.entries({ http: () => createServer(), https: () => createHttpsServer(IDENTITY) })) {
+    /** Refuses an upload, of which one byte is missing, and begins the close. `finish()` sends that byte and `more`, and waits until it has arrived. */
+    const refusedUpload = async (t) => {
+        const service = await connected(t, create()), { server, client, close } = service
+        const response = await ask(server, client, "POST / HTTP/1.1\r\nHost: test\r\nContent-Length: 2\r\n\r\na")
+        await once(response.writeHead(401).end(), "close")
+        await waitFor(() => client.text.includes("401"))
+        const finish = (more = "") => {
+            client.write(`b${more}`)
+            return once(response.req, "end")
+        }
+        return { ...service, closed: close(), finish }
+    }
+
+    test(`${scheme}: an upload that was answered before the close may finish, and its connection ends 1 s later`, BOUNDED, async (t) => {
+        const { closed, finish, pass, client, socket } = await refusedUpload(t)
+        pass(FIRST_REQUEST)
+        await finish()
+        assert.equal(socket.destroyed, false)
+        pass(FIRST_REQUEST)
+        await Promise.all([ closed, client.ended ])
+        assert.equal(client.errored, null)
+    })
+
+    test(`${scheme}: a request that begins within that second is answered`, BOUNDED, async (t) => {
+        const { server, closed, finish, pass, client, socket } = await refusedUpload(t)
+        await finish()
+        const { bytesRead } = socket
+        client.write(GET.slice(0, 8))
+        await waitFor(() => socket.bytesRead > bytesRead)
+        pass(FIRST_REQUEST)
+        void (await ask(server, client, GET.slice(8))).end("second")
+        await closed
+        assert.match(await client.ended, /^Connection: close\r\n[^]*second$/m)
+    })
+
+    for (const [ event, request ] of Object.entries({ request: GET, upgrade: "GET / HTTP/1.1\r\nHost: test\r\nConnection: Upgrade\r\nUpgrade: chat\r\n\r\n" }))
+        test(`${scheme}: the ${event} that arrives with the end of that upload outlasts the second`, BOUNDED, async (t) => {
+            const { server, closed, finish, pass, client, socket } = await refusedUpload(t)
+            const [ [ , answer ] ] = await Promise.all([ once(server, event), finish(request) ])
+            pass(FIRST_REQUEST)
+            socket.resume()
+            answer.end("second")
+            await closed
+            assert.match(await client.ended, /second$/)
+        })
+}
