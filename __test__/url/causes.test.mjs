@@ -71,6 +71,51 @@ test("a variable that was not expanded is named", (t) => {
     assert.equal(warningsOf(t, () => new LockManager("redis://:$hunter2@h")), "")
 })
 
+test("a URL in the place of the host or the port is named, on every store", () => {
+    const schemes = "redis rediss redis+sentinel postgres postgres+table mysql mongodb mongodb+srv consul etcd kubernetes rpm+redis rpm+pgsql"
+    for (const scheme of schemes.split(" "))
+        for (const login of [ "", "app:hunter2@" ])
+            for (const address of [ "h:tcp://10.0.0.1:6379", "https://h:6379" ])
+                assertRefused(`${scheme}://${login}${address}`, /second ":\/\/" .*REDIS_PORT/)
+    assertRefused("rpm+redis://redis://h/job", /^invalid pathname in URL: .*second ":\/\/"/, mutex)
+})
+
+test("a \"://\" elsewhere is not blamed", (t) => {
+    assertRefused("redis://h/orders", /database/)
+    assertRefused("redis://h?ttl=tcp://h", /parameter ttl/)
+    assertRefused("redis://:a://hunter2@h", /password/)
+    assert.equal(warningsOf(t, () => new LockManager("postgres://u@h/d?application_name=https://shop")), "")
+})
+
+test("\"&amp;\" before a parameter for TLS or a login is named, and the parameter is to stay", () => {
+    const advice = /follows "&amp;"; write "&" between the parameters/
+    for (const parameter of [ "sslmode=require", "tls=true", "password=hunter2" ]) {
+        for (const url of [ "postgres://u@h/d", "redis://h", "mysql://u@h/d", "mongodb://h/d", "rpm+consul://h/", "rpm+etcd://h/", "kubernetes://h" ])
+            assertRefused(`${url}?connect_timeout=5&amp;${parameter}`, advice)
+        assertRefused(`postgres://u@h/d?connect_timeout=5&amp;${parameter}`, advice, advisoryLock)
+        assert.throws(() => mutex(`rpm+pgsql://h/job?connect_timeout=5&amp;${parameter}`), { message: advice })
+    }
+    assertRefused("postgres://u:a&amp;hunter2@h/d?sslcrl=a", /"sslcrl" cannot be obeyed: it is not supported/)
+})
+
+test("\"&amp;\" before any other parameter only warns", (t) => {
+    assert.match(warningsOf(t, () => new LockManager("postgres://u@h/d?sslmode=require&amp;schema=public")), /is ignored$/)
+})
+
+test("the example for a wrong or missing host works for the class that was called", () => {
+    const exampleOf = (make, url) => {
+        let example
+        assert.throws(() => make(url), ({ message }) => Boolean(example = /^(?:invalid|missing) host .* for example (.*)/.exec(message)?.[1]), url)
+        return example.split(" or ")
+    }
+    for (const [ make, path ] of [ [ (url) => new LockManager(url), "/" ], [ mutex, "/job" ] ])
+        for (const scheme of [ "redis", "pgsql", "mysql", "mongodb", "consul", "etcd" ]) {
+            const at = (host) => `rpm+${scheme}://${host}${/^m/.test(scheme) ? "/app" : ""}${path}`
+            for (const url of [ ...exampleOf(make, at("a!b")).map(at), ...exampleOf(make, at("u:p@")) ])
+                assert.doesNotThrow(() => make(url), url)
+        }
+})
+
 test("a login that looks like a variable gets no warning", (t) => {
     for (const url of [ "redis://:a$(b)c@h", "redis://${u}:${hunter2}@h", "postgres://h/d?user=u&password=$(a)&ttl=5", "postgres://u:$(a@h/d)" ])
         assert.equal(warningsOf(t, () => new LockManager(url)), "", url)

@@ -68,6 +68,11 @@ pub struct Parsed {
 /// Reads a mutex URL that [`resolve`] has made. Every error is of [`Kind::InvalidUrl`], says what is wrong and what would be right, and
 /// contains no secret.
 pub fn parse(schemes: Schemes, text: &str) -> Result<Parsed> {
+    parse_with_example(schemes, text, authority::EXAMPLE_ID)
+}
+
+/// As [`parse`]. `example_id` is the id of the URLs that errors suggest. It is empty for a manager, which refuses a URL with an id.
+fn parse_with_example(schemes: Schemes, text: &str, example_id: &str) -> Result<Parsed> {
     if let Some(id) = text.strip_prefix("spm:") {
         return Ok(local(Target::Spm { id: local_id(id)? }));
     }
@@ -84,7 +89,7 @@ pub fn parse(schemes: Schemes, text: &str) -> Result<Parsed> {
     if text.len() > MAX_LENGTH {
         return Err(url_too_long(text.len()));
     }
-    remote(scheme, parts)
+    remote(scheme, parts, example_id)
 }
 
 /// What follows `lpm:`.
@@ -119,7 +124,7 @@ fn local_id(id: &str) -> Result<String> {
     Ok(id.to_owned())
 }
 
-fn remote(scheme: &'static Scheme, parts: Parts) -> Result<Parsed> {
+fn remote(scheme: &'static Scheme, parts: Parts, example_id: &str) -> Result<Parsed> {
     let Parts {
         authority,
         path,
@@ -151,7 +156,7 @@ fn remote(scheme: &'static Scheme, parts: Parts) -> Result<Parsed> {
     if ignored.contains(['@', '=']) {
         ignored = mask(&ignored);
     }
-    let (credentials, addresses) = authority::read(scheme, authority, default_port)?;
+    let (credentials, addresses) = authority::read(scheme, authority, default_port, example_id)?;
     let query = query::read(scheme, query, options)?;
     if query.options.tls != Tls::Off && addresses.iter().any(|address| address.port == 0) {
         return Err(invalid(

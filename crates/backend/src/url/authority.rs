@@ -7,9 +7,17 @@ use crate::secret::Secret;
 use ipc_mutex_core::error::Result;
 use std::net::Ipv6Addr;
 
+/// The id in the example URLs of a scheme's advice.
+pub(super) const EXAMPLE_ID: &str = "foo";
+
 /// Credentials and addresses. Messages quote nothing: without an `@`, what looks like host and port may be user and
 /// password.
-pub(super) fn read(scheme: &Scheme, text: &str, default_port: u16) -> Result<(Credentials, Vec<Address>)> {
+pub(super) fn read(
+    scheme: &Scheme,
+    text: &str,
+    default_port: u16,
+    example_id: &str,
+) -> Result<(Credentials, Vec<Address>)> {
     if text.is_empty() && !scheme.needs_host {
         return Ok(Default::default());
     }
@@ -21,7 +29,7 @@ pub(super) fn read(scheme: &Scheme, text: &str, default_port: u16) -> Result<(Cr
         Some(userinfo) => credentials(scheme, userinfo)?,
         None => Credentials::default(),
     };
-    Ok((credentials, addresses(scheme, hosts, default_port)?))
+    Ok((credentials, addresses(scheme, hosts, default_port, example_id)?))
 }
 
 /// Whether the rest of a password with a slash stands in `behind`: it would be shown as the lock's name. `x:12/hunter2@host/foo` has the form of
@@ -65,12 +73,12 @@ fn credentials(scheme: &Scheme, userinfo: &str) -> Result<Credentials> {
     })
 }
 
-fn addresses(scheme: &Scheme, hosts: &str, default_port: u16) -> Result<Vec<Address>> {
-    let example = scheme
-        .advice
-        .example
-        .map_or_else(|| format!("{}://localhost/foo", scheme.prefix), str::to_owned);
+fn addresses(scheme: &Scheme, hosts: &str, default_port: u16, example_id: &str) -> Result<Vec<Address>> {
     if hosts.is_empty() {
+        let example = scheme.advice.example.map_or_else(
+            || format!("{}://localhost/{example_id}", scheme.prefix),
+            |example| example.replace(EXAMPLE_ID, example_id),
+        );
         return Err(refusal::in_url(
             "missing host",
             &format!(": expected for example {example}"),
@@ -84,11 +92,11 @@ fn addresses(scheme: &Scheme, hosts: &str, default_port: u16) -> Result<Vec<Addr
     }
     hosts
         .split(',')
-        .map(|host| address(scheme, host, default_port, &example))
+        .map(|host| address(scheme, host, default_port))
         .collect()
 }
 
-fn address(scheme: &Scheme, text: &str, default_port: u16, example: &str) -> Result<Address> {
+fn address(scheme: &Scheme, text: &str, default_port: u16) -> Result<Address> {
     // A Unix socket, or its folder, as libpq has it in its URLs: "%2Fvar%2Frun%2Fpostgresql".
     let socket;
     let (host, port) = match text.strip_prefix('[').map(|inner| inner.split_once(']')) {
@@ -116,7 +124,7 @@ fn address(scheme: &Scheme, text: &str, default_port: u16, example: &str) -> Res
     let Some(host) = host else {
         return Err(refusal::of_part(
             "host",
-            &format!("expected a name, an IPv4 address or an IPv6 address in brackets, for example {example}"),
+            "expected a name, an IPv4 address or an IPv6 address in brackets, for example localhost or [::1]",
         ));
     };
     let is_socket = host.starts_with('/') && scheme.socket == Socket::File;

@@ -1,10 +1,13 @@
-//! What a file of settings leaves in a URL if its reader is no shell: variables and comments. Nothing is quoted, as either may be part of a password.
+//! What a file of settings leaves in a URL if its reader is no shell: variables and comments; and what a variable leaves that is a URL itself.
+//! Nothing is quoted, as each may be part of a password.
 
 use super::{Resolved, Role, Warning, typed};
 use ipc_mutex_core::error::{Error, Result};
 
 const VARIABLE: &str = "the URL has a variable such as ${NAME} that was not expanded: write its value";
 const COMMENT: &str = "the URL is followed by a \"# comment\": move it to a line of its own";
+const SECOND_SCHEME: &str =
+    "the URL has a second \"://\" in its host or port: a variable such as Kubernetes' REDIS_PORT may be a URL itself";
 
 /// Reads `text` by `read`, and names a leftover: in the error if the text is refused, else in a warning.
 pub(super) fn explained(text: &str, role: Role, read: impl Fn(&str) -> Result<Resolved>) -> Result<Resolved> {
@@ -12,6 +15,7 @@ pub(super) fn explained(text: &str, role: Role, read: impl Fn(&str) -> Result<Re
     let mut resolved = read(text).map_err(|error| match uncommented {
         Some(_) => blamed(error, role, COMMENT),
         None if has_variable(text) || has_bare_variable(text) => blamed(error, role, VARIABLE),
+        None if has_second_scheme(text) => blamed(error, role, SECOND_SCHEME),
         None => error,
     })?;
     let warning = |message, is_about_variable| Warning {
@@ -39,6 +43,16 @@ fn blamed(error: Error, role: Role, leftover: &str) -> Error {
 fn before_comment(text: &str) -> Option<&str> {
     let start = [" #", "\t#"].into_iter().filter_map(|sign| text.find(sign)).min()?;
     Some(&text[..start])
+}
+
+/// Whether the host or the port begins with a scheme. Before a later "@", that "://" may be part of a password.
+fn has_second_scheme(text: &str) -> bool {
+    let halves = text.split_once("://").and_then(|(_, rest)| rest.split_once("://"));
+    halves.is_some_and(|(between, after)| {
+        between.ends_with(|last: char| last.is_ascii_alphabetic())
+            && !between.contains(['/', '?', '#'])
+            && !after.contains('@')
+    })
 }
 
 /// `${NAME}`, `${{ name }}`, or `$(NAME)` of Kubernetes.

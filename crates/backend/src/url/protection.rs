@@ -63,6 +63,7 @@ pub fn judge(scheme: &Scheme, name: &str, value: &str, tls: Tls) -> Verdict {
     if !vocabulary::is_about_protection(name) {
         return Verdict::Ignored;
     }
+    let is_escaped = name.starts_with("amp;");
     let name = name
         .to_ascii_lowercase()
         .replace(|char: char| !char.is_alphanumeric(), "");
@@ -75,6 +76,8 @@ pub fn judge(scheme: &Scheme, name: &str, value: &str, tls: Tls) -> Verdict {
     let Some(advice) = advice(scheme, &name) else {
         return Verdict::Ignored;
     };
+    // HTML and XML write "&" as "&amp;". The usual advice would have the user remove a demand that we can obey.
+    let advice = if is_escaped { ESCAPED_SEPARATOR } else { advice };
     let is_negated = contains_any(&name, "insecure skip disable invalid nossl notls noverif trustserver");
     match (name.as_str(), value, switch(value).map(|is_on| is_on != is_negated)) {
         ("gsslib" | "krbsrvname" | "sslcompression" | "sslsni" | "sslmaxprotocolversion", ..)
@@ -99,6 +102,8 @@ pub fn judge(scheme: &Scheme, name: &str, value: &str, tls: Tls) -> Verdict {
         _ => Verdict::Refused(advice),
     }
 }
+
+const ESCAPED_SEPARATOR: &str = "it follows \"&amp;\"; write \"&\" between the parameters";
 
 /// Parts of the names that turn the verification of the server on or off.
 const VERIFICATION: &str = "verif unauthorized certreqs checkhostname sslaccept";

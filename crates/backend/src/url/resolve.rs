@@ -5,7 +5,7 @@ use super::parts::{Caret, Parts, split};
 use super::scheme::Standard;
 use super::standard::Translation;
 use super::warning::{self, Warning};
-use super::{PAIR, Schemes, Target, invalid, leftovers, parse, typed, unknown};
+use super::{PAIR, Schemes, Target, invalid, leftovers, parse, parse_with_example, typed, unknown};
 use ipc_mutex_core::error::{Error, Result};
 
 /// Stands in for the id while a manager's URL is checked.
@@ -140,7 +140,7 @@ fn namespace(schemes: Schemes, url: &str, role: Role) -> Result<Resolved> {
     }
     let sample = format!("{before}{PLACEHOLDER}{after}");
     typed::check(schemes, &sample)?;
-    let parsed = parse(schemes, &sample)?;
+    let parsed = parse_with_example(schemes, &sample, "")?;
     if role != Role::Either && matches!(&parsed.target, Target::Remote(remote) if remote.id.starts_with(PAIR)) {
         return Err(invalid(
             "a URL for locks by name must not contain \"pair\": each name has its own key",

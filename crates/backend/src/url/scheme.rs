@@ -96,7 +96,7 @@ pub struct Standard {
 pub struct Advice {
     /// Prefixes that people try, without `rpm+`, and what to write instead.
     pub meant: &'static [(&'static [&'static str], &'static str)],
-    /// For a missing or invalid host.
+    /// For a missing host: URLs whose id is `foo`.
     pub example: Option<&'static str>,
     /// For an id in a manager's URL.
     pub namespace: Option<&'static str>,
