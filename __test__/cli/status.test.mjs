@@ -86,6 +86,24 @@ describe("status", () => {
     })
 })
 
+test("a refusal of pair names a URL with which exec and status use the application's numbered lock", async (t) => {
+    const on = await postgres(t, { password: true, database: "app" }), standard = "postgres://u:hunter2@127.0.0.1:1/app?sslmode=require&pair=4711"
+    for (const subject of [ [ standard ], [ standard, "--name", "job" ], [ "rpm+pgsql://127.0.0.1:1/app/?pair=4711", "--name", "job" ] ])
+        for (const args of [ [ "exec", ...subject, "--", "true" ], [ "status", ...subject ] ]) {
+            const { code, stderr } = await run(t, "ipc-mutex", args)
+            assert.equal(code, 64)
+            assert.match(stderr, /leave out --name and write rpm\+pgsql:\/\/<user>@<host>\/<database>\/<name>\?pair=<number>; keep/)
+            assert.doesNotMatch(stderr, /hunter2/)
+        }
+    const url = on.url("job", { pair: 4711, ...PATIENT }), holder = new Mutex(on.url("other", { ...PATIENT, pair: 4711 }))
+    await holder.open()
+    atEnd(t, () => holder.close())
+    await holder.acquire()
+    assert.equal((await run(t, "ipc-mutex", [ "exec", "--nonblock", "-E", "9", url, "--", "true" ])).code, 9)
+    const { code, stdout, stderr } = await run(t, "ipc-mutex", [ "status", "--json", url ])
+    assert.deepEqual([ code, JSON.parse(stdout).held.length, stderr ], [ 0, 1, "" ])
+})
+
 describe("status --watch", () => {
     test("writes again whenever something has changed, until it is interrupted", async (t) => {
         const { url, id, mutexes: [ a ] } = await lock(t)
