@@ -48,6 +48,23 @@ test("a server without TLS", async (t) => {
         assert.match((await warned)[0].message, /"url" is ignored/)
     })
 
+    await t.test("MikroORM's dbName moves no lock, and warns only where the locks are in another database", async (t) => {
+        const { env } = process, { mock } = t.mock.method(process, "emitWarning", () => {})
+        t.after(() => { process.env = env })
+        const { host } = config
+        for (const [ settings, variables, parameters ] of [
+            [ config ], [ { host, user: "shop" } ], [ { host }, { PGUSER: "shop" } ], [ { host, user: "app" }, { PGDATABASE: "shop" } ],
+            [ { host, user: "app" }, {}, { dbname: "shop" } ], [ { host, database: "a/b c", dbName: "a/b c" } ], [ { connectionString } ]
+        ]) {
+            process.env = { ...variables }
+            LockManager.fromPostgres({ dbName: "shop", ...settings }, { parameters })
+        }
+        process.env = env
+        assert.equal(mock.callCount(), 0)
+        await assertLocks(from({ ...config, dbName: "other" }), lockUrl())
+        assert.match(mock.calls.map((call) => call.arguments[0]).join("\n"), /^setting "dbName" is ignored, .*pass it as database.*$/)
+    })
+
     await t.test("a mutex with a name and pair is the application's numbered lock", async (t) => {
         const client = new pg.Client(config), name = "db/migration", query = new URLSearchParams(PATIENT.parameters)
         await client.connect()
