@@ -157,7 +157,9 @@ for (const [ tool, [ options, runtime ] ] of Object.entries(WHOLE))
         assert.doesNotMatch(run(`rm webpack.config.cjs; ${tool} ${options}`, built), /warning/i)
         renameSync(built, moved)
         assert.match(run(`${runtime} dist/whole.js`, moved), /^exclusive$/m)
-        assert.match(run(`rm -r node_modules; ${runtime} dist/whole.js || true`, moved), /it was bundled; mark ipc-mutex as external.*pnpm workspace, the application itself must list/)
+        const refusal = run(`rm -r node_modules; ${runtime} dist/whole.js || true`, moved)
+        assert.match(refusal, /it was bundled; mark ipc-mutex as external.*pnpm workspace, the application itself must list/)
+        assert.match(refusal, /set IPC_MUTEX_NATIVE to its path/)
     })
 
 const WITH_REQUIRE = "--banner:js='import { createRequire } from \"node:module\"; const require = createRequire(import.meta.url);'"
@@ -190,3 +192,10 @@ for (const manager of [ "npm", "pnpm" ])
         const response = await fetch(`http://${env.HOSTNAME}:${env.PORT}/`)
         assert.equal(await response.text(), "exclusive", server.stderr)
     })
+
+test("a single executable without the binary names IPC_MUTEX_NATIVE, with which it runs", { skip: lacks("bun") }, () => {
+    const path = project("npm"), id = platform.platformId()
+    run(`bun build main.cjs --compile --outfile=single; mv node_modules/@ipc-mutex/${id}/${binaryName(id)} addon.node; rm -r node_modules`, path)
+    assert.match(run("./single || true", path), /For a single executable, ship the .node file, and set IPC_MUTEX_NATIVE/)
+    assert.match(run("IPC_MUTEX_NATIVE=addon.node ./single", path), /^exclusive$/m)
+})
