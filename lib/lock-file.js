@@ -8,7 +8,6 @@
  * first waiter decides when a folder counts as abandoned.
  */
 
-const { createHash } = require("node:crypto")
 const fs = require("node:fs")
 const path = require("node:path")
 const native = require("./addon/native.js")
@@ -16,7 +15,9 @@ const port = require("./addon/port.js")
 const { MachineLock } = require("./models/machine/machine.js")
 const { clearTimeout, now, setImmediate, setTimeout } = require("./host/timing.js")
 
-const hashOf = (text) => createHash("sha256").update(text).digest("hex")
+/** The loaded addon may be that of an earlier release, without `hexDigest()`. Only then is `node:crypto` loaded, which is slow. */
+const crypto = native.hexDigest === undefined ? require("node:crypto") : undefined
+const hashOf = native.hexDigest ?? ((text) => crypto.createHash("sha256").update(text).digest("hex"))
 
 /**
  * A lock `lpm:` for a lock folder. Whoever takes the folder takes this first, so the processes of one user wait in line and without polling. Beside the lock

@@ -179,6 +179,9 @@ export declare function exitNow(code: number): never
  */
 export declare function firstCopy(): string | undefined
 
+/** The SHA-256 of `text` in UTF-8, as lower-case hexadecimal digits. */
+export declare function hexDigest(text: string): string
+
 /** Whether this is the thread that the operating system started the process with. False where it does not tell. */
 export declare function isFirstThread(): boolean
 

@@ -14,6 +14,7 @@ mod cluster;
 mod codes;
 mod copies;
 mod cron;
+mod digest;
 mod environment;
 mod event;
 mod failure;
