@@ -12,6 +12,7 @@ import { dirname, join, resolve } from "node:path"
 import { fileURLToPath } from "node:url"
 import { parseArgs } from "node:util"
 import { platformId, platformPackage } from "../lib/addon/platform.js"
+import { bundle, canBundle } from "./bundle.mjs"
 import { root } from "./cargo.mjs"
 import { forRegistry, withoutScripts } from "./manifest.mjs"
 import { notices } from "./notices.mjs"
@@ -38,6 +39,8 @@ function packRelease (folder, name) {
         checkName(name)
     const binaries = platforms.map(({ id }) => ({ id, file: artifact(id) }))
     const problems = [ ...disagreements(), ...binaries.filter(({ file }) => !existsSync(file)).map(({ file }) => `${file} is missing`) ]
+    if (!canBundle())
+        problems.push("esbuild is not installed; run: npm ci")
     if (problems.length > 0)
         throw new Error(`cannot pack a release; see docs/internals/releases.md\n${problems.join("\n")}`)
     return packForRegistry(folder, binaries, name)
@@ -103,6 +106,10 @@ function packCopy (folder, fill, rewrite) {
 function copyMain (folder) {
     for (const { path } of npmPack([ "--dry-run" ], root).files)
         cpSync(join(root, path), join(folder, path))
+    if (canBundle())
+        bundle(folder)
+    else
+        console.error("esbuild is not installed, so the package is not bundled, and its first lock takes longer; run: npm install --include=dev")
 }
 
 function copyPlatform (id, binary, folder) {

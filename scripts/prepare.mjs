@@ -4,6 +4,7 @@
 import { spawnSync } from "node:child_process"
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
+import { bundle, canBundle } from "./bundle.mjs"
 import { root } from "./cargo.mjs"
 import { GIT_SCRIPTS, withoutScripts } from "./manifest.mjs"
 import { binaryName } from "./platforms.mjs"
@@ -17,6 +18,11 @@ const byPnpm = env.npm_lifecycle_event === "prepack" && [ "run", "run-script" ].
 const byBun = existsSync(join(root, ".bun-tag"))
 /** Yarn 1 gives no sign but the folder of its clone. */
 const byYarn = /\/\.tmp\/[^/]+\.prepare$/.test(root.replaceAll("\\", "/"))
+/**
+ * Bundling overwrites sources, so it needs the proof that npm has made this clone in its cache. A developer's clone inherits npm's sign
+ * if another git dependency names it by its path. The sign of pnpm fits `npm run prepack` in any clone, and Bun installs no esbuild.
+ */
+const isNpmClone = byNpm && /\/_cacache\/tmp\/git-clone[^/]+$/.test(root.replaceAll("\\", "/"))
 
 /** The package manager packs the clone next, and takes only what "files" names: the binary must be there, and scripts/ is not. */
 function writeManifest () {
@@ -38,4 +44,6 @@ if (byBun) {
 else if (byNpm || byPnpm || byYarn) {
     writeManifest()
     build()
+    if (isNpmClone && canBundle())
+        bundle(root)
 }

@@ -3,12 +3,12 @@
 // pnpm and yarn are taken from the registry. The exit code is 1 if a test fails.
 import "./not-a-test.mjs"
 import { spawnSync } from "node:child_process"
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, realpathSync, rmSync, writeFileSync } from "node:fs"
+import { mkdirSync, mkdtempSync, readdirSync, realpathSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { parseArgs } from "node:util"
+import { addSuite } from "../__test__/support/packed-suite.mjs"
 import { platformPackage } from "../lib/addon/platform.js"
-import { root } from "./cargo.mjs"
 import { npm, pack } from "./pack.mjs"
 
 const { positionals, values } = parseArgs({ allowPositionals: true, options: { only: { type: "string", multiple: true, default: [ "spm", "mpm", "lpm" ] } } })
@@ -27,11 +27,7 @@ function project (manager, folder, tarballs) {
     const dependencies = { "ipc-mutex": `file:${tarballs[0]}`, [platformPackage()]: `file:${tarballs[1]}` }
     writeFileSync(join(path, "package.json"), JSON.stringify({ name: "user", version: "1.0.0", private: true, dependencies }))
     console.log(npm(INSTALL[manager], path))
-    for (const part of [ "conformance", "support" ])
-        cpSync(join(root, "__test__", part), join(path, "__test__", part), { recursive: true })
-    // What the suite loads by path is the installed package.
-    writeFileSync(join(path, "index.mjs"), "export * from \"ipc-mutex\"\nexport { default } from \"ipc-mutex\"\n")
-    writeFileSync(join(path, "index.js"), "module.exports = require(\"ipc-mutex\")\n")
+    addSuite(path)
     return path
 }
 

@@ -307,4 +307,5 @@ jobs:
               with:
                   pattern: addon-*
                   path: addons
+            - run: npm ci --ignore-scripts
             - run: .github/publish.sh --dry-run

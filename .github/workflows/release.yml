@@ -72,6 +72,7 @@ jobs:
               with:
                   pattern: addon-*
                   path: addons
+            - run: npm ci --ignore-scripts
             - run: node scripts/pack.mjs --release tarballs
             - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
               with:

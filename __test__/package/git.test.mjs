@@ -23,7 +23,9 @@ describe("the repository", () => {
         const rust = [ "src/lib.rs", "crates/core/Cargo.toml", "Cargo.toml", "Cargo.lock", "build.rs" ]
         for (const part of [ "index.js", "index.mjs", "lib", "bin", "scripts", ...rust, ".gitignore", ".npmrc" ])
             cpSync(join(root, part), join(clone, part), { recursive: true })
-        // npm would fetch them, and the build needs none.
+        // npm would fetch the development dependencies. Every clone is below this folder, and so finds the only one that is needed.
+        mkdirSync(join(folder, "node_modules"))
+        symlinkSync(join(root, "node_modules/esbuild"), join(folder, "node_modules/esbuild"), "junction")
         writeFileSync(join(clone, "package.json"), JSON.stringify({ ...require("../../package.json"), devDependencies: undefined }))
         for (const args of [ [ "init" ], [ "add", "." ], [ "-c", "user.name=test", "-c", "user.email=test@example.com", "commit", "-m", "test" ] ])
             execFileSync("git", args, { cwd: clone, stdio: "pipe", env: { PATH: process.env.PATH, HOME: folder } })
@@ -40,7 +42,10 @@ describe("the repository", () => {
         // The last four are for the shell scripts of git.
         for (const tool of [ "npm", "git", "sh", "basename", "dirname", "sed", "uname" ])
             symlinkSync(execFileSync("sh", [ "-c", `command -v ${tool}` ], { encoding: "utf8" }).trim(), join(tools, tool))
-        const env = { PATH: tools, HOME: path, npm_config_offline: "true", npm_config_update_notifier: "false", npm_config_allow_git: "all" }
+        const env = {
+            PATH: tools, HOME: path,
+            npm_config_offline: "true", npm_config_update_notifier: "false", npm_config_allow_git: "all", npm_config_prefix: join(path, "global")
+        }
         return { path, tools, run: (program, args, cwd = path) => spawnSync(program, args, { cwd, env, encoding: "utf8" }) }
     }
 
@@ -67,6 +72,7 @@ describe("the repository", () => {
         assert.equal(readFileSync(join(path, "calls"), "utf8").match(/^build .*--profile quick/gm).length, 1)
         const addon = join(path, "node_modules/ipc-mutex", binaryName(platformId()))
         assert.equal(readFileSync(addon, "utf8"), "built by cargo")
+        assert.match(readFileSync(join(path, "node_modules/ipc-mutex/index.js"), "utf8"), /lib\/bundles/)
         const { scripts } = require(join(path, "node_modules/ipc-mutex/package.json"))
         assert.deepEqual(Object.keys(scripts), [ "prepare", "prepack" ])
         for (const script of Object.keys(scripts))
@@ -89,6 +95,33 @@ describe("the repository", () => {
         const { status, stderr } = run("npm", [ "install", "--no-package-lock" ], clone)
         assert.equal(status, 0, stderr)
         assert.equal(run("git", [ "diff", "--quiet" ], clone).status, 0)
+    })
+
+    /** A further clone in `path`, and a function that lists what has changed in it since. */
+    function cloneInto (path, run) {
+        assert.equal(run("git", [ "clone", "--quiet", clone, "own" ]).status, 0)
+        const own = join(path, "own")
+        return { own, changes: () => run("git", [ "status", "--porcelain" ], own).stdout }
+    }
+
+    test("changes no source at npm pack, npm link or an install by its path", () => {
+        const { path, run } = project("by-path"), { own, changes } = cloneInto(path, run)
+        mkdirSync(join(path, "global/lib"), { recursive: true })
+        for (const [ cwd, ...args ] of [
+            [ own, "pack" ], [ path, "pack", own ], [ own, "link" ], [ path, "install", own ], [ path, "install", "--install-links", own ]
+        ]) {
+            const { status, stderr } = run("npm", [ ...args, "--no-package-lock" ], cwd)
+            assert.deepEqual([ status, changes() ], [ 0, "" ], `npm ${args.join(" ")}\n${stderr}`)
+        }
+    })
+
+    test("is not bundled in a developer's clone that has the sign of a package manager", () => {
+        const { path, run } = projectWithRust("signs"), { own, changes } = cloneInto(path, run)
+        // npm passes its sign to the scripts of all that a git dependency installs, also by path.
+        for (const command of [ "_PACOTE_NO_PREPARE_=git+file:///other npm run prepare", "npm run prepack" ]) {
+            const { status, stderr } = run("sh", [ "-c", command ], own)
+            assert.deepEqual([ status, changes() ], [ 0, " M package.json\n" ], stderr)
+        }
     })
 
     test("builds and changes nothing at npm install and npm pack in a source archive", () => {

@@ -4,7 +4,7 @@
 import assert from "node:assert/strict"
 import { execFile } from "node:child_process"
 import { once } from "node:events"
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs"
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
 import { createServer } from "node:http"
 import { tmpdir } from "node:os"
 import { delimiter, dirname, join } from "node:path"
@@ -60,8 +60,9 @@ async function startRelease (t) {
         mkdirSync(dirname(join(home, file)), { recursive: true })
         writeFileSync(join(home, file), content, { mode: 0o755 })
     }
-    for (const part of [ "package.json", ".npmrc", "Cargo.toml", "LICENSE", "index.js", "lib/addon", "bin", "scripts", ".github/publish.sh" ])
+    for (const part of [ "package.json", ".npmrc", "Cargo.toml", "LICENSE", "index.js", "lib", "bin", "scripts", ".github/publish.sh" ])
         cpSync(join(root, part), join(clone, part), { recursive: true })
+    symlinkSync(join(root, "node_modules"), join(clone, "node_modules"), "junction")
     for (const { id } of platforms) {
         for (const file of [ "package.json", "README.md" ])
             cpSync(join(root, "npm", id, file), join(clone, "npm", id, file))
@@ -104,6 +105,7 @@ test("a publication that broke off is finished by the next, and the main package
     assert.match(first.stderr, /@ipc-mutex\/linux-arm64-gnu@\S+ was not published/)
     assert.deepEqual([ ...published.keys() ], [ "@ipc-mutex/darwin-arm64", "@ipc-mutex/darwin-x64" ])
     assert.equal(readFileSync(join(clone, "package.json"), "utf8"), manifestText)
+    assert.equal(readFileSync(join(clone, "index.js"), "utf8"), readFileSync(join(root, "index.js"), "utf8"))
 
     refused.clear()
     assert.equal((await run("node", "scripts/pack.mjs", "--release", join(home, "artifact"))).status, 0)
@@ -168,6 +170,22 @@ test("nothing is published while the binary of one platform is missing", async (
     const { status, stderr } = await run(".github/publish.sh")
     assert.deepEqual([ status, published.size ], [ 1, 0 ])
     assert.match(stderr, /ipc-mutex\.win32-x64-msvc\.node is missing/)
+})
+
+test("without esbuild, nothing is published, and a team's package has the sources", async (t) => {
+    const { published, clone, run } = await startRelease(t)
+    rmSync(join(clone, "node_modules"))
+    const release = await run(".github/publish.sh")
+    assert.deepEqual([ release.status, published.size ], [ 1, 0 ])
+    assert.match(release.stderr, /esbuild is not installed; run: npm ci/)
+
+    for (const { id } of platforms.slice(1))
+        rmSync(join(clone, `addons/addon-${id}`), { recursive: true })
+    mkdirSync(join(clone, "examples/shutdown"), { recursive: true })
+    writeFileSync(join(clone, "examples/shutdown/shutdown.mjs"), "")
+    const team = await run("node", "scripts/pack.mjs", "--team", "packed", "--name", "@acme/locks")
+    assert.equal(team.status, 0, team.stderr)
+    assert.match(team.stderr, /the package is not bundled/)
 })
 
 test("npm publish in a clone refuses and names the right way, and refuses without scripts and for a platform's folder too", async (t) => {

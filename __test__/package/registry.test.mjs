@@ -42,6 +42,7 @@ for (const [ name, file ] of Object.entries({ node: process.execPath, npm: insta
 write(join(home, ".npmrc"), `//127.0.0.1:${port}/:_authToken=test\nupdate-notifier=false\naudit=false\naccess=public\n`)
 for (const part of [ ...files, "package.json", ".npmrc", "Cargo.toml", "LICENSE", "scripts", "npm" ])
     cpSync(join(root, part), join(clone, part), { recursive: true })
+symlinkSync(join(root, "node_modules"), join(clone, "node_modules"), "junction")
 // The real cargo would download the crates of the other platform for the licence notices.
 const metadata = { packages: [ { id: "addon", name: "ipc-mutex", source: null } ], resolve: { nodes: [ { id: "addon", deps: [] } ] } }
 write(join(clone, "tools/cargo"), `#!/bin/sh\necho '${JSON.stringify(metadata)}'\n`)

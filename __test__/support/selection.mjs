@@ -8,7 +8,7 @@ const SPLIT_FILES = /^__test__\/conformance\/(mpm|lpm|pgsql|pgbouncer|pgsql\+tab
 
 /** The files of `npm test`: the main tests of each feature and store. Slow tests of rare cases are extended. */
 const STANDARD_FILES = [
-    /^__test__\/(architecture|package\/(protocol|releases|version))\./,
+    /^__test__\/(architecture|package\/(bundles|protocol|releases|version))\./,
     /^__test__\/model\/(churn-map|transitions)\./,
     /^__test__\/(testing|url)\//,
     /^__test__\/adapters\/(advisory-lock-v2|prometheus|proper-lockfile|shutdown)\.test\./,
@@ -34,7 +34,7 @@ const QUICK_FILES = [
 ]
 
 /** These spend minutes in npm, so the extended run does not repeat them on other versions of Node.js. */
-const INSTALLING_FILES = /^__test__\/(package\/(git|install|publish|registry)|frameworks\/nestjs-loops)\./
+const INSTALLING_FILES = /^__test__\/(package\/(git|install|packed|publish|registry)|frameworks\/nestjs-loops)\./
 
 /** @param {string} path from the top folder */
 export const installsPackages = (path) => INSTALLING_FILES.test(path)
