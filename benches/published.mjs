@@ -77,6 +77,15 @@ export const PANELS = [
     { id: "redis/order", title: "Calls served in order of arrival", hint: "4 processes on one lock; more is fairer" }
 ].map((panel) => ({ ...panel, peers: [ "redis-semaphore", "redlock 5" ] }))
 
+/** @type {Row[]} the rows of `npm run bench -- first` */
+export const FIRST_LOCK = [
+    { id: "first/firstspm", title: "`spm:`", peer: "async-mutex" },
+    { id: "first/firstmutex", title: "`spm:`, `Mutex`", peer: "async-mutex" },
+    { id: "first/firstlpm", title: "`lpm:`", peer: "proper-lockfile" },
+    { id: "first/firstlockfile", title: "`ipc-mutex/proper-lockfile`", peer: "proper-lockfile" },
+    { id: "first/firstredis", title: "Redis", peer: "redis-semaphore" }
+]
+
 /** The rows of `npm run bench -- standbys`, and the numbers of standbys in their columns. */
 export const STANDBYS = {
     counts: [ 20, 200 ],

@@ -1,7 +1,8 @@
 // Measures ipc-mutex beside its peers and the floor, the least that any library must spend. See docs/internals/benchmarks.md.
-//   npm run bench                       the published rows but the standbys; rewrites their tables and the picture
+//   npm run bench                       the published rows but the standbys and the first lock; rewrites their tables and the picture
 //   npm run bench -- route              only the route's rows; rewrites their tables. --no-route: only the others
 //   npm run bench -- standbys           the published standbys; rewrites their table. With --all, also the unpublished ones
+//   npm run bench -- first              a process's first lock; rewrites its table
 //   npm run bench -- --against .        the same rows beside a copy of ipc-mutex; fails if one is too noisy to publish
 //   npm run bench -- redis handover     only that group, and of it only that scenario; several of each may be named. --all: every group
 //   npm run bench -- --against ../old   beside another clone, which has been built: is a change faster or slower?
@@ -25,7 +26,7 @@ import { HEAD, cells, table } from "../benches/harness/table.mjs"
 
 const GROUPS = [
     "route", "calls", "network", "records", "reservations", "spm", "names", "permits", "mpm", "lpm", "redis", "pgsql", "etcd", "consul", "rpm",
-    "standbys", "jobs", "schedules", "mongodb", "costs", "package"
+    "standbys", "jobs", "schedules", "mongodb", "costs", "package", "first"
 ]
 
 const flag = { type: "boolean" }
@@ -38,6 +39,7 @@ const { values: options, positionals } = parseArgs({
 })
 const { quick, profile } = options
 const isStandbyTable = positionals.join() === "standbys" && !options.all
+const isFirstLockTable = positionals.join() === "first"
 const defaultRounds = quick ? 2 : 9
 const budget = { quick, profile, rounds: isStandbyTable ? 1 : Number(options.rounds ?? defaultRounds), milliseconds: quick ? 400 : 1000 }
 const clone = options.against === undefined ? undefined : resolve(options.against)
@@ -58,8 +60,8 @@ function contendersOf ({ id, contenders }) {
     if (clone === undefined)
         return chosen
     const ours = contenders.find(({ role }) => role === "ours")
-    // Only a contender with a file can be loaded from another clone, and an older clone may lack the file.
-    const isInClone = ours.file !== undefined && existsSync(join(clone, `benches/contenders/${ours.file}.mjs`))
+    // Any clone can be packed. Otherwise only a contender with a file can be loaded from another clone, and an older clone may lack the file.
+    const isInClone = ours.isPacked || ours.file !== undefined && existsSync(join(clone, `benches/contenders/${ours.file}.mjs`))
     return isInClone ? [ ...chosen, { ...ours, role: "clone", label: basename(clone), clone } ] : chosen
 }
 
@@ -119,7 +121,8 @@ mkdirSync(folder, { recursive: true })
 const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"))
 const run = { version, machine: machine(), ...budget, scenarios: [] }
 console.log(run.machine)
-const groups = await chosenGroups(), writesPages = (isPublished || isStandbyTable) && hasPeers && !quick && !profile && !options["no-docs"]
+const groups = await chosenGroups()
+const writesPages = (isPublished || isStandbyTable || isFirstLockTable) && hasPeers && !quick && !profile && !options["no-docs"]
 if (writesPages && positionals.length === 0 && !hasFsExt())
     throw new Error("the pages need fs-ext; install a C++ compiler, or pass --no-docs")
 for (const group of groups)

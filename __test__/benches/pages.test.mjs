@@ -6,7 +6,7 @@ import { join } from "node:path"
 import { test } from "node:test"
 import { compare, noiseOf } from "../../benches/harness/compare.mjs"
 import { verdict, writePages } from "../../benches/harness/pages.mjs"
-import { PUBLISHED, STANDBY_IDS } from "../../benches/published.mjs"
+import { FIRST_LOCK, PUBLISHED, STANDBY_IDS } from "../../benches/published.mjs"
 
 const PAGES = [ "README.md", "docs/performance.md", "docs/internals/benchmarks.md", "docs/hand-over.svg" ]
 const ROUNDS = { twin: [ 11, 33 ], floor: [ 100, 200 ] }
@@ -103,6 +103,18 @@ test("a run of the standbys writes their table with its version, and nothing els
     assert.deepEqual(others(), before)
     writePages(root, { ...run, version: "9.1.0", scenarios: standbys.filter(({ id }) => id.includes("table")) })
     assert.match(read()[2], /Version 9\.0\.0.* standbys table20 table200 .* version 9\.1\.0[^]*\| etcd \| 0\.2 \| 2\.0 \|/)
+})
+
+test("a run of the first lock writes its table, and nothing else", async (t) => {
+    const { root, read } = copyOfPages(t), { group } = await import("../../benches/groups/first.mjs")
+    const others = () => read().map((text) => text.replace(/-- first -->[^]*?end of figures/, "")), before = others()
+    const first = group.scenarios.map(({ name, metrics, contenders }) =>
+        ({ id: `first/${name}`, metrics, results: contenders.map(({ role, label }) => ({ role, label, values: { time: [ role === "ours" ? 30 : 20 ] } })) }))
+    writePages(root, { ...run, scenarios: first })
+    assert.match(read()[1], /Version 9\.0\.0, measured by `npm run bench -- first/)
+    for (const { title, peer } of FIRST_LOCK)
+        assert.ok(read()[1].includes(`| ${title} | ${peer} | 30 ms | 20 ms |`), title)
+    assert.deepEqual(others(), before)
 })
 
 test("a run of some scenarios rewrites only their rows, and the pages name both runs", (t) => {

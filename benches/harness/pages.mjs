@@ -1,13 +1,14 @@
 // Writes the figures of a run into docs/performance.md, its picture and docs/internals/benchmarks.md. The README repeats a few.
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { PANELS, ROUTE, SECTIONS, STANDBYS } from "../published.mjs"
+import { FIRST_LOCK, PANELS, ROUTE, SECTIONS, STANDBYS } from "../published.mjs"
 import { compare, display, displayRatio, noiseOf } from "./compare.mjs"
 import { description, picture } from "./picture.mjs"
 
 const BEGIN = "<!-- figures: written by npm run bench -->", END = "<!-- end of figures -->"
 const BEGIN_ROUTE = "<!-- figures: written by npm run bench -- route -->"
 const BEGIN_STANDBYS = "<!-- figures: written by npm run bench -- standbys -->"
+const BEGIN_FIRST_LOCK = "<!-- figures: written by npm run bench -- first -->"
 const PICTURE = "hand-over.svg"
 const FILES = { readme: "README.md", performance: "docs/performance.md", benchmarks: "docs/internals/benchmarks.md" }
 /** In a line, stands for the page's present line. The text before it is how that line must begin, and the text after it is appended. */
@@ -135,6 +136,15 @@ function standbyFigures (scenarios) {
     return { marker: BEGIN_STANDBYS, benchmarks: [ origin(scenarios, rows, "npm run bench -- standbys"), table(scenarios, head, rows, standbyCells) ] }
 }
 
+function firstLockCells (scenarios, { id, title, peer: label }) {
+    return [ title, label, ...figuresOf(scenarios, id, [ label ]).map(({ shown }) => shown) ]
+}
+
+function firstLockFigures (scenarios) {
+    const paragraphs = [ origin(scenarios, FIRST_LOCK, "npm run bench -- first"), table(scenarios, PAIR_HEAD, FIRST_LOCK, firstLockCells) ]
+    return { marker: BEGIN_FIRST_LOCK, performance: paragraphs }
+}
+
 /** `fresh`, with the line of `present` at the same position for each line that has `KEPT`. */
 function withKeptLines (fresh, present) {
     const old = present.split("\n"), lines = fresh.split("\n")
@@ -168,7 +178,8 @@ function withFigures (file, parts, key) {
  */
 export function writePages (root, ...runs) {
     const scenarios = [ ...new Map(runs.flatMap((run) => run.scenarios.map((scenario) => [ scenario.id, { ...scenario, run } ]))).values() ]
-    const writerOf = ({ id }) => ({ route: routeFigures, standbys: standbyFigures })[id.split("/")[0]] ?? (has(PANELS, id) ? pictureFigures : callFigures)
+    const ofGroup = { route: routeFigures, standbys: standbyFigures, first: firstLockFigures }
+    const writerOf = ({ id }) => ofGroup[id.split("/")[0]] ?? (has(PANELS, id) ? pictureFigures : callFigures)
     const parts = [ ...new Set(scenarios.map(writerOf)) ].map((writer) => writer(scenarios.filter((scenario) => writerOf(scenario) === writer)))
     const files = [
         ...Object.entries(FILES).map(([ key, path ]) => [ join(root, path), withFigures(join(root, path), parts, key) ]),

@@ -9,6 +9,7 @@ import { takeTurns } from "./slices.mjs"
  * @property {string} label as in tables
  * @property {string} file of benches/contenders/
  * @property {string} name what the file exports
+ * @property {boolean} [isPacked] for `run`: it has no `file`, and measures the packed form of its clone
  * @property {boolean} [excludes] false: it is no lock
  * @property {boolean} [isShared] for `load`: it is measured once for all scenarios of a batch, with the load and target of the first
  *
