@@ -114,22 +114,38 @@ test("a right that is revoked during a stalled commit grants no lock", async (t)
     }
 })
 
-for (const [ kind, options ] of Object.entries({ lock: { timeout: LONG.timeout }, share: { shared: true, timeout: LONG.timeout }, theft: { steal: true } }))
+/** A manager behind a relay that cuts the connection instead of answering a write of a held lock. */
+async function unanswered (t) {
+    const proxy = await startProxy(server), lost = { count: 0 }
+    atEnd(t, () => proxy.close())
+    const locks = manager(t, server, {}, proxy.port)
+    await locks.open()
+    let isWriting = false
+    proxy.screen((request) => { isWriting ||= request.includes(Buffer.from('"held"').toString("hex")) })
+    proxy.translate(() => {
+        if (isWriting) {
+            isWriting = false
+            lost.count++
+            proxy.reset()
+        }
+    })
+    return { locks, lost }
+}
+
+const { timeout } = LONG
+
+for (const [ kind, options ] of Object.entries({ lock: { timeout }, share: { shared: true, timeout }, theft: { steal: true } }))
     test(`a ${kind} whose every write loses its answer is granted by the barrier`, async (t) => {
-        const proxy = await startProxy(server)
-        atEnd(t, () => proxy.close())
-        const locks = manager(t, server, {}, proxy.port), before = await barriers()
-        await locks.open()
-        let isWriting = false, lost = 0
-        proxy.screen((request) => { isWriting ||= request.includes(Buffer.from('"held"').toString("hex")) })
-        proxy.translate(() => {
-            if (isWriting) {
-                isWriting = false
-                lost++
-                proxy.reset()
-            }
-        })
+        const { locks, lost } = await unanswered(t), before = await barriers()
         await locks.lock(`unanswered ${kind}`, options)
-        assert.ok(lost > 0)
+        assert.ok(lost.count > 0)
         assert.ok(await barriers() > before)
     })
+
+test("many locks whose every write loses its answer are granted without a second write", async (t) => {
+    const { locks } = await unanswered(t), names = Array.from({ length: 50 }, (_, number) => `crowd-${number}`)
+    await Promise.all(names.map((name) => locks.lock(name, { timeout })))
+    // A holder's token is stored only by a later write.
+    const records = (await admin.records()).filter(({ id }) => names.includes(id))
+    assert.deepEqual(records.map(({ body }) => JSON.parse(body).held[0].token), names.map(() => undefined))
+})

@@ -4,6 +4,7 @@
 
 mod client;
 mod creation;
+mod lost_swaps;
 mod options;
 mod scheme;
 mod sql;

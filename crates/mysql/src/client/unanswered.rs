@@ -5,13 +5,12 @@
 //!
 //! A replica confirms commits in order.
 //! So the answer to a later commit proves that a replica has the unanswered one too, provided that the later commit changes a row.
-//! The *barrier* is a write that always changes a row, and is sent for that purpose. Its answer stands in for the answer that was lost.
+//! The *barrier* is a write that always changes a row, and is sent for that purpose.
 
 use super::fault;
 use super::script::Interruption;
-use ipc_mutex_core::error::Result;
 use ipc_mutex_records::may_share_process;
-use ipc_mutex_records::store::{Key, Operation, Record, Seen, Space, Swap, Version};
+use ipc_mutex_records::store::{Key, Operation, Record, Seen, Space, Swap};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -26,19 +25,6 @@ struct State {
     session: Cell<Option<u32>>,
     /// The distinct swaps (compare-and-swap writes) that were sent since the last answered commit, by the key of their record.
     swaps: RefCell<HashMap<Key, Vec<Swap>>>,
-    /// The records that the last barrier has confirmed.
-    confirmed: RefCell<Sightings>,
-}
-
-/// The versions that reads have shown, by key. `None` stands for an absent record.
-pub type Sightings = HashMap<Key, Option<Version>>;
-
-/// The versions in those `answers` to `reads` that `counts` accepts.
-pub fn sightings(reads: &[Operation], answers: &[Result<Seen>], counts: impl Fn(&Key, &Seen) -> bool) -> Sightings {
-    let seen = (reads.iter().zip(answers)).filter_map(|(read, answer)| Some((&read.key, answer.as_ref().ok()?)));
-    seen.filter(|(key, seen)| counts(key, seen))
-        .map(|(key, seen)| (key.clone(), seen.record.as_ref().map(|record| record.version.clone())))
-        .collect()
 }
 
 impl UnansweredCommit {
@@ -71,20 +57,6 @@ impl UnansweredCommit {
         sent.any(|swap| may_result_from(swap, key.space, seen.record.as_ref()))
     }
 
-    /// Notes the versions that `reads` have shown both `before` a barrier and in the `answers` that came with its commit.
-    /// A replica has those. A version that only the later read shows may have been committed after the barrier.
-    ///
-    /// The engine then need not repeat a lock's swap. If each such swap outlasted `connect_timeout`, no repetition would ever be answered.
-    pub fn confirm(&self, before: &Sightings, reads: &[Operation], answers: &[Result<Seen>]) {
-        let mut after = sightings(reads, answers, |_, _| true);
-        after.retain(|key, version| before.get(key) == Some(version));
-        self.0.confirmed.replace(after);
-    }
-
-    pub fn has_confirmed(&self, key: &Key, version: &Version) -> bool {
-        self.0.confirmed.borrow().get(key).and_then(Option::as_ref) == Some(version)
-    }
-
     /// Runs `commit`, which is sent on the server's session `session`, and records whether it was answered.
     /// The commit counts as unanswered if the future is dropped, or after an error that leaves open whether it took place.
     pub async fn track<T>(
@@ -114,7 +86,7 @@ impl UnansweredCommit {
 ///
 /// Another version alone does not prove the write. A caller may assume that a record is absent, and send a swap without reading first.
 /// The record may then have been another process's all along, so the bodies are compared where that can tell.
-fn may_result_from(swap: &Swap, space: Space, record: Option<&Record>) -> bool {
+pub fn may_result_from(swap: &Swap, space: Space, record: Option<&Record>) -> bool {
     if swap.expect.as_ref() == record.map(|record| &record.version) {
         return false;
     }
