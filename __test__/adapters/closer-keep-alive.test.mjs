@@ -3,11 +3,12 @@ import assert from "node:assert/strict"
 import { once } from "node:events"
 import { createServer } from "node:http"
 import { createServer as createHttpsServer } from "node:https"
+import { text } from "node:stream/consumers"
 import { test } from "node:test"
 import { waitFor } from "../support/waiting.mjs"
 import { BOUNDED, FIRST_REQUEST, GET, IDENTITY, ask, listen, open } from "./closing.mjs"
 
-const connectionHeaders = (text) => text.match(/(?<=^Connection: ).*/gim)
+const connectionHeaders = (sent) => sent.match(/(?<=^Connection: ).*/gim)
 
 async function connected (t, server = createServer()) {
     return { ...await listen(t, server), ...await open(t, server) }
@@ -46,6 +47,34 @@ test("a route's keep-alive stays where a pipelined request needs it, and so do i
     await closed
     assert.deepEqual(connectionHeaders(await client.ended), [ "keep-alive", "close" ])
     assert.equal(client.text.match(/^X-Mode: keep-alive/gm).length, 2)
+})
+
+for (const [ when, later ] of Object.entries({ "at once": (answer) => answer(), later: setImmediate }))
+    test(`requests that arrive together during the close are all answered, if their route sets keep-alive ${when}`, BOUNDED, async (t) => {
+        const { server, close, client } = await connected(t), closed = close()
+        server.on("request", (_, response) => later(() => response.setHeader("Connection", "keep-alive").end("done")))
+        client.write(GET.repeat(2))
+        await closed
+        assert.equal((await client.ended).match(/done/g).length, 2)
+    })
+
+for (const [ header, first, rest ] of [ [ "Content-Length: 2", "a", "b" ], [ "Transfer-Encoding: chunked", "1\r\na\r\n", "1\r\nb\r\n0\r\n\r\n" ] ])
+    test(`an upload with "${header}" that begins during the close and is answered early keeps its route's keep-alive`, BOUNDED, async (t) => {
+        const { server, close, client } = await connected(t), closed = close()
+        const response = await ask(server, client, `POST / HTTP/1.1\r\nHost: test\r\n${header}\r\n\r\n${first}`), body = text(response.req)
+        await once(response.setHeader("Connection", "keep-alive").end(), "finish")
+        client.end(rest)
+        assert.equal(await body, "ab")
+        await closed
+        assert.deepEqual(connectionHeaders(await client.ended), [ "keep-alive" ])
+    })
+
+test("the writeHead() of a prototype that is set after the request has arrived, as by Express, still runs", BOUNDED, async (t) => {
+    const { server, close, client } = await connected(t), closed = close(), response = await ask(server, client)
+    const prototype = Object.create(Object.getPrototypeOf(response)), writeHead = t.mock.method(prototype, "writeHead")
+    Object.setPrototypeOf(response, prototype).end()
+    assert.equal(writeHead.mock.callCount(), 1)
+    await closed
 })
 
 test("a middleware's own writeHead() still runs, and a second call still throws", BOUNDED, async (t) => {
