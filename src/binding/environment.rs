@@ -148,13 +148,14 @@ impl Sink for Answers {
                 Event::Granted(number, token)
             }
             Notice::Shortened(lease) => return environment.leases.lock().insert(number, lease),
-            Notice::HeldHere => Event::Mark(number, 1),
+            Notice::HeldHere => Event::Flag(number, true),
             Notice::Warning(warning) => Event::Warning(warning),
             Notice::Busy => Event::Busy(number),
             Notice::Done => Event::Done(number),
             Notice::Snapshot(snapshot) => Event::Snapshot(number, snapshot),
             Notice::Snapshots(snapshots) => Event::Snapshots(number, snapshots),
             Notice::Mark(mark) => Event::Mark(number, mark),
+            Notice::Flag(flag) => Event::Flag(number, flag),
             Notice::Marks(marks) => Event::Marks(number, marks),
             Notice::Survey(survey) => Event::Survey(number, survey),
             Notice::Reservations(answer) => Event::Reservations(number, answer),

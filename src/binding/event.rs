@@ -20,6 +20,8 @@ pub enum Event {
     Snapshot(u32, Snapshot),
     Snapshots(u32, Arc<Snapshots>),
     Mark(u32, u64),
+    /// Reaches JavaScript as "1" or "0".
+    Flag(u32, bool),
     Marks(u32, Vec<Listed>),
     Survey(u32, Box<Survey>),
     /// Names one write of a mark.
@@ -82,6 +84,7 @@ impl Event {
             Event::Snapshot(number, snapshot) => text(*number, &snapshot_json(snapshot)),
             Event::Snapshots(number, snapshots) => text(*number, &snapshots_json(snapshots)),
             Event::Mark(number, mark) => text(*number, &mark.to_string()),
+            Event::Flag(number, flag) => text(*number, if *flag { "1" } else { "0" }),
             Event::Marks(number, marks) => text(*number, &marks_json(marks)),
             Event::Survey(number, survey) => text(*number, &survey_json(survey)),
             Event::Receipt(number, receipt) => text(*number, receipt),

@@ -47,7 +47,7 @@ use tokio::sync::mpsc;
 pub use descriptor::{Capabilities, Descriptor, OtherUrl};
 pub use limit::{Extension, Limit, MaxHold};
 pub use request::{LockRequest, Owner, Stage};
-pub use storage::{Receipt, Storage};
+pub use storage::{MarkStorage, Receipt, RecordStorage};
 pub use task::background::{Background, SingleFlight};
 pub use task::batcher::{Batcher, Exchange, Part};
 pub use task::catch_panic::catch_panic;
@@ -339,8 +339,10 @@ pub trait Backend {
     /// locks by something else than their ids tells of these.
     async fn list(&self, known: BTreeSet<Arc<str>>) -> Result<Snapshots>;
 
-    /// What outlives a lock at this server.
-    fn storage(&self) -> &dyn Storage;
+    fn marks(&self) -> &dyn MarkStorage;
+
+    /// `None` from a store that [hashes names](crate::Capabilities::order_key). JavaScript then turns to the table beside it.
+    fn records(&self) -> Option<&dyn RecordStorage>;
 
     /// Takes over an ask that was granted on the express lane, where the question for it was sent at `sent`: from now on it is
     /// looked after like any hold.

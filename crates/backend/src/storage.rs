@@ -2,17 +2,17 @@
 
 use crate::survey::{Scope, Survey};
 use async_trait::async_trait;
-use ipc_mutex_core::error::{Error, Kind, Result};
+use ipc_mutex_core::error::Result;
 use ipc_mutex_core::mark::Listed;
 use ipc_mutex_core::reservation::{self, Answer, Space};
 use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// Names one write of a mark; see [`Storage::claim_mark`].
+/// Names one write of a mark; see [`MarkStorage::claim_mark`].
 pub type Receipt = Rc<Cell<Option<String>>>;
 
-/// A call of a [`Storage`], as it travels to the runtime's thread. `Claim` has the number under which the caller hears the [`Receipt`].
+/// A call of a [`MarkStorage`] or a [`RecordStorage`], as it travels to the runtime's thread. `Claim` has the number under which the caller hears the [`Receipt`].
 #[derive(Debug)]
 pub enum Operation {
     Raise(u64),
@@ -26,19 +26,20 @@ pub enum Operation {
     Reservations(Space, Box<reservation::Operation>),
 }
 
+/// The marks of jobs: for each lock, the latest period in which its job has run.
 #[async_trait(?Send)]
-pub trait Storage {
+pub trait MarkStorage {
     /// Stores the larger of `period` and the [mark](ipc_mutex_core::mark) of lock `id`, atomically and without expiry. Returns the previous mark, or 0.
     /// So a period of 0 only reads. The answer tells `once()` whether this call has raised the mark, so a write that may have met an earlier copy
     /// of itself fails with `Connect`. Concurrent calls share round trips. Bounded by the caller; must be safe to drop.
     async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64>;
 
-    /// Reads the mark. JavaScript before 2.8.0 announces a job's try by [`Storage::raise_mark`] with a period of 0; this announces nothing.
+    /// Reads the mark. JavaScript before 2.8.0 announces a job's try by [`MarkStorage::raise_mark`] with a period of 0; this announces nothing.
     async fn read_mark(&self, id: Arc<str>) -> Result<u64> {
         self.raise_mark(id, 0).await
     }
 
-    /// [`Storage::raise_mark`] for a caller that may lose the lock meanwhile. A store that can tell the write's fate later fills in `receipt` before
+    /// [`MarkStorage::raise_mark`] for a caller that may lose the lock meanwhile. A store that can tell the write's fate later fills in `receipt` before
     /// the write leaves.
     async fn claim_mark(&self, id: Arc<str>, period: u64, _receipt: Receipt) -> Result<u64> {
         self.raise_mark(id, period).await
@@ -65,11 +66,12 @@ pub trait Storage {
 
     /// Makes the mark of lock `id` read as 0. Bounded by the caller; must be safe to drop.
     async fn clear_mark(&self, id: Arc<str>) -> Result<()>;
+}
 
+/// The records of reservations and of jobs' runs, each in its [`Space`].
+#[async_trait(?Send)]
+pub trait RecordStorage {
     /// Reads, swaps or lists the records of [reservations](ipc_mutex_core::reservation). Concurrent calls share round trips. The caller bounds a read
     /// and a swap, and the store each exchange of a listing, as in [`crate::Backend::list`]. Must be safe to drop.
-    /// A store that [hashes names](crate::Capabilities::order_key) keeps none: JavaScript turns to the table beside it.
-    async fn reservations(&self, _space: Space, _operation: reservation::Operation) -> Result<Answer> {
-        Err(Error::new(Kind::Server, "this kind of URL keeps no reservations"))
-    }
+    async fn reservations(&self, space: Space, operation: reservation::Operation) -> Result<Answer>;
 }

@@ -52,8 +52,8 @@ use client::plain_keys::PlainKeys;
 use client::route::Priority;
 use ipc_mutex_backend::url::Server;
 use ipc_mutex_backend::{
-    AcquireError, Backend, Capabilities, Context, Descriptor, Grant, LockRequest, Owner, Released, Snapshot, Snapshots,
-    Storage,
+    AcquireError, Backend, Capabilities, Context, Descriptor, Grant, LockRequest, MarkStorage, Owner, RecordStorage,
+    Released, Snapshot, Snapshots,
 };
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::Result;
@@ -171,8 +171,12 @@ impl Backend for Consul {
         query::one(&self.mutexes, &id).await
     }
 
-    fn storage(&self) -> &dyn Storage {
+    fn marks(&self) -> &dyn MarkStorage {
         &self.plain_keys
+    }
+
+    fn records(&self) -> Option<&dyn RecordStorage> {
+        Some(&self.plain_keys)
     }
 
     async fn list(&self, _known: BTreeSet<Arc<str>>) -> Result<Snapshots> {

@@ -1,21 +1,19 @@
-//! Consul as a [`Storage`]. The mark of a job is a key without a session.
+//! Consul as a [`MarkStorage`]. The mark of a job is a key without a session.
 
 use super::client::kv;
 use super::client::plain_keys::PlainKeys;
 use super::client::route::Priority;
 use super::client::txn::Pair;
-use super::reservation;
 use async_trait::async_trait;
-use ipc_mutex_backend::Storage;
+use ipc_mutex_backend::MarkStorage;
 use ipc_mutex_core::error::Result;
 use ipc_mutex_core::mark::{self, Listed};
-use ipc_mutex_core::reservation::{Answer, Operation, Space};
 use std::sync::Arc;
 
 const SUFFIX: &str = "/period";
 
 #[async_trait(?Send)]
-impl Storage for PlainKeys {
+impl MarkStorage for PlainKeys {
     async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64> {
         let key = key(&id);
         loop {
@@ -49,10 +47,6 @@ impl Storage for PlainKeys {
         };
         let pairs = self.link.read(Priority::Listing, &kv::path(kv::ALL)).await?;
         Ok(pairs.iter().filter_map(listed).collect())
-    }
-
-    async fn reservations(&self, space: Space, operation: Operation) -> Result<Answer> {
-        reservation::perform(self, space, operation).await
     }
 }
 

@@ -6,6 +6,8 @@ use super::client::plain_keys::PlainKeys;
 use super::client::reply::Dated;
 use super::client::route::Priority;
 use super::client::txn::Pair;
+use async_trait::async_trait;
+use ipc_mutex_backend::RecordStorage;
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::Result;
 use ipc_mutex_core::reservation::{Answer, Operation, Record, Space, Swap, Terms};
@@ -20,16 +22,20 @@ const TERMS: Terms = Terms {
 /// Within this time, the clocks of process and agent drift apart by less than an exchange takes.
 const FRESH: Duration = Duration::from_secs(30);
 
-pub async fn perform(keys: &PlainKeys, space: Space, operation: Operation) -> Result<Answer> {
-    match operation {
-        Operation::Read(id) => read(keys, space, id).await,
-        Operation::Swap(id, change) => swap(keys, space, id, change).await,
-        Operation::List(_) => {
-            let (folder, end) = around_id(space);
-            let pairs = keys.link.read(Priority::Listing, &kv::path(&folder)).await?;
-            let entry = |pair: &Pair| Some((pair.key.strip_prefix(&folder)?.strip_suffix(end)?.into(), record(pair)));
-            let records = pairs.iter().filter_map(entry).collect();
-            Ok(Answer::page(records, None, date(&keys.link)?.millis, TERMS))
+#[async_trait(?Send)]
+impl RecordStorage for PlainKeys {
+    async fn reservations(&self, space: Space, operation: Operation) -> Result<Answer> {
+        match operation {
+            Operation::Read(id) => read(self, space, id).await,
+            Operation::Swap(id, change) => swap(self, space, id, change).await,
+            Operation::List(_) => {
+                let (folder, end) = around_id(space);
+                let pairs = self.link.read(Priority::Listing, &kv::path(&folder)).await?;
+                let entry =
+                    |pair: &Pair| Some((pair.key.strip_prefix(&folder)?.strip_suffix(end)?.into(), record(pair)));
+                let records = pairs.iter().filter_map(entry).collect();
+                Ok(Answer::page(records, None, date(&self.link)?.millis, TERMS))
+            }
         }
     }
 }

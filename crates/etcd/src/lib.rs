@@ -41,8 +41,8 @@ use client::cluster::Cluster;
 use futures_util::stream::{self, StreamExt};
 use ipc_mutex_backend::url::Server;
 use ipc_mutex_backend::{
-    AcquireError, Backend, Capabilities, Context, Descriptor, Grant, LockRequest, Owner, Released, Snapshot, Snapshots,
-    Storage,
+    AcquireError, Backend, Capabilities, Context, Descriptor, Grant, LockRequest, MarkStorage, Owner, RecordStorage,
+    Released, Snapshot, Snapshots,
 };
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind, Result};
@@ -50,6 +50,7 @@ use ipc_mutex_core::lease::LeaseConfig;
 use mark::Marks;
 use mutex::state::Mutexes;
 use mutex::{acquire, permits, query, release, renewal};
+use reservation::Reservations;
 use session::manager::SessionManager;
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -75,6 +76,7 @@ pub struct Etcd {
     session: Rc<SessionManager>,
     mutexes: Rc<Mutexes>,
     marks: Marks,
+    reservations: Reservations,
 }
 
 impl Etcd {
@@ -84,6 +86,7 @@ impl Etcd {
         let mutexes = Mutexes::new(&session, context);
         Rc::new(Self {
             marks: Marks::new(cluster.clone()),
+            reservations: Reservations::new(cluster.clone()),
             cluster,
             session,
             mutexes,
@@ -159,8 +162,12 @@ impl Backend for Etcd {
         query::one(&self.cluster, &id).await
     }
 
-    fn storage(&self) -> &dyn Storage {
+    fn marks(&self) -> &dyn MarkStorage {
         &self.marks
+    }
+
+    fn records(&self) -> Option<&dyn RecordStorage> {
+        Some(&self.reservations)
     }
 
     async fn list(&self, _known: BTreeSet<Arc<str>>) -> Result<Snapshots> {

@@ -1,4 +1,4 @@
-//! etcd as a [`Storage`]. The mark of a job is a key without a lease.
+//! etcd as a [`MarkStorage`]. The mark of a job is a key without a lease.
 //!
 //! A batch reads its keys, and writes those that must change if none has changed since. Its transactions are flat, because etcd 3.4 does not check
 //! a user's rights inside nested ones.
@@ -7,13 +7,11 @@ use super::client::cluster::Cluster;
 use super::client::fault::Fault;
 use super::client::flat::until_answered;
 use super::client::kv::{PROBE, delete, every, pair, pairs};
-use super::reservation::Reservations;
 use async_trait::async_trait;
 use etcd_client::{Compare, CompareOp, KeyValue, Txn, TxnOp};
-use ipc_mutex_backend::{Batcher, Exchange, Part, Storage};
+use ipc_mutex_backend::{Batcher, Exchange, MarkStorage, Part};
 use ipc_mutex_core::error::{Error, Kind, Result};
 use ipc_mutex_core::mark::{self, Listed};
-use ipc_mutex_core::reservation::{Answer, Operation, Space};
 use std::collections::HashSet;
 use std::mem::take;
 use std::rc::Rc;
@@ -28,7 +26,6 @@ const PAGE: u32 = 1000;
 
 pub struct Marks {
     updates: Rc<Batcher<Updates>>,
-    reservations: Reservations,
 }
 
 struct Updates(Rc<Cluster>);
@@ -46,8 +43,7 @@ enum Change {
 impl Marks {
     pub fn new(cluster: Rc<Cluster>) -> Self {
         Self {
-            updates: Batcher::new(Updates(cluster.clone()), AT_ONCE),
-            reservations: Reservations::new(cluster),
+            updates: Batcher::new(Updates(cluster), AT_ONCE),
         }
     }
 
@@ -59,7 +55,7 @@ impl Marks {
 }
 
 #[async_trait(?Send)]
-impl Storage for Marks {
+impl MarkStorage for Marks {
     async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64> {
         self.update(&id, Change::Raise(period)).await
     }
@@ -85,10 +81,6 @@ impl Storage for Marks {
                 None => return Ok(marks),
             }
         }
-    }
-
-    async fn reservations(&self, space: Space, operation: Operation) -> Result<Answer> {
-        self.reservations.perform(space, operation).await
     }
 }
 

@@ -7,9 +7,10 @@ use super::client::fault::Fault;
 use super::client::flat::until_answered;
 use super::client::kv::{PROBE, delete, pair, pairs};
 use super::mutex::keys;
+use async_trait::async_trait;
 use etcd_client::{Compare, CompareOp, KeyValue, Txn, TxnOp};
 use ipc_mutex_backend::task::write_order::{WriteOrder, WriteTurn};
-use ipc_mutex_backend::{Batcher, Exchange, Part};
+use ipc_mutex_backend::{Batcher, Exchange, Part, RecordStorage};
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind, Result};
 use ipc_mutex_core::reservation::{Answer, Operation, Record, Space, Swap, Terms};
@@ -45,8 +46,11 @@ impl Reservations {
     pub fn new(cluster: Rc<Cluster>) -> Self {
         Self(Batcher::new(Calls(cluster), AT_ONCE), WriteOrder::default())
     }
+}
 
-    pub async fn perform(&self, space: Space, operation: Operation) -> Result<Answer> {
+#[async_trait(?Send)]
+impl RecordStorage for Reservations {
+    async fn reservations(&self, space: Space, operation: Operation) -> Result<Answer> {
         let cluster = &self.0.exchange.0;
         let (id, swap, turn) = match operation {
             Operation::Read(id) => (id, None, None),

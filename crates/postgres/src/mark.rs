@@ -20,7 +20,7 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use ipc_mutex_backend::options::{Credentials, RemoteOptions};
 use ipc_mutex_backend::schema::Schema;
 use ipc_mutex_backend::task::batcher::{Batcher, Exchange, Part};
-use ipc_mutex_backend::{Receipt, Storage};
+use ipc_mutex_backend::{MarkStorage, Receipt};
 use ipc_mutex_core::error::{Condition, Error, Kind, Result};
 use ipc_mutex_core::mark::Listed;
 use serde_json::json;
@@ -119,7 +119,7 @@ impl<D: Database> Marks<D> {
 }
 
 #[async_trait(?Send)]
-impl<D: Database> Storage for Marks<D> {
+impl<D: Database> MarkStorage for Marks<D> {
     async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64> {
         self.raise(id, period, None).await
     }

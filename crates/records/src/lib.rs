@@ -41,7 +41,8 @@ use async_trait::async_trait;
 use futures_util::future::{join, join_all};
 use ipc_mutex_backend::options::RemoteOptions;
 use ipc_mutex_backend::{
-    AcquireError, Backend, Context, Grant, LockRequest, Owner, Released, Snapshot, Snapshots, Storage, random_word,
+    AcquireError, Backend, Context, Grant, LockRequest, MarkStorage, Owner, RecordStorage, Released, Snapshot,
+    Snapshots, random_word,
 };
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind, Result};
@@ -219,8 +220,12 @@ impl Backend for Engine {
         Ok(snapshots)
     }
 
-    fn storage(&self) -> &dyn Storage {
+    fn marks(&self) -> &dyn MarkStorage {
         self
+    }
+
+    fn records(&self) -> Option<&dyn RecordStorage> {
+        Some(self)
     }
 
     async fn close(&self) {
@@ -237,7 +242,7 @@ impl Backend for Engine {
 }
 
 #[async_trait(?Send)]
-impl Storage for Engine {
+impl MarkStorage for Engine {
     async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64> {
         let _use = self.session.activity.begin();
         let previous = mark::raise(&self.session.work, id.clone(), period).await?;
@@ -269,7 +274,10 @@ impl Storage for Engine {
         let _use = self.session.activity.begin();
         mark::clear(&self.session.work, id).await
     }
+}
 
+#[async_trait(?Send)]
+impl RecordStorage for Engine {
     async fn reservations(&self, space: Space, operation: Operation) -> Result<Answer> {
         let _use = self.session.activity.begin();
         reservation::perform(&self.session, space, operation).await

@@ -14,8 +14,8 @@ use async_trait::async_trait;
 use ipc_mutex_backend::express::{Name, Router};
 use ipc_mutex_backend::url::Server;
 use ipc_mutex_backend::{
-    AcquireError, Backend, Capabilities, Context, Descriptor, Event, Grant, LockRequest, Owner, Released, Snapshot,
-    Snapshots, Storage,
+    AcquireError, Backend, Capabilities, Context, Descriptor, Event, Grant, LockRequest, MarkStorage, Owner,
+    RecordStorage, Released, Snapshot, Snapshots,
 };
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::Result;
@@ -110,8 +110,12 @@ impl Backend for Locks {
         self.client.again_if_cut(async || mutex::query(self, &id).await).await
     }
 
-    fn storage(&self) -> &dyn Storage {
+    fn marks(&self) -> &dyn MarkStorage {
         self
+    }
+
+    fn records(&self) -> Option<&dyn RecordStorage> {
+        Some(self)
     }
 
     async fn list(&self, _known: BTreeSet<Arc<str>>) -> Result<Snapshots> {

@@ -1,17 +1,16 @@
-//! Redis as a [`Storage`]. The mark of a job is a key without expiry, in the slot of its lock.
+//! Redis as a [`MarkStorage`]. The mark of a job is a key without expiry, in the slot of its lock.
 
 use super::client::Client;
 use super::client::scan;
 use super::client::script::Script;
-use super::mutex::{Locks, main_key, reservation, write_keys};
+use super::mutex::{Locks, main_key, write_keys};
 use super::survey;
 use async_trait::async_trait;
 use futures_util::future::try_join_all;
-use ipc_mutex_backend::Storage;
+use ipc_mutex_backend::MarkStorage;
 use ipc_mutex_backend::survey::{Scope, Survey};
 use ipc_mutex_core::error::{Error, Kind, Result};
 use ipc_mutex_core::mark::{self, Listed};
-use ipc_mutex_core::reservation::{Answer, Operation, Space};
 use redis::{Cmd, Value};
 use std::sync::{Arc, LazyLock};
 
@@ -20,7 +19,7 @@ static RAISE: LazyLock<Script> = LazyLock::new(|| Script::new(include_str!("mark
 static CLEAR: LazyLock<Script> = LazyLock::new(|| Script::new("return redis.call('SET', KEYS[2], '', 'PX', 1)"));
 
 #[async_trait(?Send)]
-impl Storage for Locks {
+impl MarkStorage for Locks {
     async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64> {
         let raise = async || raise_value(&self.client, &id, period).await;
         let previous = match period {
@@ -49,10 +48,6 @@ impl Storage for Locks {
             reply.map(drop).map_err(|fault| with_advice(fault.into()))
         };
         self.client.again_if_cut(clear).await
-    }
-
-    async fn reservations(&self, space: Space, operation: Operation) -> Result<Answer> {
-        reservation::perform(self, space, operation).await
     }
 }
 

@@ -151,6 +151,8 @@ pub enum Notice {
     Snapshots(Arc<Snapshots>),
     /// The previous mark.
     Mark(u64),
+    /// The answer to `Operation::Owns`, or whether `Command::MakeRoomForQuery` has closed a connection.
+    Flag(bool),
     Marks(Vec<Listed>),
     Survey(Box<Survey>),
     Receipt(String),

@@ -12,18 +12,18 @@ use tokio::time::Instant;
 
 /// Returns the answer to `call`.
 pub async fn perform(server: &RemoteServer, id: Arc<str>, call: Call, operation: Operation) -> Result<Notice> {
-    let storage = server.backend.storage();
+    let marks = server.backend.marks();
     match operation {
-        Operation::Raise(period) => bounded(server, storage.raise_mark(id, period)).await.map(Notice::Mark),
+        Operation::Raise(period) => bounded(server, marks.raise_mark(id, period)).await.map(Notice::Mark),
         Operation::Read => {
             // A job retries at a full server, so a repeat here would double its refused logins.
             let is_cut = |error: &Error| error.kind == Kind::Connect && error.condition != Some(Condition::ServerFull);
-            let read = repeat_if(server, is_cut, || storage.read_mark(id.clone()));
+            let read = repeat_if(server, is_cut, || marks.read_mark(id.clone()));
             bounded(server, read).await.map(Notice::Mark)
         }
         Operation::Claim { period, listener } => {
             let receipt = Receipt::default();
-            let previous = bounded(server, storage.claim_mark(id, period, receipt.clone())).await;
+            let previous = bounded(server, marks.claim_mark(id, period, receipt.clone())).await;
             // The listener gets the receipt first, whether or not the write was answered.
             if let Some(receipt) = receipt.take() {
                 let (env, cookie) = (call.env, listener);
@@ -32,28 +32,31 @@ pub async fn perform(server: &RemoteServer, id: Arc<str>, call: Call, operation:
             previous.map(Notice::Mark)
         }
         Operation::Owns(receipts) => {
-            let is_own = bounded(server, storage.owns_mark(id, receipts)).await?;
-            Ok(Notice::Mark(is_own.into()))
+            let is_own = bounded(server, marks.owns_mark(id, receipts)).await?;
+            Ok(Notice::Flag(is_own))
         }
         Operation::MakeRoom => {
             make_room(server).await;
             Ok(Notice::Done)
         }
         Operation::List => {
-            let read = repeat_if_cut(server, || storage.list_marks());
+            let read = repeat_if_cut(server, || marks.list_marks());
             listing(server, read).await.map(Notice::Marks)
         }
         Operation::Survey(scope) => {
-            let survey = listing(server, repeat_if_cut(server, || storage.survey(&scope))).await?;
+            let survey = listing(server, repeat_if_cut(server, || marks.survey(&scope))).await?;
             Ok(survey.map(Box::new).map_or(Notice::Done, Notice::Survey))
         }
-        Operation::Clear => bounded(server, storage.clear_mark(id)).await.map(|()| Notice::Done),
+        Operation::Clear => bounded(server, marks.clear_mark(id)).await.map(|()| Notice::Done),
         Operation::Reservations(space, operation) => {
-            let read = || storage.reservations(space, (*operation).clone());
+            let Some(records) = server.backend.records() else {
+                return Err(Error::new(Kind::Server, "this kind of URL keeps no reservations"));
+            };
+            let read = || records.reservations(space, (*operation).clone());
             let answer = match *operation {
                 reservation::Operation::List(_) => listing(server, repeat_if_cut(server, read)).await?,
                 reservation::Operation::Read(_) => bounded(server, repeat_if_cut(server, read)).await?,
-                swap => bounded(server, storage.reservations(space, swap)).await?,
+                swap => bounded(server, records.reservations(space, swap)).await?,
             };
             Ok(Notice::Reservations(Box::new(answer)))
         }
@@ -62,7 +65,7 @@ pub async fn perform(server: &RemoteServer, id: Arc<str>, call: Call, operation:
 
 /// Not [`bounded`], whose success counts as an answer of the server.
 pub async fn make_room(server: &RemoteServer) -> bool {
-    let has_closed = tokio::time::timeout(server.timeout(), server.backend.storage().make_room()).await;
+    let has_closed = tokio::time::timeout(server.timeout(), server.backend.marks().make_room()).await;
     has_closed.unwrap_or(false)
 }
 

@@ -360,7 +360,7 @@ impl Registry {
         self.answer(mutex.into(), call, async move |server, _| {
             let callers = this.mutexes_where(|open| open.calls_once.get() && Rc::ptr_eq(&open.server, server));
             let has_closed = callers.is_empty() && marks::make_room(server).await;
-            Ok(Notice::Mark(has_closed.into()))
+            Ok(Notice::Flag(has_closed))
         });
     }
 

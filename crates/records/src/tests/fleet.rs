@@ -4,7 +4,7 @@ use super::world::{Check, MODELS, Model, NEAR, Options, Process, World, millis, 
 use crate::format::Heartbeat;
 use crate::store::Space;
 use futures_util::future::join_all;
-use ipc_mutex_backend::{Attempt, Backend, Event, LockRequest, Storage};
+use ipc_mutex_backend::{Attempt, Backend, Event, LockRequest, MarkStorage};
 use ipc_mutex_core::clock;
 use ipc_mutex_core::mode::{Mode, Permits};
 use std::rc::Rc;

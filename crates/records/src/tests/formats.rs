@@ -3,7 +3,7 @@
 use super::world::{Check, Model, NEAR, World, millis, secs, within};
 use crate::format::LockRecord;
 use crate::store::Space;
-use ipc_mutex_backend::{AcquireError, Attempt, Backend, LockRequest, Owner, Storage};
+use ipc_mutex_backend::{AcquireError, Attempt, Backend, LockRequest, MarkStorage, Owner};
 use ipc_mutex_core::fuzz::fuzz;
 use ipc_mutex_core::mode::{Mode, Permits};
 use serde_json::{Value, json};

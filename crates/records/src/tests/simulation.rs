@@ -2,7 +2,7 @@
 
 use super::world::{Check, Flaw, MODELS, NEAR, Options, Process, Setup, Timeline, World, millis, secs, within};
 use crate::store::Space;
-use ipc_mutex_backend::{Attempt, Backend, LockRequest, Storage};
+use ipc_mutex_backend::{Attempt, Backend, LockRequest, MarkStorage};
 use ipc_mutex_core::mode::{Mode, Permits};
 use ipc_mutex_core::{clock, fuzz};
 use std::rc::Rc;

@@ -39,7 +39,7 @@ mod locks;
 mod query;
 mod release;
 mod renew;
-pub mod reservation;
+mod reservation;
 mod router;
 mod scripts;
 mod sharing;

@@ -3,7 +3,9 @@
 use super::locks::Locks;
 use super::scripts::{self, RESERVATION, RUN};
 use crate::client::scan;
+use async_trait::async_trait;
 use futures_util::future::try_join_all;
+use ipc_mutex_backend::RecordStorage;
 use ipc_mutex_core::error::Result;
 use ipc_mutex_core::reservation::{Answer, Operation, Record, Space, Swap, Terms, split_number};
 use std::sync::Arc;
@@ -15,11 +17,14 @@ const TERMS: Terms = Terms {
 /// Milliseconds. Redis counts a key's life from a moment before the one that dates the record.
 const AFTERLIFE: u64 = 1000;
 
-pub async fn perform(locks: &Locks, space: Space, operation: Operation) -> Result<Answer> {
-    match operation {
-        Operation::Read(id) => call(locks, space, id, &[]).await,
-        Operation::Swap(id, swap) => call(locks, space, id, &arguments(&swap).each_ref().map(String::as_str)).await,
-        Operation::List(_) => list(locks, space).await,
+#[async_trait(?Send)]
+impl RecordStorage for Locks {
+    async fn reservations(&self, space: Space, operation: Operation) -> Result<Answer> {
+        match operation {
+            Operation::Read(id) => call(self, space, id, &[]).await,
+            Operation::Swap(id, swap) => call(self, space, id, &arguments(&swap).each_ref().map(String::as_str)).await,
+            Operation::List(_) => list(self, space).await,
+        }
     }
 }
 

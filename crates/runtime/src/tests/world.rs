@@ -9,7 +9,8 @@ use crate::{Attempt, renew};
 use async_trait::async_trait;
 use ipc_mutex_backend::url::Target;
 use ipc_mutex_backend::{
-    AcquireError, Backend, Event, Grant, Identity, LockRequest, MaxHold, Owner, Released, Snapshot, Snapshots, Storage,
+    AcquireError, Backend, Event, Grant, Identity, LockRequest, MarkStorage, MaxHold, Owner, RecordStorage, Released,
+    Snapshot, Snapshots,
 };
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind, Result};
@@ -143,8 +144,12 @@ impl Backend for Server {
         Ok(Snapshot::default())
     }
 
-    fn storage(&self) -> &dyn Storage {
+    fn marks(&self) -> &dyn MarkStorage {
         unreachable!("these tests use no marks")
+    }
+
+    fn records(&self) -> Option<&dyn RecordStorage> {
+        None
     }
 
     async fn list(&self, _known: BTreeSet<Arc<str>>) -> Result<Snapshots> {
@@ -413,6 +418,7 @@ fn word(notice: &Notice) -> String {
         Notice::Done | Notice::HeldHere => "done".into(),
         Notice::Shortened(_) => "shortened".into(),
         Notice::Mark(_) | Notice::Marks(_) | Notice::Survey(_) | Notice::Receipt(_) => "mark".into(),
+        Notice::Flag(flag) => flag.to_string(),
         Notice::Reservations(_) => "reservations".into(),
         Notice::Snapshot(_) | Notice::Snapshots(_) => "snapshot".into(),
         Notice::Failed(error) => format!("failed {}", error.kind.code()),

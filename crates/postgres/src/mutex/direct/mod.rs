@@ -51,7 +51,8 @@ use crate::session::group::Purpose;
 use async_trait::async_trait;
 use ipc_mutex_backend::url::Server;
 use ipc_mutex_backend::{
-    AcquireError, Attempt, Backend, Grant, LockRequest, Owner, Receipt, Released, Snapshot, Snapshots, Stage, Storage,
+    AcquireError, Attempt, Backend, Grant, LockRequest, MarkStorage, Owner, Receipt, RecordStorage, Released, Snapshot,
+    Snapshots, Stage,
 };
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind, Result};
@@ -141,7 +142,7 @@ impl Direct {
 
 /// Tells [`Usage`] which calls are work.
 #[async_trait(?Send)]
-impl Storage for Direct {
+impl MarkStorage for Direct {
     async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64> {
         self.usage.note_mark(&id, period);
         self.marks.raise_mark(id, period).await
@@ -310,8 +311,12 @@ impl Backend for Direct {
         Ok(self.snapshots(wanted).await?.pop().unwrap_or_default().1)
     }
 
-    fn storage(&self) -> &dyn Storage {
+    fn marks(&self) -> &dyn MarkStorage {
         self
+    }
+
+    fn records(&self) -> Option<&dyn RecordStorage> {
+        None
     }
 
     async fn list(&self, known: BTreeSet<Arc<str>>) -> Result<Snapshots> {

@@ -19,7 +19,8 @@ use crate::session::pool::Pool;
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use ipc_mutex_backend::{
-    AcquireError, Attempt, Backend, Grant, LockRequest, Owner, Released, Snapshot, Snapshots, Storage,
+    AcquireError, Attempt, Backend, Grant, LockRequest, MarkStorage, Owner, RecordStorage, Released, Snapshot,
+    Snapshots,
 };
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind, Result};
@@ -185,8 +186,12 @@ impl Backend for Pooled {
         Ok(self.snapshots(wanted).await?.pop().unwrap_or_default().1)
     }
 
-    fn storage(&self) -> &dyn Storage {
+    fn marks(&self) -> &dyn MarkStorage {
         &self.marks
+    }
+
+    fn records(&self) -> Option<&dyn RecordStorage> {
+        None
     }
 
     async fn list(&self, known: BTreeSet<Arc<str>>) -> Result<Snapshots> {

@@ -18,17 +18,17 @@ fn a_mark_only_grows_until_it_is_cleared() {
             (&a, last_date, 10),
         ] {
             assert_eq!(
-                client.backend.storage().raise_mark("marked".into(), period).await,
+                client.backend.marks().raise_mark("marked".into(), period).await,
                 Ok(previous)
             );
         }
         assert!(!a.is_busy("marked", Mode::Exclusive).await);
-        assert_eq!(b.backend.storage().raise_mark("marked".into(), 0).await, Ok(last_date));
-        assert_eq!(b.backend.storage().raise_mark("unmarked".into(), 0).await, Ok(0));
+        assert_eq!(b.backend.marks().raise_mark("marked".into(), 0).await, Ok(last_date));
+        assert_eq!(b.backend.marks().raise_mark("unmarked".into(), 0).await, Ok(0));
         for id in ["marked", "unmarked"] {
-            b.backend.storage().clear_mark(id.into()).await.unwrap();
-            assert_eq!(a.backend.storage().raise_mark(id.into(), 1).await, Ok(0));
-            a.backend.storage().clear_mark(id.into()).await.unwrap();
+            b.backend.marks().clear_mark(id.into()).await.unwrap();
+            assert_eq!(a.backend.marks().raise_mark(id.into(), 1).await, Ok(0));
+            a.backend.marks().clear_mark(id.into()).await.unwrap();
         }
     });
 }
@@ -40,11 +40,11 @@ fn exactly_one_of_several_processes_raises_a_mark() {
         for period in 1..=5 {
             let calls = clients
                 .iter()
-                .map(|client| client.backend.storage().raise_mark("marked".into(), period));
+                .map(|client| client.backend.marks().raise_mark("marked".into(), period));
             let mut previous: Vec<_> = join_all(calls).await.into_iter().map(Result::unwrap).collect();
             previous.sort_unstable();
             assert_eq!(previous, [period - 1, period, period, period]);
         }
-        clients[0].backend.storage().clear_mark("marked".into()).await.unwrap();
+        clients[0].backend.marks().clear_mark("marked".into()).await.unwrap();
     });
 }
