@@ -22,9 +22,12 @@ const KEEPALIVE = /SET tcp_keepalives_count = \d+\0$/
 /** The empty transaction by which a manager that opens checks a connection whose last answer is half a second old. */
 const PROBE = /^Q[^]{4}SET TRANSACTION[^;]*; BEGIN; COMMIT;\0$/
 
+// Since PostgreSQL 17, the function has a fourth parameter, `flush`, which the package leaves at its default.
+const [ [ parameters ] ] = await server.admin.query(`SELECT oidvectortypes(proargtypes) FROM pg_proc
+    WHERE proname = 'pg_logical_emit_message' AND proargtypes[2] = 'text'::regtype`)
 // No setting makes a disk slow. So a token's transaction sleeps while the table `gate` has a row, and keeps its session as busy as a flush would.
 await server.admin.query(`CREATE TABLE gate (); GRANT SELECT ON gate TO PUBLIC;
-    ALTER FUNCTION pg_catalog.pg_logical_emit_message(boolean, text, text) RENAME TO emit;
+    ALTER FUNCTION pg_catalog.pg_logical_emit_message(${parameters}) RENAME TO emit;
     CREATE FUNCTION pg_catalog.pg_logical_emit_message(boolean, text, text) RETURNS pg_lsn LANGUAGE plpgsql AS $$BEGIN
         WHILE EXISTS (SELECT FROM public.gate) LOOP PERFORM pg_sleep(0.01); END LOOP;
         RETURN pg_catalog.emit($1, $2, $3);
