@@ -7,6 +7,7 @@ import { main } from "../support/world.mjs"
 import { startChild } from "../support/children.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { LockManager, rejection } from "../support/manager/world.mjs"
+import { retryAfterStall } from "../support/stalls.mjs"
 
 watchLeaks()
 
@@ -20,16 +21,17 @@ test("each call under an opening that fails rejects, and the next one tries agai
     await once(server, "listening")
     const locks = new LockManager(`rpm+redis://127.0.0.1:${server.address().port}/`)
     t.after(() => locks.close())
-    for (let time = 1; time <= 2; time++) {
+    // The call with a timeout retries until that timeout. It has the code ERR_CONNECT only if an attempt has failed by then.
+    await retryAfterStall(t, async (stretch) => {
         const before = tries
         const calls = [
-            locks.lock("a"), locks.tryLock("a"), locks.lock("a", { timeout: 60_000 }), locks.lock([ "a", "b" ]),
+            locks.lock("a"), locks.tryLock("a"), locks.lock("a", { timeout: 2000 * stretch }), locks.lock([ "a", "b" ]),
             locks.withLock("a", () => assert.fail("must not be called")), locks.request("a", () => assert.fail("must not be called"))
         ]
         for (const error of await Promise.all(calls.map(rejection)))
             assert.equal(error.code, "ERR_CONNECT")
         assert.ok(tries > before)
-    }
+    }, { passes: 2, explains: ({ actual }) => actual === "ERR_TIMEOUT" })
 })
 
 test("the error of each call under such an opening names the caller's own function", async (t) => {
