@@ -1,4 +1,5 @@
-//! The task that serves a line, one step at a time. A write runs to its end, whoever gives up meanwhile.
+//! The driver: the task that serves a [`Line`] (the requests of this process for one semaphore), one step at a time.
+//! A write runs to its end, even if its callers give up meanwhile.
 
 use super::line::{Line, Lines, Member, Verdict};
 use super::plan::{Census, Step, Write};
@@ -9,20 +10,23 @@ use ipc_mutex_core::error::{Error, Kind};
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// After so many direct entries have failed in a row, requests take places. The first entry may have relied on a guess.
+/// After so many direct entries have failed in a row, requests take places in the queue instead.
+/// One failure is not enough, because the first entry may have relied on a wrong [`Store::guess`].
 const MOST_RACES: u32 = 2;
 
 type Result<T> = std::result::Result<T, AcquireError>;
 type Members<S> = [Rc<Member<<S as Store>::View>>];
 
-/// One semaphore at one server. Writes skip the members that are [gone](Member::gone), and return the view after their success or refusal.
+/// One semaphore at one server. A view is what one read or transaction shows of the semaphore.
+/// Writes skip the members that are [gone](Member::gone), and return the view after their success or refusal.
 #[expect(async_fn_in_trait, reason = "a store runs on one thread, so no future need be Send")]
 pub trait Store: 'static {
     type View: AsRef<Census>;
 
     fn lines(&self) -> &Lines<Self::View>;
 
-    /// A view without holders or waiters, if that is worth a try for a single request. An entry that relies on it must check all of it.
+    /// A guessed view without holders or waiters, which saves a lone request the first read. `None` if a guess is not worth a try.
+    /// An entry that relies on the guess must verify all of it.
     fn guess(&self) -> Option<Self::View>;
 
     async fn read(&self) -> Result<Self::View>;
@@ -33,23 +37,23 @@ pub trait Store: 'static {
     /// Gives places to the first members, see [`in_slot_order`].
     async fn enqueue(&self, members: &Members<Self>) -> Result<Self::View>;
 
-    /// A new revision that no other caller gets.
+    /// Draws a fencing token: a new revision of the store that no other caller gets.
     async fn draw_token(&self) -> Result<u64>;
 
     /// Makes all members holders, or none. See [`with_tokens`].
     async fn enter(&self, view: &Self::View, members: &Members<Self>, tokens: &[u64]) -> Result<Self::View>;
 
-    /// Resolves when the waiter at `position` may have room, with a newer view if that comes for free. Must be safe to drop.
+    /// Resolves when the waiter at `position` may have room. Gives a newer view if that needs no further read. Must be safe to drop.
     async fn change(&self, view: &Self::View, position: usize) -> Result<Option<Self::View>>;
 
     /// Begins the hold that `view` shows. `None` if the hold is over already.
     async fn claim(&self, request: &Rc<LockRequest>, view: &Self::View) -> Result<Option<Grant>>;
 
-    /// Clears a refused try away: the runtime releases none.
+    /// Removes what a refused try has left, such as its place in the queue. The runtime calls no release for a refused try.
     async fn refuse(&self, request: &Rc<LockRequest>, has_place: bool) -> std::result::Result<(), Error>;
 }
 
-/// Takes permits or waits for them. The first poll fixes the request's turn. Safe to drop.
+/// Takes permits or waits for them. The first poll of the future fixes the request's position in the line. Safe to drop.
 pub async fn acquire<S: Store>(new_store: impl Fn() -> S, request: &Rc<LockRequest>) -> Result<Grant> {
     let store = new_store();
     let start = || {
@@ -82,7 +86,7 @@ pub async fn acquire<S: Store>(new_store: impl Fn() -> S, request: &Rc<LockReque
             }
             Verdict::Refused { has_place } => {
                 drop(ticket);
-                // Never `Unavailable`: another attempt could get a hold that a late message of this cleanup ends.
+                // Never `Unavailable`, which allows another attempt: a late message of this cleanup could end the hold that such an attempt gets.
                 Box::pin(store.refuse(request, has_place))
                     .await
                     .map_err(AcquireError::Fatal)?;
@@ -93,7 +97,8 @@ pub async fn acquire<S: Store>(new_store: impl Fn() -> S, request: &Rc<LockReque
     }
 }
 
-/// The first of these requests, as far as their slots ascend. The places of one transaction have one revision, so their keys give their order.
+/// The longest prefix of `requests` whose slots (the names of their keys) ascend.
+/// The places that one transaction writes have the same revision, so only their keys give their order in the queue.
 pub fn in_slot_order<'a>(slots: &Slots, requests: &'a [Rc<LockRequest>]) -> Vec<(&'a LockRequest, Slot)> {
     let mut last = None;
     let slotted = requests.iter().map(|request| (&**request, slots.take(request)));
@@ -113,10 +118,11 @@ struct Driver<S: Store> {
     store: S,
     line: Rc<Line<S::View>>,
     view: Option<Rc<S::View>>,
-    /// A wait on this view was interrupted, and may have skipped changes that matter now.
+    /// A wait on `view` has begun. If a member that comes or goes interrupts it, the wait may have skipped changes that matter now.
+    /// So the driver reads before it waits again.
     has_waited: bool,
     lost_races: u32,
-    /// In ascending order. Kept while the same waiters repeat their entry.
+    /// The tokens drawn for the next entry, in ascending order. Kept while the same waiters repeat their entry.
     tokens: Vec<u64>,
 }
 
@@ -140,7 +146,7 @@ impl<S: Store> Driver<S> {
         self.store.lines().borrow_mut().remove(&id);
     }
 
-    /// Leaves those in `members` whom a failure concerns.
+    /// Takes one step. A write narrows `members` to its batch, because `run` reports a failure to all who remain in `members`.
     async fn step(&mut self, members: &mut Vec<Rc<Member<S::View>>>) -> Result<()> {
         let Some(view) = self.view.clone() else {
             mark_seen(members);

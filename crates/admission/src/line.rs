@@ -29,7 +29,7 @@ pub struct Member<V> {
     pub request: Rc<LockRequest>,
     /// The driver's view was read after the request joined.
     pub is_seen: Cell<bool>,
-    /// From now on nothing may be sent for the request: its release may have begun.
+    /// Set when the request leaves the line. From then on nothing may be sent for the request, because its release may have begun.
     pub gone: Latch,
     verdict: Cell<Option<oneshot::Sender<Verdict<V>>>>,
 }
@@ -76,7 +76,8 @@ impl<V> Line<V> {
 }
 
 impl<V> Member<V> {
-    /// Resolves when the request has acted on the verdict. So grants keep their order, and one renewal serves them all.
+    /// Sends the verdict, and resolves when the request has acted on it and left the line. So the members claim their grants one by one:
+    /// the grants keep their order, and a lease renewal that the first claim makes also serves the others.
     pub async fn tell(&self, verdict: Verdict<V>) {
         if let Some(sender) = self.verdict.take() {
             // The caller may have given up.

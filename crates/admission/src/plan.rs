@@ -11,7 +11,7 @@ use std::rc::Rc;
 pub struct Census {
     /// The sum of the holders' weights.
     pub held: u32,
-    /// Owners. Holders that are not in the line may be missing.
+    /// The owners of the holds. A holder that is no member of this process's line may be missing.
     pub holders: HashSet<String>,
     pub queue: Vec<Waiter>,
     /// Nobody may enter, as under an exclusive hold.
@@ -22,7 +22,8 @@ pub struct Waiter {
     pub key: String,
     pub owner: String,
     pub mode: Mode,
-    /// Later waiters may enter beside this one. A waiter of 2.0.0-beta.2 starts over after each entry, and would starve.
+    /// Whether later waiters that fit beside this one may enter before it does.
+    /// False for a waiter of 2.0.0-beta.2, which starts over after each entry of another request, and so would starve.
     pub is_passable: bool,
 }
 
@@ -35,7 +36,7 @@ pub enum Write {
 
 /// What a waiter has to watch.
 pub enum Obstacle<'a> {
-    /// The key of an earlier waiter, before whose end no release makes room.
+    /// The key of an earlier waiter. As long as that waiter is in the queue, no release lets the watching one enter.
     Place(&'a str),
     /// The holders, and all earlier waiters.
     Anybody,
@@ -53,7 +54,8 @@ pub enum Step<V> {
     Wait(usize),
 }
 
-/// Adds up weights. The smallest limit counts, so that no request takes the room of an earlier one.
+/// Adds up the weights of holders and requests.
+/// Each request names a limit, and the smallest so far applies, so that no request takes the room of an earlier one.
 struct Room {
     used: u32,
     limit: u32,
@@ -69,7 +71,7 @@ impl Room {
 }
 
 impl Census {
-    /// Also reports which members are queued. Without `may_race`, no request enters directly.
+    /// Chooses the next step, and marks the requests that wait in the queue as queued. Without `may_race`, no request enters directly.
     pub fn step<V>(&self, members: &[Rc<Member<V>>], may_race: bool) -> Step<V> {
         // An earlier attempt may have left keys that this census does not show.
         if members
@@ -123,7 +125,7 @@ impl Census {
             let run = newcomers.iter().take_while(|(member, fits)| goes(member, *fits));
             run.map(|(member, _)| Rc::clone(member)).collect()
         };
-        // Drawing tokens takes too long for a race.
+        // A direct entry fails if another process enters after the read. Drawing tokens in between takes too long to win that race.
         let draws = newcomers.iter().filter(|(member, _)| member.request.fenced).count() > 1;
         let (is_direct, is_refused) = (may_race && !draws && self.queue.is_empty(), !fits && is_try(first));
         Some(if (is_direct || is_refused) && !first.is_seen.get() {
@@ -143,7 +145,7 @@ impl Census {
         })
     }
 
-    /// The obstacle of the waiter at this position. Far back in a queue, a process need not hear of each release.
+    /// What the waiter at `position` has to watch. Far back in a queue, that is one earlier waiter, so its process need not hear of each release.
     pub fn obstacle(&self, position: usize) -> Obstacle<'_> {
         let mut room = Room {
             used: 0,

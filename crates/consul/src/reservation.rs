@@ -14,12 +14,13 @@ use ipc_mutex_core::reservation::{Answer, Operation, Record, Space, Swap, Terms}
 use std::sync::Arc;
 use std::time::Duration;
 
-/// An agent whose clock is ahead must not sweep the live reservations of other machines.
+/// A sweep removes a reservation only ten minutes after its end.
+/// Otherwise an agent whose clock is ahead would make live reservations of other machines look ended.
 const TERMS: Terms = Terms {
     resolution: 1000,
     sweep_after: Some(10 * 60 * 1000),
 };
-/// Within this time, the clocks of process and agent drift apart by less than an exchange takes.
+/// How long a `Date` header is used to date writes. Within this time, the clocks of process and agent drift apart by less than a round trip takes.
 const FRESH: Duration = Duration::from_secs(30);
 
 #[async_trait(?Send)]
@@ -50,7 +51,8 @@ async fn swap(keys: &PlainKeys, space: Space, id: Arc<str>, swap: Swap) -> Resul
     if link.date.get().is_none_or(|date| clock::now().since(date.sent) > FRESH) {
         keys.read(&key).await?;
     }
-    // Counted from when the request left, so this lags by no more than the header did.
+    // Estimates the agent's time as the `Date` header plus the time since its request was sent.
+    // The agent wrote the header after that moment, so the estimate lags by no more than the header did.
     let Dated { millis, sent } = date(link)?;
     let written_at = millis + clock::now().since(sent).as_millis() as u64 + 1;
     let value = (swap.body.as_deref()).map(|body| Record::encode(written_at, body).into_bytes());
@@ -70,9 +72,9 @@ fn date(link: &Link) -> Result<Dated> {
     link.date.get().ok_or_else(missing)
 }
 
-/// What precedes and follows the id in a key. A read fetches all keys that begin like its own, so the end has a character that no id has.
+/// The prefix and the suffix around the id in a key. A read fetches all keys that begin with its key, so the suffix has a character that no id has.
 ///
-/// Runs are inside the folder of reservations, which the recovery of a session skips. A listing of reservations ignores them by their end.
+/// Runs are inside the folder of reservations, which the recovery of a session skips. A listing of reservations ignores them by their suffix.
 fn around_id(space: Space) -> (String, &'static str) {
     match space {
         Space::Reservation => (RESERVED.to_owned(), "#"),

@@ -6,7 +6,7 @@ use ipc_mutex_backend::url::query::{Query, span};
 use ipc_mutex_backend::url::scheme::{Advice, Scheme, Socket, User};
 use ipc_mutex_core::error::Result;
 
-/// The limits of a Consul session.
+/// The range that Consul allows for the TTL of a session.
 const TTL: Span = Span::from_ms(10_000, Span::DAY_MS);
 /// Consul refuses more than a minute.
 const LOCK_DELAY: Span = Span::from_ms(0, 60_000);

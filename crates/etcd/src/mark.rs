@@ -126,7 +126,8 @@ impl Updates {
                 part.answer(Ok(previous));
             }
         } else if is_repeated {
-            // Another read would take the marks of the first copy for those of other processes.
+            // The transaction may have reached etcd twice, and its first copy may have succeeded.
+            // Another read would then mistake our own marks for those of other processes.
             let message = format!("etcd at {} did not confirm the write of a mark", self.0.link.peer());
             return Err(Fault::Unusable(Error::new(Kind::Connect, message)));
         }

@@ -19,7 +19,7 @@ use std::mem::take;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// A process whose clock is ahead must not sweep the live reservations of all others.
+/// A sweep removes a reservation only ten minutes after its end. Otherwise a process whose clock is ahead would remove the live reservations of all others.
 const TERMS: Terms = Terms {
     sweep_after: Some(10 * 60 * 1000),
     ..Terms::PLAIN
@@ -96,7 +96,7 @@ impl Call {
         format!("{PROBE}{}-{}", self.id, self.space.name())
     }
 
-    /// 0 for an absent key, as etcd has it. `None` for a read.
+    /// The revision that a swap expects its key to have, which in etcd is 0 for an absent key. `None` for a read.
     fn expected_revision(&self) -> Option<i64> {
         Some(self.swap.as_ref()?.expected_number().unwrap_or(0).cast_signed())
     }

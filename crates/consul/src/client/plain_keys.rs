@@ -9,12 +9,12 @@ use ipc_mutex_backend::task::write_order::WriteOrder;
 use ipc_mutex_core::error::Result;
 use std::rc::Rc;
 
-/// Messages of each kind that are under way at a time.
+/// How many batches of reads, and how many of writes, may be under way at a time.
 const AT_ONCE: usize = 2;
 
 pub struct PlainKeys {
     pub link: Rc<Link>,
-    /// Apart from the writes, because a transaction that only reads stays out of Consul's log.
+    /// Batched separately from the writes, because a transaction that only reads stays out of Consul's Raft log.
     reads: Rc<Batcher<Merged<false>>>,
     writes: Rc<Batcher<Merged<false>>>,
     order: WriteOrder,
@@ -34,22 +34,22 @@ impl PlainKeys {
     pub async fn read(&self, key: &str) -> Result<Option<Pair>> {
         let send = |op| self.link.txn_in(&self.reads, Priority::Call, vec![op], None);
         loop {
-            // A `Get` of an absent key would fail the whole message.
+            // Reads by prefix, because a `Get` of an absent key would fail the whole shared transaction.
             let Outcome::Done(pairs) = send(Op::Tree(key.to_owned())).await? else {
                 return Err(self.link.peer.nonsense("a read was refused").into());
             };
             if let Some(pair) = txn::find(&pairs, key) {
                 return Ok(Some(pair.clone()));
             }
-            // A token without the right to read the key is shown none. This check is denied then.
+            // The key also seems absent if the ACL token may not read it. Consul denies this check in that case, so the call fails.
             if let Outcome::Done(_) = send(Op::CheckAbsent(key.to_owned())).await? {
                 return Ok(None);
             }
         }
     }
 
-    /// Sets or deletes the key if it was last written at the index `expect`, or is absent without one.
-    /// Returns the key's latest index that the answer shows, or `None` if nothing has changed.
+    /// Sets the key to `value`, or deletes it without one, if the key was last written at the index `expect`. An `expect` of `None` requires an absent key.
+    /// Returns the key's latest index that the answer shows, or `None` if the transaction was refused.
     pub async fn swap(&self, key: &str, expect: Option<u64>, value: Option<Vec<u8>>) -> Result<Option<u64>> {
         let unchanged = match expect {
             Some(index) => Op::CheckIndex(key.to_owned(), index),

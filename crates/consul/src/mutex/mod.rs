@@ -1,4 +1,5 @@
-//! The lock protocol. [`state`] has what this process knows of its requests, [`keys`] what the server stores, [`legacy`] all that only 1.1.2 needs.
+//! The lock protocol. [`state`] has what this process knows of its requests, and [`keys`] what the server stores.
+//! [`legacy`] has what is needed only to share locks with ipc-mutex 1.1.2.
 
 pub mod acquire;
 mod entries;

@@ -9,7 +9,7 @@ use std::rc::Rc;
 pub struct PermitView {
     pub census: Census,
     pub lock: Rc<View>,
-    /// Those of this process when the view was asked for.
+    /// The Consul sessions that this process had when it asked for the view.
     pub sessions: Rc<Sessions>,
     pub origin: Origin,
 }
@@ -17,11 +17,11 @@ pub struct PermitView {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Origin {
     Read,
-    /// The process has left the semaphore so. Others may have queued since.
+    /// Remembered from when this process last left the semaphore. Others may have queued since.
     Memory,
-    /// A direct entry shows no holders but its own.
+    /// The answer to a direct entry (one that bypasses the queue). It shows only the holders that this entry has added.
     Entry,
-    /// A read after an entry that met a lock delay.
+    /// A read after Consul has refused an entry because of a lock delay.
     Delay,
 }
 
@@ -58,6 +58,7 @@ impl PermitView {
     ///
     /// A transaction cannot check that the queue is empty. So a direct entry can take the room of a waiter that it has not seen. But each entry
     /// writes the leader key, and a direct one checks that key: once the key is newer than a place in the queue, no direct entry can succeed.
+    /// Entries from the queue need no check then, and the result is `None`.
     pub fn contested_index(&self) -> Option<u64> {
         let index = self.lock.leader.as_ref()?.index;
         self.lock

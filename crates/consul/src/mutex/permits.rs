@@ -19,7 +19,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// The members' share of a transaction. The rest is for the fence, the leader key, the first place and a read.
+/// How many operations of a transaction are for the members. The rest is for `Sessions::fence`, the leader key, the check of the first place, and a read.
 const OPERATIONS: usize = txn::MOST - 6;
 
 type Members = [Rc<Member<PermitView>>];
@@ -34,7 +34,7 @@ struct Semaphore {
     in_vain: Cell<u32>,
     /// How often the line has waited for a change since its last entry.
     looks: Cell<u32>,
-    /// The processes that the line looks after.
+    /// The processes ahead of the first waiting member. They are checked for signs of life as long as they are kept here.
     ahead: Cell<Vec<Rc<Suspect>>>,
 }
 
@@ -66,7 +66,7 @@ async fn settle(mutexes: &Mutexes, request: &LockRequest) -> Result<(), Error> {
 }
 
 impl Semaphore {
-    /// Sends what `compose` makes of the members that are still there. Their releases wait for the answer.
+    /// Sends the transaction that `compose` builds for the members that have not gone. A release of one of them waits until the transaction is answered.
     async fn send(
         &self,
         members: &Members,
@@ -144,7 +144,7 @@ impl Store for Semaphore {
         let moves_leader = view.lock.group().is_some() && steps::lasting_group(&view.lock, &view.sessions).is_none();
         let members = match write {
             Write::Enqueue => self.operations.get(),
-            // The transaction also notifies the holders.
+            // The entry moves the leader key to another session, so its transaction also needs operations to notify the holders.
             Write::EnterDirectly | Write::EnterFromQueue if moves_leader => 1,
             Write::EnterDirectly => self.operations.get(),
             Write::EnterFromQueue => self.operations.get() / 2,
@@ -219,7 +219,8 @@ impl Store for Semaphore {
             let mut places = requests
                 .iter()
                 .filter_map(|request| lock.queue.get(lock.queue.position(&request.owner)?));
-            // One check serves all: a hand-over, and the end of a session, take the first place before any other.
+            // Only the first of these places is checked before its deletion.
+            // That covers the others, because a hand-over of the lock, and the end of a session, remove the first place before any other.
             ops.extend(places.next().into_iter().flat_map(Entry::delete));
             ops.extend(places.map(|place| Op::Delete(place.key.clone())));
             ops.push(Op::Tree(if is_direct { keys::queue(id) } else { keys::folder(id) }));
@@ -233,7 +234,7 @@ impl Store for Semaphore {
         if !is_direct {
             return Ok(PermitView::new(after, sessions, Origin::Read));
         }
-        // These waiters may have been there before the call began.
+        // The remembered view lacked these waiters, who may have queued before the call began. The entry must not overtake them, so it is undone.
         if view.origin == Origin::Memory && !after.queue.is_empty() {
             tokio::select! {
                 biased;
@@ -257,7 +258,7 @@ impl Store for Semaphore {
             return Ok(None);
         }
         if position == 0 && lock.locked().is_none() {
-            // The holders have lost their leader key. A holder that is not reached finds out with its next renewal.
+            // The holders have lost their leader key, so notify them. A holder that is not reached finds out with its next renewal.
             let _ = mutexes
                 .link
                 .txn(Priority::Call, &notify::alarm(lock.holders(), &[]))
@@ -270,7 +271,7 @@ impl Store for Semaphore {
         };
         let seen = steps::look_out(mutexes, sessions, key, lock.index, self.looks.get()).await?;
         self.looks.update(|looks| looks.saturating_add(1));
-        // An older index may belong to a query that was answered before our last write.
+        // Waiters share blocking queries. An answer that is no newer than `lock` may date from before our last write, so it cannot be the next view.
         let whole = seen.filter(|(_, index)| key == folder && *index > lock.index);
         Ok(whole.map(|(pairs, index)| {
             PermitView::new(

@@ -1,4 +1,4 @@
-//! The liveness of processes: the sessions of this one, and the death of others. This layer knows no holds.
+//! The liveness of processes: the Consul sessions of this process, and the detection of other processes that have died. This layer knows no holds.
 
 pub mod api;
 pub mod manager;

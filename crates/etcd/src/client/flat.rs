@@ -1,10 +1,10 @@
-//! Several calls in one flat transaction.
+//! Several calls in one flat transaction, which is one without nested transactions.
 
 use super::fault::Fault;
 use ipc_mutex_backend::{Exchange, Part};
 use ipc_mutex_core::error::Result;
 
-/// Repeats `attempt`, which leaves the unanswered calls in place, until all have an answer or an error.
+/// Repeats `attempt` until all `parts` have an answer or an error. `attempt` removes the calls that it answers from its argument.
 pub async fn until_answered<T, E: Exchange<Answer = Result<T>>>(
     parts: Vec<Part<E>>,
     attempt: impl AsyncFn(&mut Vec<Part<E>>) -> Result<(), Fault>,
@@ -14,7 +14,7 @@ pub async fn until_answered<T, E: Exchange<Answer = Result<T>>>(
         match attempt(&mut parts).await {
             Ok(()) if parts.is_empty() => {}
             Ok(()) => batches.push(parts),
-            // Rights on one key say nothing about those on another.
+            // Retry in halves: a smaller transaction may fit, and a user who may not touch one key may still have rights to the others.
             Err(Fault::Forbidden(_) | Fault::TooMuch(_)) if parts.len() > 1 => {
                 batches.extend([parts.split_off(parts.len() / 2), parts]);
             }

@@ -1,6 +1,7 @@
 //! Permits that a process releases in the same moment leave in one transaction.
 //!
-//! The last hold of each semaphore stays out of it and leaves afterwards, because the main key may have to go with that hold.
+//! Of each semaphore, the last release in a batch stays out of the transaction, and `release.rs` sends it afterwards.
+//! That hold may be the semaphore's last, and then the main key must be deleted with it.
 
 use crate::client::cluster::Cluster;
 use crate::client::fault::Fault;

@@ -15,7 +15,7 @@ pub struct PermitView {
     pub census: Census,
     pub header: Option<ResponseHeader>,
     pub main: Option<Pair>,
-    /// By their owners.
+    /// The keys of the holders, by owner. `places` has those of the waiters.
     pub holders: HashMap<String, Pair>,
     pub places: HashMap<String, Pair>,
     /// The revision at which the newest holder entered.
@@ -36,7 +36,7 @@ impl PermitView {
         [TxnOp::get(&*keys.main, None), all(&keys.readers), all(&keys.queue)]
     }
 
-    /// The last operations of `answer` were [`Self::reads`].
+    /// The view in `answer`, whose transaction must end with [`Self::reads`].
     pub fn new(answer: &Answer) -> Self {
         let answers = answer.response.op_responses();
         let answers = &answers[answers.len().saturating_sub(READS)..];

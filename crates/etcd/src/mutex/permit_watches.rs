@@ -43,7 +43,8 @@ impl PermitWatches {
             }
         }
         if self.owes_second_look && self.all.values().any(|watcher| watcher.since > view.revision()) {
-            // After a restore from a backup, no later read may reach that revision.
+            // A watch began after the view was read and may have missed a change, so the caller reads again.
+            // Resetting `since` makes that happen only once: after a restore from a backup, later reads might never reach the watch's revision.
             self.all.values_mut().for_each(|watcher| watcher.since = 0);
             return Ok(());
         }
@@ -60,7 +61,7 @@ impl PermitWatches {
         Ok(())
     }
 
-    /// Resolves when `place` goes after `revision`; without one, when any key goes or the main key changes.
+    /// Resolves when the key `place` is deleted after `revision`. Without a `place`, resolves when any watched key is deleted or the main key changes.
     async fn next(&mut self, keys: &Keys, revision: i64, place: Option<&str>) {
         while let Some(change) = select_all(self.all.values_mut().map(|watcher| Box::pin(watcher.next())))
             .await
@@ -78,7 +79,7 @@ impl PermitWatches {
         clock::sleep(MENDING).await;
     }
 
-    /// Drops the changes so far, which the next read will show. A line that never waits again would keep them all.
+    /// Discards the changes that the watches have buffered, which the next read will show. Otherwise they would pile up if no request waits again.
     pub fn skip_changes(&mut self) {
         self.all.values_mut().for_each(Watcher::skip_changes);
     }

@@ -24,7 +24,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use tokio::sync::Mutex;
 
-/// The members' share of the 128 conditions or operations that etcd takes in one transaction by default.
+/// How many conditions or operations of a transaction are for the members. By default, etcd takes 128 in all.
 const OPERATIONS: usize = 120;
 
 type Members = [Rc<Member<PermitView>>];
@@ -36,7 +36,7 @@ struct Semaphore {
     /// The session at the time of the last view.
     session: RefCell<Option<Rc<Session>>>,
     watches: Mutex<PermitWatches>,
-    /// [`OPERATIONS`], unless the server has refused as many.
+    /// [`OPERATIONS`] at first. Halved whenever the server refuses a transaction for several members as too large.
     operations: Cell<usize>,
 }
 
@@ -63,11 +63,11 @@ impl Semaphore {
         self.mutexes.taking.turn(&self.id, true, Urgency::InLine).await
     }
 
-    /// The members that are still there. Their releases wait for the message.
+    /// The requests of the members that have not gone, and a `Sender` for each. A release of the request waits as long as its `Sender` exists.
     async fn senders(&self, members: &Members) -> (Vec<Rc<LockRequest>>, Vec<Sender>) {
         let mut all = Vec::new();
         for member in members.iter().filter(|member| !member.gone.is_set()) {
-            // A release forgets the messages of a request only if that has a slot.
+            // `sender` adds the request to `Mutexes::messages`, and a release removes it from there only if the request has a slot.
             self.mutexes.slots.take(&member.request);
             all.push((member, self.mutexes.sender(&member.request.owner).await));
         }
@@ -78,7 +78,7 @@ impl Semaphore {
     }
 
     async fn send(&self, senders: Vec<Sender>, session: &Session, txn: Txn, turn: Turn) -> Result<Answer, Fault> {
-        // A large part would not fit into a bundle.
+        // With an `id`, the transaction may be bundled with those of other locks. A transaction for several members could be too large for a bundle.
         let id = (senders.len() == 1).then(|| self.id.clone());
         self.mutexes.take_for(senders, id, session.lease, txn, turn).await
     }
@@ -189,7 +189,7 @@ impl Semaphore {
         Ok(PermitView::new(&self.mutexes.cluster.read(txn).await?))
     }
 
-    /// Fails unless a write for so many members is worth another try after this fault.
+    /// Prepares another try after a write for this number of `members` has failed with `fault`. Fails if another try is of no use.
     async fn recover(&self, fault: Fault, members: usize) -> Result<(), Fault> {
         match (fault, self.mutexes.session.current()) {
             (Fault::LeaseGone, Some(session)) => {
@@ -210,7 +210,7 @@ impl Store for Semaphore {
         &self.mutexes.lines
     }
 
-    /// A refused entry reads the semaphore, so a wrong guess costs no round trip.
+    /// The transaction of an entry reads the semaphore if its conditions fail, so a wrong guess costs no extra round trip.
     fn guess(&self) -> Option<PermitView> {
         Some(PermitView::default())
     }
