@@ -15,7 +15,7 @@ use redis::{Cmd, Value};
 use std::sync::{Arc, LazyLock};
 
 static RAISE: LazyLock<Script> = LazyLock::new(|| Script::new(include_str!("mark.lua")));
-/// An empty value reads as no mark, and needs no permission beyond those of `RAISE`. The key then expires.
+/// Clears a mark by writing an empty value, which reads as no mark and expires at once. Unlike `DEL`, that needs no permission beyond those of `RAISE`.
 static CLEAR: LazyLock<Script> = LazyLock::new(|| Script::new("return redis.call('SET', KEYS[2], '', 'PX', 1)"));
 
 #[async_trait(?Send)]
@@ -24,13 +24,13 @@ impl MarkStorage for Locks {
         let raise = async || raise_value(&self.client, &id, period).await;
         let previous = match period {
             0 => self.client.again_if_cut(raise).await?,
-            // A repeated write would take its own mark for another process's.
+            // A write is not repeated: if the first had succeeded, the second would mistake that mark for another process's.
             _ => raise().await?,
         };
         mark::decode(&previous, &format!("the Redis key {{{}}}:period", main_key(&id)))
     }
 
-    /// Reads by the script of `once()`, and so needs no other permission than that and `SCAN`.
+    /// Reads each mark by `RAISE` with a period of 0, so a listing needs only the permissions of `once()`, and `SCAN`.
     async fn list_marks(&self) -> Result<Vec<Listed>> {
         let list = async || read_all(&self.client, &self.ids_with("period").await?).await;
         self.client.again_if_cut(list).await

@@ -32,12 +32,12 @@ fn youngest_replica(clients: &str) -> Duration {
     at_least(clients.lines().filter_map(age).min())
 }
 
-/// Less a second, because the server subtracts whole seconds.
+/// A lower bound of an age that Redis reports. Redis subtracts two times in whole seconds, so its result may be up to a second too high.
 fn at_least(seconds: Option<u64>) -> Duration {
     Duration::from_secs(seconds.unwrap_or(0).saturating_sub(1))
 }
 
-/// The key in which processes share the age of one tenure.
+/// The key in which processes share how long a node has been primary. It is valid for one tenure: one replication id under one epoch of the Sentinels.
 pub struct Marker<'a> {
     /// A hash tag that leads to the node.
     pub tag: u32,
@@ -46,7 +46,7 @@ pub struct Marker<'a> {
 }
 
 impl Marker<'_> {
-    /// Gives the marker's age. A marker that is missing, another tenure's, or younger than `known` is written first.
+    /// Gives the age that the marker records. First writes the age `known` if the marker is missing, is of another tenure, or records a lower age.
     pub async fn exchange(&self, link: &Rc<Link>, live: &Live, known: Duration) -> Result<Duration, Fault> {
         let key = format!("{{{}}}lock.IPC-Mutex-rpm:since", self.tag);
         let epoch = self.epoch.map(|epoch| epoch.to_string()).unwrap_or_default();

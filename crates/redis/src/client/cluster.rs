@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
-/// How long one node may take before the next is asked beside it.
+/// How long one node may take to answer before the next node is asked in parallel.
 pub const HEAD_START: Duration = Duration::from_millis(250);
 /// The shortest time between two readings of the table.
 const REST: Duration = Duration::from_millis(100);
@@ -91,7 +91,7 @@ impl Cluster {
                 }
                 cluster.apply(&ranges);
             }
-            // The ACL of earlier releases lacks the command. Redirections fill the table instead.
+            // An ACL written for earlier releases of ipc-mutex denies `CLUSTER SLOTS`. Redirections fill the table instead.
             Err(fault) if fault.error.kind == Kind::Auth && is_primary => {
                 let what =
                     "failover and query() may miss nodes of the cluster: add +cluster|slots +asking to the ACL user";
@@ -152,7 +152,7 @@ impl Cluster {
             "MOVED" => {
                 let (slot, address) = target(&node.peer, details)?;
                 if Rc::ptr_eq(&node_at(&address), node) {
-                    // The URL's address stood in for this primary, and leads elsewhere now.
+                    // A redirection to `node` itself: the seed has stood in for this primary, but the URL's address leads to another node now.
                     self.nodes.borrow_mut().remove(&address);
                 }
                 self.owners.borrow_mut()[slot] = Some(node_at(&address));
@@ -163,12 +163,12 @@ impl Cluster {
             }
             "ASK" => Some(Redirect::Ask(node_at(&target(&node.peer, details)?.1))),
             "TRYAGAIN" => Some(Redirect::TryAgain),
-            // A script has used a key that it could not declare, before its first write.
+            // Redis has stopped a script at a key that the script could not declare. That is before the script's first write, so the call can be repeated.
             _ => details.contains("non local key").then_some(Redirect::TryAgain),
         }
     }
 
-    /// Reads the table again, whoever waits for that. A node that has `failed` is asked last.
+    /// Reads the table again, even if nobody awaits the result. Concurrent callers share one reading. A node that has `failed` is asked last.
     pub fn refresh(self: &Rc<Self>, failed: Option<&Rc<Node>>) -> impl Future<Output = Result<(), Fault>> + use<> {
         let (cluster, failed) = (self.clone(), failed.cloned());
         self.refreshing.join(async move {
@@ -197,7 +197,7 @@ impl Cluster {
         };
         let limit = HEAD_START * u32::try_from(self.sources.count()).unwrap_or(1);
         let outcome = self.sources.any_host(limit, |_| Severity::Unavailable, &read_at).await;
-        // The sources take turns, because one that is cut off from the others keeps its old view.
+        // Makes the next reading begin at another node, because a node that is cut off from the others keeps answering with its old table.
         self.sources.failed(&self.sources.current(), None);
         outcome.map_err(|faults| self.seed.peer.worst(faults))
     }
@@ -220,13 +220,14 @@ impl Cluster {
         let before = nodes.len();
         nodes.retain(|address, _| ranges.iter().any(|range| range.primary == *address));
         if nodes.len() < before {
-            // Has everything renewed now: the successor may lack a hold.
+            // Makes the runtime renew all holds now, because the successor of a former primary may lack one.
             self.context.tell(Event::Reconnected);
         }
         self.routing.invalidate();
     }
 
-    /// Without the table, only a redirection by the seed tells who has replaced `node`.
+    /// Gives the slots of the failed `node` back to the seed, if this process has never been allowed to read the table.
+    /// In that case, only a redirection by the seed can tell who has replaced `node`.
     fn forget(&self, node: &Rc<Node>) {
         if Rc::ptr_eq(node, &self.seed) || !self.members.borrow().is_empty() {
             return;
@@ -251,7 +252,7 @@ fn target(peer: &Peer, details: &str) -> Option<(usize, Address)> {
     Some((slot, peer.announced(host, port.parse().ok()?)?))
 }
 
-/// At least one range.
+/// Asks for `CLUSTER SLOTS`. The result has at least one range.
 async fn read(peer: &Peer, link: &Rc<Link>, live: &Live) -> Result<Vec<Range>, Fault> {
     let answer = link.ask(live, redis::cmd("CLUSTER").arg("SLOTS")).await?;
     let rows = answer.as_sequence().ok_or_else(|| peer.unexpected())?;

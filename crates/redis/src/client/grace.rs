@@ -1,13 +1,14 @@
 //! When a node has been primary for the grace period.
 //!
 //! A new primary may lack the last writes, and so grant a lock that is held. One `ttl` after the promotion, such a holder has given up.
-//! Every estimate here is at most the true age, so an error only makes the wait longer.
+//! A node's age is its time as a primary. Every estimate here is at most the true age, so an error only makes the wait longer.
 //!
 //! A tenure is one replication id under one epoch of the Sentinels. The id alone is not enough: Sentinels can fail back to a primary that
 //! they never demoted, which has missed writes and shows no sign of that.
 //!
-//! Only the marker tells the age of a promoted or restored primary at a single address, with fewer than a majority of the Sentinels, or in a Cluster
-//! without replicas or without `CLIENT LIST`. If the marker is missing there and no process is connected, the next process waits once.
+//! The marker is a key in which processes share the age (`age.rs`). Only the marker tells the age of a promoted or restored primary at a single address,
+//! with fewer than a majority of the Sentinels, or in a Cluster without replicas or without `CLIENT LIST`.
+//! If the marker is missing there and no process is connected, the next process waits for one grace period.
 
 use super::age::{self, Marker};
 use super::fault::{Fault, Peer, Retry};
@@ -21,7 +22,8 @@ use std::cell::RefCell;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
-/// How long a reading is trusted. In a cluster, a connection survives demotion and promotion.
+/// How long a reading of the node's role and replication id is trusted.
+/// An open connection does not prove that the tenure goes on: in a cluster, a connection survives demotion and promotion.
 const FRESH: Duration = Duration::from_secs(1);
 
 /// What is known of one node's time as a primary.
@@ -118,7 +120,7 @@ impl Tenure {
         self.last.borrow().as_ref().is_some_and(|last| last.uses_marker)
     }
 
-    /// Asks the node when the grace period ends, whoever waits for that.
+    /// Asks the node when the grace period ends, even if nobody awaits the result. Concurrent callers share one reading.
     pub fn read(self: &Rc<Self>, inquiry: Inquiry) -> impl Future<Output = Result<Moment, Fault>> + use<> {
         let tenure = self.clone();
         self.reading.join(async move {
@@ -173,27 +175,27 @@ impl Tenure {
 
     /// The age that the node and its Sentinels prove, and whether the marker may know better.
     async fn evidence(&self, link: &Rc<Link>, live: &Live, replication: &InfoDict) -> Result<(Duration, bool), Fault> {
-        // A restart from a snapshot looks like a promotion.
+        // Redis sets `second_repl_offset` at a promotion. A restart from a snapshot sets it too, and so counts as a promotion.
         let was_never_promoted = replication.get::<i64>("second_repl_offset") == Some(-1);
         let named_for = match &*self.last.borrow() {
             None => self.named_for,
-            // A node also takes a new id when it drops or creates its backlog for replicas.
+            // The id has changed without a promotion, as when a node drops or creates its backlog for replicas. So the known age still counts.
             Some(last) if was_never_promoted => last.age_now(),
             Some(_) => Duration::ZERO,
         };
         let age = match self.epoch {
             None | Some(0) if was_never_promoted => return Ok((age::uptime(link, live).await?, false)),
             None if live.hello.is_cluster => age::of_replicas(link, live).await,
-            // One address may turn to a node long after its promotion.
+            // A single address may switch to a node long after that node's promotion, so the age of the replicas' connections proves nothing.
             None => Duration::ZERO,
             Some(0) if named_for.is_zero() => age::of_replicas(link, live).await,
-            // Sentinels keep counting across a restart of the node.
+            // Sentinels keep counting across a restart of the node, so the uptime caps their count.
             Some(_) => named_for.min(age::uptime(link, live).await?),
         };
         Ok((age, true))
     }
 
-    /// If the marker cannot be used, as while its slot migrates, this process counts by itself.
+    /// Raises the age in `reading` to the marker's. If the marker cannot be used, as while its slot migrates, this process keeps its own estimate.
     async fn consult_marker(&self, inquiry: &Inquiry, live: &Live, reading: &mut Reading) {
         match self.exchange(inquiry, live, reading).await {
             Ok(age) if age > reading.age_now() => (reading.age, reading.aged_at) = (age, clock::now()),

@@ -16,7 +16,7 @@ use ipc_mutex_core::clock;
 use redis::{InfoDict, Pipeline, ServerError, Value};
 use std::time::Duration;
 
-/// Two equal shards pass for one server once in 2^32 probes.
+/// How many scripts look for the written key. With 32, a proxy with two equal shards passes for one server once in 2^32 probes.
 const READERS: usize = 32;
 
 /// The server checks the declared key against the ACL before it runs a script.
@@ -126,7 +126,7 @@ impl Probe {
     }
 }
 
-/// A refusal by the ACL would come again. Any other may pass, such as a lack of memory.
+/// A refusal by the ACL would come again, so no further probe is sent. Any other error may be temporary, such as a lack of memory.
 fn after_refused_probe(error: &ServerError) -> Keyspace {
     match error.code() {
         "NOPERM" => Keyspace::Doubtful,

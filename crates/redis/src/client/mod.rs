@@ -6,7 +6,7 @@
 //! - The primaries come from the URL, from Sentinels (`sentinel.rs`) or from a cluster's table of slots (`cluster.rs`).
 //! - One address may hide several shards (`keyspace.rs`).
 //! - A new primary may lack the last writes (`grace.rs`).
-//! - The express lane goes only where these connections have been (`routing.rs`).
+//! - The express lane connects only to nodes that these connections have reached (`routing.rs`).
 
 mod age;
 pub mod cluster;
@@ -118,7 +118,7 @@ impl Client {
         }
         match grace {
             Ok(_) => {}
-            // The ACL of earlier releases lacks INFO, and some services trim it. Only a grace period that the URL demands fails for that.
+            // An ACL written for earlier releases of ipc-mutex denies INFO, and some services trim its answer. That is an error only if the URL sets `grace`.
             Err(fault) if fault.retry == Retry::Never && Options::of(&server.options).grace.is_none() => {
                 context.warn("REDIS_GRACE", fault.error.message);
                 client.grace = Duration::ZERO;
@@ -200,7 +200,7 @@ impl Client {
         }
     }
 
-    /// Whether the table gives `key` to another node than `node`, once a cluster has been asked.
+    /// Whether `key` belongs to another node than `node`. In a cluster, first reads the table of slots again.
     async fn has_successor(&self, node: &Rc<Node>, key: &str, deadline: Instant) -> bool {
         if let Some(cluster) = self.cluster() {
             let _ = Box::pin(timeout_at(deadline, cluster.refresh(Some(node)))).await;
@@ -258,7 +258,7 @@ impl Client {
         }
     }
 
-    /// When a call that begins now stops looking for the primary: before the caller's own limit, so that the error names the cause.
+    /// When a call that begins now stops looking for the primary. That is before the caller's own timeout, so that the error names the cause.
     pub fn deadline(&self) -> Instant {
         Instant::now() + self.peer.timeout() * 9 / 10
     }
@@ -282,7 +282,8 @@ impl Client {
         Ok((sent, values.pop().unwrap_or_default()))
     }
 
-    /// Makes the primary of `key` drop a connection of the express lane. What arrives at a former primary does not count.
+    /// Makes the primary of `key` drop a connection of the express lane.
+    /// Also succeeds if that node is silent and has been replaced, because a late command at a former primary does not affect the lock.
     pub async fn kill(&self, key: &str, line: &Name) -> Result<(), Fault> {
         let deadline = Instant::now() + self.peer.timeout();
         let (node, _) = self.connection_for(key, deadline).await?;
@@ -355,8 +356,8 @@ impl Client {
         Ok(ends.since(clock::now()))
     }
 
-    /// The grace period begins when a process first looks at a new primary, so each new connection looks without waiting for a grant.
-    /// Later calls keep the marker of that beginning alive.
+    /// Reads the age of `node` in the background. Without other evidence, the grace period begins when a process first looks at a new primary.
+    /// So each new connection looks without waiting for a grant. Later calls restore the marker, the key that records this beginning (`grace.rs`).
     pub fn begin_grace(&self, node: &Rc<Node>) {
         let is_due = !node.tenure.is_known(&node.foreground) || node.tenure.uses_marker();
         if !self.has_grace() || node.foreground.current().is_none() || !is_due {

@@ -15,13 +15,13 @@ use std::time::Duration;
 /// A connection may outlive its certificates, so the files are read again when they were read this long ago.
 const FILES_STALE: Duration = Duration::from_secs(60);
 
-/// Owned by its connection, and ends with that.
+/// The address and TLS settings of one of the runtime's connections. That connection owns the route, so the route ends with it.
 pub struct Route {
     pub id: RouteId,
     pub address: SocketAddr,
-    /// With the time at which the files were read.
+    /// The TLS settings, and when their certificate files were read.
     tls: Option<Mutex<(Secured, Moment)>>,
-    /// Absent without a grace period.
+    /// Shows that the node is past its grace period. `None` if the client has no grace period.
     pub proof: Mutex<Option<Proof>>,
 }
 

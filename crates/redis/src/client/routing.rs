@@ -1,6 +1,6 @@
-//! What must follow when a key gets another primary: calls that wait, and the express lane's table of routes.
+//! When a key may have another primary, this wakes the calls that wait for that, and empties the express lane's table of routes.
 //!
-//! The table is a cache for JavaScript's threads. The runtime enters a node when it accepts a grant of that node, and any change of the topology
+//! The table is a cache for JavaScript's threads. The runtime adds a node when it accepts a grant from that node, and any change of the topology
 //! empties the table. So the lane never decides by itself who is a primary.
 
 use super::route::Route;

@@ -21,7 +21,8 @@ use tokio::sync::mpsc;
 use tokio::task::{JoinSet, spawn_local};
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// The Sentinel that leads a failover publishes the second only when all replicas follow the new primary.
+/// The channels that announce a failover.
+/// `+switch-master` alone would be late: the Sentinel that leads the failover publishes it only when all replicas follow the new primary.
 const CHANNELS: [&str; 2] = ["+promoted-slave", "+switch-master"];
 /// How long `connect` waits for the other Sentinels once one has answered.
 const STRAGGLERS: Duration = Duration::from_millis(500);
@@ -49,7 +50,7 @@ pub struct Sentinels {
 }
 
 impl Sentinels {
-    /// Resolves when a Sentinel has named the primary. Asks all of them again `every` so often, and invalidates `routing` at each switch.
+    /// Resolves when a Sentinel has named the primary. Asks all Sentinels again at the interval `every`, and invalidates `routing` at each switch.
     pub async fn connect(
         peer: &Peer,
         options: &Sentinel,
@@ -93,7 +94,7 @@ impl Sentinels {
                 reports.insert(at, outcome);
                 let (old, old_epoch) = (current.borrow().clone(), known.epoch);
                 known = choose(&reports, &known, old.foreground.current().is_some()).clone();
-                // A higher epoch at the same address is a fail-back, of which this process has missed the first half.
+                // A higher epoch at the same address means a failover to another node and back, of which this process has missed the first half.
                 if known.primary != old.peer.host || known.epoch > old_epoch {
                     let peer = old.peer.primary_at(known.primary.clone(), &known.announcer);
                     let next = Node::with_tenure(peer, Tenure::named(known.epoch, Duration::ZERO), &context, &pushes);
@@ -155,12 +156,12 @@ fn named_for(reports: &Reports, known: &Report) -> Duration {
     shortest.filter(|_| is_majority).unwrap_or_default()
 }
 
-/// Fails all calls on the old primary, and has everything renewed on the next.
+/// Fails all calls on the `old` primary, and makes the runtime renew all holds once `next` answers.
 fn switch(old: &Node, next: Rc<Node>, context: Context) {
     old.foreground.abandon();
     old.renewal.abandon();
     spawn_local(async move {
-        // A server that is still loading accepts the login. Its answer to the ping ends the connection.
+        // A server that is still loading its data accepts the login, but answers the ping with an error that ends the connection.
         let _ = next.foreground.ping().await;
         if next.foreground.current().is_some() {
             context.tell(Event::Reconnected);
@@ -168,7 +169,7 @@ fn switch(old: &Node, next: Rc<Node>, context: Context) {
     });
 }
 
-/// Reports what one Sentinel says: at once, after each of its messages, and `every` so often in case a message is missed.
+/// Reports what one Sentinel says: at once, after each of its messages, and at the interval `every` in case a message is missed.
 async fn watch(peer: Peer, service: String, every: Duration, context: Context, report: impl Fn(Result<Report, Fault>)) {
     let (pushes, mut pushed) = mpsc::unbounded_channel();
     let link = Link::new(&peer, &context, Some(pushes));
@@ -197,8 +198,8 @@ async fn watch(peer: Peer, service: String, every: Duration, context: Context, r
     }
 }
 
-/// During a failover, `SENTINEL MASTER` shows the new epoch beside the old address. So the address is asked for by itself: before and after,
-/// to be sure that it belongs to the epoch.
+/// Asks one Sentinel for its report. During a failover, `SENTINEL MASTER` shows the new epoch beside the old address. So a separate command asks
+/// for the address, before and after `SENTINEL MASTER`. If both answers are equal, the address belongs to the epoch.
 async fn ask(peer: &Peer, link: &Rc<Link>, live: &Live, service: &str) -> Result<Report, Fault> {
     let mut questions = redis::pipe();
     for what in ["GET-MASTER-ADDR-BY-NAME", "MASTER", "GET-MASTER-ADDR-BY-NAME"] {

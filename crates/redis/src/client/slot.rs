@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 pub const SLOTS: usize = 16_384;
 
-/// What stands between the first braces decides, if anything does; else the whole key.
+/// The slot of `key`. Only the text between the first braces (the hash tag) is hashed, or the whole key if that text is missing or empty.
 pub fn slot_of(key: &str) -> usize {
     let tag = key.split_once('{').and_then(|(_, rest)| rest.split_once('}'));
     let hashed = tag.map(|(tag, _)| tag).filter(|tag| !tag.is_empty()).unwrap_or(key);

@@ -1,6 +1,7 @@
 //! Taking a lock: ask, and if it is taken, subscribe, ask again for a place in the queue, and wait to be told.
 //!
-//! Every request allocates the future of [`acquire`]. So the steps that a request in a shared call does not take are boxed.
+//! Every request allocates the future of [`acquire`].
+//! To keep that future small, the steps are boxed that a request does not take if it gets the lock in a shared call (`sharing.rs`).
 
 use super::answer::{self, Micros, Standing};
 use super::channel::{channel, warn_of_polling};
@@ -31,7 +32,7 @@ pub async fn acquire(locks: &Locks, request: &Rc<LockRequest>) -> Result<Grant, 
         }
         outcome => outcome?,
     };
-    // What keeps the hold is there before it is needed.
+    // Opens the connection for renewals now, before the hold's first renewal needs it.
     node.renewal.prepare();
     let left = locks.client.grace_left(&node).await?;
     if !locks.client.serves(&node, &key) {
@@ -71,7 +72,7 @@ async fn take_at_once(locks: &Locks, request: &Rc<LockRequest>, key: &str) -> Re
 }
 
 async fn wait_for(locks: &Locks, request: &Rc<LockRequest>, key: &str) -> Result<(Grant, Rc<Node>), AcquireError> {
-    // Entered before the first call: the grant may come before the answer that says to wait.
+    // The waiter is registered before the first call, because the message of its grant may arrive before the answer that says to wait.
     let waiter = locks.waiting.enter(&request.owner);
     let refusal = |fault: Fault| match fault.retry {
         Retry::IfQueued if request.was_queued() => AcquireError::Unavailable(fault.error),
@@ -80,7 +81,8 @@ async fn wait_for(locks: &Locks, request: &Rc<LockRequest>, key: &str) -> Result
     loop {
         waiter.change(Wait::asks);
         let (Reply { sent, node, live, .. }, asked, standing) = ask(locks, request, key).await.map_err(refusal)?;
-        // The runtime would count the theft against the next grant of this call.
+        // The runtime has heard of the theft too, and would count it against the next grant that this attempt returns.
+        // So the attempt fails, and the runtime begins another.
         if waiter.was_robbed() {
             locks.granted.borrow_mut().remove(&request.owner);
             let error = Error::new(Kind::Connect, "a grant was stolen before it arrived");
@@ -100,7 +102,8 @@ async fn wait_for(locks: &Locks, request: &Rc<LockRequest>, key: &str) -> Result
                 request.queued();
                 request.authorized();
                 waiter.change(|wait| locks.inform(wait, standing, sent));
-                // The holder may be a request whose own grant is withheld. The explanation ends with the grace period.
+                // During the grace period, the holder may be a request whose own grant is withheld. So a timeout names the grace period as its cause.
+                // The waiter asks again when that period ends, which clears the cause.
                 let grace_ends = node.tenure.grace_ends().filter(|ends| clock::now() < *ends);
                 request.explain(grace_ends.map(|_| in_grace(&node)));
                 if let Some(ends) = grace_ends {
@@ -111,26 +114,27 @@ async fn wait_for(locks: &Locks, request: &Rc<LockRequest>, key: &str) -> Result
                         biased;
                         grant = waiter.granted(asked) => grant,
                         () = live.ended.wait() => None,
-                        // Scripts skip a waiter that is subscribed at another node.
+                        // Ask again if the lock has another primary, whose scripts skip a waiter that is subscribed at the former one.
                         () = locks.client.moved(&node, key) => None,
                     }
                 })
                 .await;
-                // After a long sleep of this process or machine, or a long wait for a short span, the hold may be over already: ask.
+                // The hold may be over already: after a long sleep of this process or machine, or a long wait for a short `grant_span`. Then ask again.
                 if let Some(grant) = grant.filter(|grant| request.limit.is_fresh(grant.leased_at, clock::now())) {
                     return Ok((grant, node));
                 }
             }
-            // Redis 8 refuses a subscription too when it is out of memory.
+            // The waiter must subscribe before it gets a place. `refusal` applies here too: Redis 8 also refuses a subscription when it is out of memory.
             Standing::Busy => Box::pin(node.foreground.listen(&live)).await.map_err(refusal)?,
             Standing::Gone => return Err(node.peer.unexpected().into()),
         }
     }
 }
 
-/// For a waiter or a thief that cannot ask. Renewals may go on keeping its place, and then a grant that nobody takes.
+/// Checks, by a renewal, whether a waiter or a steal whose attempt has failed holds the lock nevertheless.
+/// Renewals may succeed while requests fail. They would then keep a waiter's place, and later a grant that nobody takes.
 async fn granted_meanwhile(locks: &Locks, request: &Rc<LockRequest>) -> Option<(Grant, Rc<Node>)> {
-    // Thousands of calls would stand before the renewals.
+    // A waiter checks only if a regular renewal has found its grant. Otherwise the calls of thousands of waiters would delay the renewals.
     if request.attempt == Attempt::Wait {
         locks.granted.borrow_mut().remove(&request.owner)?;
     }
@@ -145,7 +149,7 @@ async fn granted_meanwhile(locks: &Locks, request: &Rc<LockRequest>) -> Option<(
     }
 }
 
-/// Asks once. Gives also the server's time, which names this call in a later grant.
+/// Asks once. Also gives the server's time of this call, by which the message of a later grant refers to the call.
 async fn ask(locks: &Locks, request: &Rc<LockRequest>, key: &str) -> Result<(Reply, Micros, Standing), Fault> {
     let call = |live: &Live| {
         request.sent();

@@ -43,7 +43,8 @@ impl Batches {
     pub async fn call(&self, step: Step, request: &Rc<LockRequest>) -> Result<Reply, Fault> {
         let batcher = self.batcher(&request.id);
         let under_way = batcher.exchange.under_way.clone();
-        // A batch may be repeated after one of its callers has given up. That caller's withdrawal must come last.
+        // Waits until the owner's earlier call has ended.
+        // Its batch may be repeated after the caller has given up, and a repetition that follows the caller's release could take permits again.
         while !under_way.send_if_modified(|owners| owners.insert(request.owner.clone())) {
             let _ = under_way.subscribe().changed().await;
         }
@@ -99,7 +100,7 @@ struct Semaphore {
 }
 
 impl Semaphore {
-    /// Connects, loads the script and subscribes. A request that had to be repeated for one of these could be overtaken.
+    /// Connects, loads the script and subscribes. Otherwise a request might have to be repeated for one of these steps, and later requests could overtake it.
     async fn prepare(&self, locks: &Locks) -> Result<(), Fault> {
         let _turn = self.preparing.lock().await;
         let prepared = &locks.batches.prepared;
@@ -116,7 +117,7 @@ impl Semaphore {
                 prepared.borrow_mut().retain(|known| known.strong_count() > 0);
                 prepared.borrow_mut().push(Rc::downgrade(&live));
             }
-            // A refusal concerns only the requests that have to wait, and these subscribe again.
+            // A refused subscription concerns only the requests that have to wait, and these subscribe again.
             Ok(()) | Err(_) => {}
         }
         Ok(())

@@ -8,7 +8,8 @@ use ipc_mutex_core::error::Kind;
 /// In place of a channel: the waiter polls, see `first_waiter` in `lua/state.lua`.
 const POLLING: &str = "poll";
 
-/// The channel that a waiter names in the queue. A place is taken only once it is clear how the grant will arrive.
+/// The channel that a waiter names in the queue, or [`POLLING`]. `None` until the connection has tried to subscribe: the request then gets no place
+/// in the queue, because it is not yet clear how its grant would arrive.
 pub(super) fn channel(live: &Live) -> Option<&str> {
     match live.subscription.get() {
         Subscription::Untried => None,

@@ -1,7 +1,8 @@
 //! Which concurrent calls for different locks share a script call, and how its answer is divided. The express lane and this backend's own
 //! connections (`sharing.rs`) both gather their calls here.
 //!
-//! A shared call does only the simplest case of each lock. The server refuses it as a whole if it refuses one key; then each member is asked for alone.
+//! A shared call does only the simplest case: it takes a free lock, or releases a held one, that nobody waits for.
+//! The server refuses the call as a whole if it refuses one key. Then each member is sent again in a call of its own.
 
 use ipc_mutex_backend::LockRequest;
 use redis::Value;
@@ -25,11 +26,12 @@ pub(super) struct Group<T> {
     pub members: Vec<T>,
 }
 
-/// The groups that have not left yet, oldest first.
+/// The groups that have not been sent yet, oldest first.
 pub(super) struct Groups<T>(pub Vec<Group<T>>);
 
 impl<T> Groups<T> {
-    /// Adds `member`, which stands for `ask`, to a group of the same step and slot that has room. Gives how many members the later groups have.
+    /// Adds `member`, which stands for `ask`, to the newest group of the same step and hash slot if that has room, and else to a new group.
+    /// Gives how many members are in the groups after that one.
     pub fn add(&mut self, step: Step, slot: Option<usize>, ask: &LockRequest, member: T) -> usize {
         let bytes = ask.id.len() + ask.label.as_deref().map_or(0, str::len);
         let mut behind = 0;
@@ -58,7 +60,8 @@ impl<T> Groups<T> {
     }
 }
 
-/// The answer for each of `count` members, which are more than one. An error, or anything else that is no such list, is the answer for all.
+/// Splits the answer of a shared call among its `count` members, which are more than one.
+/// Each member gets a copy of a server's error, and `Nil` if the answer is anything else but a list of `count` values.
 pub(super) fn divide(value: Value, count: usize) -> Vec<Value> {
     match value {
         Value::Array(answers) if answers.len() == count => answers,

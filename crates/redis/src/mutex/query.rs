@@ -50,9 +50,9 @@ async fn scan(locks: &Locks, node: &Node) -> Result<BTreeMap<Arc<str>, Snapshot>
             let (_, values) = link.call_all(&live, &calls, peer.timeout()).await?;
             for (&id, value) in ids.iter().zip(values) {
                 let snapshot = match value {
-                    // Another program's key. Before Redis 7, the code stands within the script's error.
+                    // The key belongs to another program. Before Redis 7, `WRONGTYPE` is not the error's code, but part of its text.
                     Value::ServerError(error) if error.to_string().contains("WRONGTYPE") => continue,
-                    // Alone, the call is redirected, or fails with the right error.
+                    // Repeats the call through `Client::call`, which follows a redirection, or fails with the right error.
                     Value::ServerError(_) => query(locks, id).await?,
                     value => info::read(&value).ok_or_else(|| peer.unexpected())?,
                 };

@@ -1,7 +1,7 @@
 //! Ending a hold, or leaving the queue.
 //!
-//! A release is also repeated if a query or another request for the lock comes before its reply. If a change of the ACL stops the script halfway, the
-//! release may report a loss although the hold was intact.
+//! The runtime repeats a release after a failure. It also repeats one that the express lane has sent, if a query or another request for the lock comes
+//! before the reply. If a change of the ACL stops the script halfway, the release may report a loss although the hold was intact.
 
 use super::answer;
 use super::groups::Step;

@@ -1,4 +1,4 @@
-//! The record of a reservation or a run: a key in the slot of the lock with the same name, whose tokens it shares.
+//! The record of a reservation or a run: a key in the slot of the lock with the same name. Its versions are drawn from that lock's fencing tokens.
 
 use super::locks::Locks;
 use super::scripts::{self, RESERVATION, RUN};
@@ -14,7 +14,8 @@ const TERMS: Terms = Terms {
     sweep_after: None,
     ..Terms::PLAIN
 };
-/// Milliseconds. Redis counts a key's life from a moment before the one that dates the record.
+/// Milliseconds that are added to a key's expiry.
+/// Redis counts the expiry from a moment before the record's `written_at`, so the key would otherwise expire too early.
 const AFTERLIFE: u64 = 1000;
 
 #[async_trait(?Send)]
@@ -51,14 +52,14 @@ async fn call(locks: &Locks, space: Space, id: Arc<str>, arguments: &[&str]) -> 
     let record = value.map(|value| {
         let text = String::from_utf8_lossy(&value);
         let (version, rest) = split_number(&text).unwrap_or_default();
-        // The script must read the same version, or no swap would ever succeed.
+        // `reservation.lua` gives such a value the version 0. This must agree with the script, or no swap of the record would ever succeed.
         let version = if text.starts_with(['0', '+']) { 0 } else { version };
         Record::decode(version, rest.as_bytes())
     });
     Ok(Answer::one(id, swapped, record, micros / 1000, TERMS))
 }
 
-/// Everything in one page. The nodes have clocks of their own, so each record's time is given as of one of them.
+/// Lists all records in one page. Each node has its own clock, so each `written_at` is shifted to the latest reading of any node, which keeps the record's age.
 async fn list(locks: &Locks, space: Space) -> Result<Answer> {
     let mut answers = Vec::new();
     for ids in locks.ids_with(space.name()).await?.chunks(scan::PAGE) {

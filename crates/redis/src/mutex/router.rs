@@ -12,7 +12,8 @@ use ipc_mutex_core::time::Moment;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-/// `None` if the options rule the lane out: it greets with no time to ask for credentials, and only the runtime watches `max_hold`.
+/// `None` if the options rule the express lane out.
+/// The lane cannot wait for a provider of credentials when it logs in, and only the runtime watches `max_hold`.
 pub fn router(client: &Client) -> Option<Box<dyn Router>> {
     let server = &client.peer.server;
     if server.credentials.provider.is_some() || server.options.max_hold.is_some() {

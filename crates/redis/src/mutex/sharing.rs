@@ -18,7 +18,8 @@ use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::{Rc, Weak};
 
-/// How many calls are sorted into groups at a time. In a cluster each may look at all before it.
+/// How many calls are sorted into groups at a time.
+/// In a cluster, each call may have to search the groups of all earlier ones, so the work can grow quadratically.
 const SORTED_AT_ONCE: usize = 256;
 
 pub(super) struct Sharing {
@@ -45,7 +46,7 @@ impl Sharing {
     }
 }
 
-/// One caller, until it has its answer from a shared call or from its own.
+/// Counts one caller as active, until that caller has its answer from a shared call or from a call of its own.
 pub(super) struct Turn<'a>(&'a Sharing);
 
 impl Drop for Turn<'_> {
@@ -76,7 +77,8 @@ impl Turn<'_> {
     }
 }
 
-/// Whether the simplest case is likely. For a request that has waited it is not, and a shared call would only cost a round trip.
+/// Whether a shared call is likely to do the step. It handles only exclusive locks that nobody waits for.
+/// For a request that has waited that is unlikely, and a shared call would only cost a round trip.
 fn may_share(step: Step, request: &LockRequest) -> bool {
     let is_first = match step {
         Step::Acquire => request.attempt != Attempt::Steal && !request.was_sent(),
@@ -87,12 +89,13 @@ fn may_share(step: Step, request: &LockRequest) -> bool {
 
 struct Gathered {
     locks: Weak<Locks>,
-    /// The owners for whom a shared call may still take a lock, each with the end of that call.
+    /// The owners for whom a shared call may still take a lock, each with a latch that is set when that call ends.
     under_way: RefCell<HashMap<Owner, Rc<Latch>>>,
 }
 
 impl Gathered {
-    /// A shared call goes on when one of its callers gives up, and may be repeated. That caller's withdrawal must come last.
+    /// Resolves when no shared call can take a lock for `owner` any more. Such a call goes on when one of its callers gives up, and may be repeated.
+    /// That caller's release must come last, or the lock would stay taken.
     async fn landed(&self, owner: &Owner) {
         let end = self.under_way.borrow().get(owner).cloned();
         if let Some(end) = end {
@@ -126,7 +129,7 @@ impl Gathered {
         let Some(first) = members.first() else { return };
         let key = main_key(&first.item.1.id);
         let node = locks.client.node_for(&key);
-        // Calls that go alone know how to connect, and where.
+        // Without a connection, the members call alone: `Client::call` finds the node and connects to it.
         let Some(live) = node.foreground.current().filter(|_| members.len() > 1) else {
             return alone(members);
         };
@@ -177,7 +180,7 @@ impl Exchange for Gathered {
     }
 }
 
-/// These callers go on in their order, once the present task has sent what it can.
+/// Tells these callers to make calls of their own. They resume in their order, once the present task has sent what it can.
 fn alone(parts: impl IntoIterator<Item = Part<Gathered>>) {
     parts.into_iter().for_each(|part| part.answer(Ok(None)));
 }

@@ -96,7 +96,7 @@ pub fn translate(text: &str) -> Result<Translation> {
     Ok(Translation { url, warnings })
 }
 
-/// Empty if the path names none.
+/// The database number in `path`. Empty if the path names none.
 fn database(hosts: &str, path: &str) -> Result<String> {
     let number = path.trim_matches('/');
     if number.bytes().all(|byte| byte.is_ascii_digit()) {
