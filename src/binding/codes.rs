@@ -46,15 +46,15 @@ groups! {
         /// The request was granted before it could be withdrawn.
         GRANTED_ALREADY = -3,
     }
-    /// The express lane.
+    /// What the functions of the express lane return.
     lane: i32 {
-        /// The call's bytes leave with the next write.
+        /// The call's bytes are buffered, and JavaScript sends them with its next flush.
         TOGETHER = 0,
         /// The call could have used the lane if it had a connection.
         NO_LINE = 1,
         /// An answer besides those of `event`: granted, with a token.
         FENCED = 16,
-        /// Added to a number of answers: there are bytes to write now.
+        /// Added to the count of answers that `laneRead` returns, if there are bytes to write now.
         DEPARTING = 4096,
     }
     /// The bits of a request's flags.
@@ -63,9 +63,9 @@ groups! {
         WAIT = 2,
         STEAL = 4,
         FENCED = 8,
-        /// Beside `FENCED`: only a query can see the token.
+        /// Set together with `FENCED` if only a query can see the token. The store may then grant without a token, and draw it for the query.
         DEFERS_TOKEN = 16,
-        /// The factor of `Permits::to_bits`.
+        /// The flags include `Permits::to_bits` multiplied by this, so the permits occupy this bit and the higher ones.
         PERMITS = 32,
     }
 }
@@ -88,7 +88,7 @@ pub struct RequestFlags {
     pub attempt: Attempt,
     /// Whether the grant must carry a fencing token.
     pub fenced: bool,
-    /// Whether the store may leave that token to a query.
+    /// Whether the store may grant without that token, and draw it only when a query asks.
     pub defers_token: bool,
 }
 

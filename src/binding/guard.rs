@@ -4,7 +4,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-/// The error's status is the `code` that JavaScript sees. `#[napi]` recognizes a result by this name.
+/// The error's status is the `code` that JavaScript sees. The alias must be called `Result`, because `#[napi]` recognizes a result type by that name.
 pub type Result<T> = napi::Result<T, &'static str>;
 
 #[inline]

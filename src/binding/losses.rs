@@ -1,16 +1,17 @@
-//! Why holds on servers were lost, for JavaScript that finds a lease over before its inbox has delivered the loss.
+//! The reasons why holds on servers were lost. JavaScript asks here if it sees that a lease is over before its inbox has delivered the loss.
 
 use ipc_mutex_core::error::Error;
 use parking_lot::{Condvar, Mutex};
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-/// A lease ends just before the runtime gives the reason, and a loop that polls the signal looks in between.
+/// How long [`Losses::take`] waits for a reason.
+/// A lease ends just before the runtime gives the reason, and a loop that polls the hold's signal may ask in between.
 const LONGEST_WAIT: Duration = Duration::from_millis(100);
-/// After a wait without a result, no call waits for so long. A thread with many holds must not wait for each.
+/// After a wait without a result, [`Losses::take`] does not wait again for this long. Otherwise a thread with many holds could block once for each.
 const REST: Duration = Duration::from_secs(2);
 
-/// The losses that one environment has not heard yet.
+/// The losses that the inbox of one environment (a JavaScript thread) has not delivered yet.
 #[derive(Default)]
 pub struct Losses {
     state: Mutex<State>,

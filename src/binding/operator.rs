@@ -1,4 +1,4 @@
-//! What the commands need to know of a store without connecting to it.
+//! What the command-line tool needs to know of a store without connecting to it.
 
 use super::guard;
 use ipc_mutex_backend::url::{Server, Target};
@@ -8,15 +8,15 @@ use napi_derive::napi;
 /// A URL for the same server, under which the same names are other locks.
 #[napi(object, object_from_js = false)]
 pub struct OtherUrl {
-    /// Continues "the lock is held".
+    /// Describes this kind of lock in a message, in words that continue "the lock is held".
     pub place: String,
     /// For people: without secrets.
     pub shown: String,
-    /// For a query.
+    /// The URL with which a command queries these locks.
     pub url: String,
 }
 
-/// The SQL for the table that the lock at `url` needs, if any. `variables` has the values of those that the URL's target lists.
+/// The SQL for the table that the lock at `url` needs, if any. `variables` has the values of the environment variables that the URL's target lists.
 #[napi]
 pub fn table_schema(url: String, variables: String) -> guard::Result<Option<String>> {
     guard::run(|| {

@@ -4,12 +4,12 @@ use ipc_mutex_core::reservation::{Answer, Operation, Record, Swap, Version};
 use serde_json::Value;
 use std::sync::Arc;
 
-/// A worker's frame may hold any text. One that is no JSON becomes `null`, an operation that only lists.
+/// Never fails, because a message from a cluster worker may hold any text. Text that is no JSON becomes `null`, which [`operation`] reads as a listing.
 pub fn parse(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_default()
 }
 
-/// Of one call in a batch.
+/// The number under which JavaScript awaits the answer to one call of a batch.
 pub fn number_of(call: &Value) -> u32 {
     call["number"].as_u64().unwrap_or_default() as u32
 }

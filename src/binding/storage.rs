@@ -1,4 +1,5 @@
-//! Marks and records on servers: each function hands a command to the runtime; answers come through the inbox.
+//! Marks and records on servers: each function hands a command to the runtime.
+//! Answers come through the inbox of the environment `env`, under the number `call`.
 
 use super::remote::wanted;
 use super::{environment, guard, record_json};
@@ -29,7 +30,7 @@ fn on_records(env: u32, mutex: u32, space: Space, calls: &str) -> Vec<Command> {
     calls.as_array().into_iter().flatten().map(one).collect()
 }
 
-/// Gives a full server back the connections that only serve schedules.
+/// For a server that is at its limit of connections: closes the connections that only serve schedules.
 #[napi]
 pub fn remote_make_room(env: u32, call: u32, mutex: u32) -> guard::Result<()> {
     guard::run(|| send([command(env, call, mutex, None, Operation::MakeRoom)]))
@@ -50,7 +51,7 @@ pub fn remote_note_once(mutex: u32) -> guard::Result<()> {
     guard::run(|| send([Command::NoteOnce { mutex: MutexId(mutex) }]))
 }
 
-/// `call` receives the mark, in decimal. Unlike `remoteRaiseMark` with a period of 0, this does not announce the try of a job.
+/// `call` receives the mark, in decimal. `remoteRaiseMark` with a period of 0 reads it too, but also tells the store that a job is about to try its lock.
 #[napi]
 pub fn remote_read_mark(env: u32, call: u32, mutex: u32, id: String) -> guard::Result<()> {
     guard::run(|| send([command(env, call, mutex, Some(id), Operation::Read)]))
@@ -62,7 +63,8 @@ pub fn remote_list_marks(env: u32, call: u32, mutex: u32) -> guard::Result<()> {
     guard::run(|| send([command(env, call, mutex, None, Operation::List)]))
 }
 
-/// `call` receives the JSON `[marks, { locks, runs, reservations }]` of the ids with one of the `prefixes`, or nothing from a store with an index.
+/// `call` receives the JSON `[marks, { locks, runs, reservations }]` of the ids with one of the `prefixes`.
+/// It receives nothing from a store whose listings use an index.
 #[napi]
 pub fn remote_survey(env: u32, call: u32, mutex: u32, prefixes: Vec<String>, reads_marks: bool) -> guard::Result<()> {
     guard::run(|| {

@@ -1,4 +1,4 @@
-//! Uses the files of marks and reservations away from JavaScript's thread. `lib/models/machine/file-queue.js` sends one batch at a time.
+//! Reads and writes the files of marks and reservations outside JavaScript's thread. `lib/models/machine/file-queue.js` sends one batch at a time.
 
 use super::find_session;
 use crate::binding::environment::find;
@@ -34,7 +34,7 @@ pub fn start(session: u32, calls: &str, work: Work) -> Result<()> {
         }
     };
     let builder = thread::Builder::new().name("ipc-mutex files".into());
-    // A process at its limit of threads blocks for the disk, and loses no job.
+    // If no thread can be started, JavaScript's thread does the work. It then blocks for the disk, but no job is lost.
     if builder.spawn(work.clone()).is_err() {
         work();
     }
