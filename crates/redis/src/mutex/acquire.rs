@@ -1,7 +1,7 @@
 //! Taking a lock: ask, and if it is taken, subscribe, ask again for a place in the queue, and wait to be told.
 //!
 //! Every request allocates the future of [`acquire`].
-//! To keep that future small, the steps are boxed that a request does not take if it gets the lock in a shared call (`sharing.rs`).
+//! Boxing keeps it small: a request that gets its lock in a shared call (`sharing.rs`) does not pay for the steps that it skips.
 
 use super::answer::{self, Micros, Standing};
 use super::channel::{channel, warn_of_polling};
