@@ -77,7 +77,7 @@ impl<V> Line<V> {
 
 impl<V> Member<V> {
     /// Sends the verdict, and resolves when the request has acted on it and left the line. So the members claim their grants one by one:
-    /// the grants keep their order, and a lease renewal that the first claim makes also serves the others.
+    /// the grants keep their order, and a lease renewal that the first claim makes can serve the others too.
     pub async fn tell(&self, verdict: Verdict<V>) {
         if let Some(sender) = self.verdict.take() {
             // The caller may have given up.

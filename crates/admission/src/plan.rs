@@ -36,7 +36,8 @@ pub enum Write {
 
 /// What a waiter has to watch.
 pub enum Obstacle<'a> {
-    /// The key of an earlier waiter. As long as that waiter is in the queue, no release lets the watching one enter.
+    /// The key of an earlier waiter that would block the watching one even if all present holders released.
+    /// Either that waiter is not passable, or the two do not fit together with the waiters between them.
     Place(&'a str),
     /// The holders, and all earlier waiters.
     Anybody,

@@ -19,7 +19,7 @@ pub enum Origin {
     Read,
     /// Remembered from when this process last left the semaphore. Others may have queued since.
     Memory,
-    /// The answer to a direct entry (one that bypasses the queue). It shows only the holders that this entry has added.
+    /// The answer to a direct entry (one without a place in the queue). It shows only the holders that this entry has added.
     Entry,
     /// A read after Consul has refused an entry because of a lock delay.
     Delay,

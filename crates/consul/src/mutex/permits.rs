@@ -34,7 +34,7 @@ struct Semaphore {
     in_vain: Cell<u32>,
     /// How often the line has waited for a change since its last entry.
     looks: Cell<u32>,
-    /// The processes ahead of the first waiting member. They are checked for signs of life as long as they are kept here.
+    /// Other processes that the first waiting member waits for, as holders or earlier waiters. They are checked for signs of life as long as they are kept here.
     ahead: Cell<Vec<Rc<Suspect>>>,
 }
 

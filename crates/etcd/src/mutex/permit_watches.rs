@@ -61,7 +61,8 @@ impl PermitWatches {
         Ok(())
     }
 
-    /// Resolves when the key `place` is deleted after `revision`. Without a `place`, resolves when any watched key is deleted or the main key changes.
+    /// Resolves when the key `place` is written or deleted after `revision`. Without a `place`, resolves when any watched key is deleted or the main key changes.
+    /// Also resolves, after a pause, when a watch has ended.
     async fn next(&mut self, keys: &Keys, revision: i64, place: Option<&str>) {
         while let Some(change) = select_all(self.all.values_mut().map(|watcher| Box::pin(watcher.next())))
             .await

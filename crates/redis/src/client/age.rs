@@ -46,7 +46,8 @@ pub struct Marker<'a> {
 }
 
 impl Marker<'_> {
-    /// Gives the age that the marker records. First writes the age `known` if the marker is missing, is of another tenure, or records a lower age.
+    /// Gives the age that the marker records. First writes the age `known` if the marker is missing, is of another tenure, or records an age that is
+    /// at least a second lower. `since.lua` has the rules for a caller or a marker without an epoch.
     pub async fn exchange(&self, link: &Rc<Link>, live: &Live, known: Duration) -> Result<Duration, Fault> {
         let key = format!("{{{}}}lock.IPC-Mutex-rpm:since", self.tag);
         let epoch = self.epoch.map(|epoch| epoch.to_string()).unwrap_or_default();

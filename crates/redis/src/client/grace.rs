@@ -186,7 +186,8 @@ impl Tenure {
         let age = match self.epoch {
             None | Some(0) if was_never_promoted => return Ok((age::uptime(link, live).await?, false)),
             None if live.hello.is_cluster => age::of_replicas(link, live).await,
-            // A single address may switch to a node long after that node's promotion, so the age of the replicas' connections proves nothing.
+            // A single address may switch to a node long after that node's promotion, and the former primary may grant locks until then.
+            // So the age of the replicas' connections, which dates the promotion, does not count.
             None => Duration::ZERO,
             Some(0) if named_for.is_zero() => age::of_replicas(link, live).await,
             // Sentinels keep counting across a restart of the node, so the uptime caps their count.

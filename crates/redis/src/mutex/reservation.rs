@@ -52,7 +52,7 @@ async fn call(locks: &Locks, space: Space, id: Arc<str>, arguments: &[&str]) -> 
     let record = value.map(|value| {
         let text = String::from_utf8_lossy(&value);
         let (version, rest) = split_number(&text).unwrap_or_default();
-        // `reservation.lua` gives such a value the version 0. This must agree with the script, or no swap of the record would ever succeed.
+        // `reservation.lua` gives the version 0 to a value that begins with `0` or `+`. This must agree with the script, or no swap of that record would ever succeed.
         let version = if text.starts_with(['0', '+']) { 0 } else { version };
         Record::decode(version, rest.as_bytes())
     });

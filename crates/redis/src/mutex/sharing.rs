@@ -77,8 +77,8 @@ impl Turn<'_> {
     }
 }
 
-/// Whether a shared call is likely to do the step. It handles only exclusive locks that nobody waits for.
-/// For a request that has waited that is unlikely, and a shared call would only cost a round trip.
+/// Whether a shared call is likely to do the step. Such a call handles only exclusive locks that nobody waits for.
+/// If the request has waited, the lock is probably contended, and a shared call would only cost a round trip.
 fn may_share(step: Step, request: &LockRequest) -> bool {
     let is_first = match step {
         Step::Acquire => request.attempt != Attempt::Steal && !request.was_sent(),
