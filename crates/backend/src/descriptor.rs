@@ -18,12 +18,12 @@ pub struct Descriptor {
     pub connect: fn(&Server, Context) -> Connecting<'_>,
 }
 
-/// What callers must know of a server before it is connected. The default is one that knows locks by their ids, and has no limits.
+/// What callers must know of a server before it is connected. The default describes a server that knows locks by their ids, and has no limits.
 #[derive(Default)]
 pub struct Capabilities {
-    /// If the server knows locks only by numbers: the number of an id. Ids with one number are one lock.
+    /// If the server knows locks only by numbers, as with advisory locks: gives the number for an id. Ids that get the same number are the same lock.
     pub order_key: Option<fn(&Server, &str) -> u64>,
-    /// Whether a lock takes two keys, one after the other.
+    /// Whether a lock takes two numeric keys at the server, one after the other, as with PostgreSQL's 32-bit and 64-bit advisory keys together.
     pub has_two_keys: bool,
     /// Whether a new primary may withhold grants for a grace period.
     pub has_grace: bool,
@@ -41,10 +41,10 @@ pub struct Capabilities {
 
 /// A URL for the same server, under which the same names are other locks.
 pub struct OtherUrl {
-    /// Continues "the lock is held", as "in the table of locks" does.
+    /// Where this URL keeps its locks, in words that complete the message "the lock is held ...". An example is "in the table of locks".
     pub place: &'static str,
-    /// What the user would write, with `***` for what may be secret.
+    /// The URL as the user would write it, with `***` for what may be secret.
     pub shown: String,
-    /// The same locks, by the kind of connection that is best for a query.
+    /// The URL by which to query these locks. It may ask for another kind of connection than `shown`, one that suits a query better.
     pub url: String,
 }

@@ -3,8 +3,9 @@
 //! On most servers the limit is only a moment at which the runtime releases the hold. Where [each hold expires by itself](crate::Backend::expires_holds),
 //! the limit is *stored*: a message asks for a *span* that ends with the limit, in place of the `ttl`, so a crash frees the lock by then.
 //!
-//! Messages overtake each other, so a short span must never replace a longer one at the server. The exception is a *shortening*, which follows a
-//! lowered limit. It may undo any other message that is sent before its answer arrives, so no such message proves anything.
+//! Messages can overtake each other, so an ordinary renewal must never replace a longer span at the server with a shorter one. Only a *shortening* does:
+//! the message that follows a lowered limit. It may undo any other message that is sent before its answer arrives. So the answer to such a message is
+//! no *proof*: it does not show how long the server keeps the hold, and does not extend the lease.
 //!
 //! If the answer to a shortening is lost, `extend()` fails, and the hold cannot be extended past the lowered limit.
 
@@ -13,11 +14,12 @@ use ipc_mutex_core::time::Moment;
 use std::cell::Cell;
 use std::time::Duration;
 
-/// A grant needs time to reach its caller. JavaScript's own timer ends a hold whose limit is shorter.
+/// A shorter limit is raised to this, because a grant needs time to reach its caller. JavaScript's own timer ends a hold whose limit is shorter.
 const SHORTEST_LIMIT: Duration = Duration::from_millis(250);
-/// The shortest first span of a hold whose limit starts later: it may have to be renewed until then.
+/// The shortest span of a grant with [`MaxHold::Announced`]. That limit starts some time after the grant, and the hold may need renewals until then.
 const SHORTEST_INTERIM: Duration = Duration::from_secs(1);
-/// A lease that ends so shortly before the limit has only missed the grant's round trip.
+/// If a lease ends within this time before the limit, the loss is blamed on the limit, and not on a failed renewal. A lease counts from when its
+/// request was sent, but the limit counts from when the grant arrived. So a lease of the limit's length ends one round trip before the limit.
 const NEARLY: Duration = Duration::from_millis(100);
 const NEVER: Moment = Moment(u64::MAX);
 
@@ -25,7 +27,7 @@ const NEVER: Moment = Moment(u64::MAX);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MaxHold {
     FromGrant(Duration),
-    /// The caller will [set](Limit::set) this limit, as when it has all of several names.
+    /// The limit does not start with the grant. The caller will [set](Limit::set) it later, for example once it holds all of several names.
     Announced(Duration),
 }
 
@@ -36,13 +38,13 @@ pub struct Limit {
     lease: Lease,
     is_stored: bool,
     grant_span: Cell<Duration>,
-    /// When the holder gives up, and the length from which that follows.
+    /// When the limit ends the hold, and the length that the limit was set to.
     end: Cell<Option<(Moment, Duration)>>,
     /// The latest end of a lease that any message may have given.
     promised: Cell<Moment>,
     /// When to renew the present lease, if it is shorter than the `ttl`.
     renew_short_at: Cell<Option<Moment>>,
-    /// Earlier messages prove nothing. [`NEVER`] while a shortening is unanswered.
+    /// When the last shortening was answered. A message that was sent before then is no proof. [`NEVER`] while a shortening is unanswered.
     proofs_from: Cell<Moment>,
     /// How many shortenings the server has answered.
     shortenings: Cell<u64>,
@@ -80,7 +82,8 @@ impl Limit {
         self.grant_span.get()
     }
 
-    /// Whether a grant that counts from `sent` is of use. A short one needs time for the renewal that takes it to the limit.
+    /// Whether a grant whose lease counts from `sent` is recent enough to use. A grant for less than the `ttl` must have more than half its span left:
+    /// it needs time for the renewal that extends its lease to the limit.
     pub fn is_fresh(&self, sent: Moment, now: Moment) -> bool {
         match self.grant_span() {
             span if span < self.lease.terms.ttl => now < sent + span / 2,
@@ -88,7 +91,7 @@ impl Limit {
         }
     }
 
-    /// The server is too slow for a short grant: further attempts ask for the `ttl`, and a shortening follows the grant.
+    /// Makes further attempts ask for the whole `ttl`, because a grant for less may expire before it arrives. A shortening then follows the grant.
     pub fn ask_for_ttl(&self) {
         self.grant_span.set(self.lease.terms.ttl);
     }
@@ -112,7 +115,7 @@ impl Limit {
         }
     }
 
-    /// The hold ends `length` from `now`, or never. A stored limit may cut the lease short.
+    /// Sets the limit: the hold ends `length` from `now`, or never. A stored limit may cut the lease short.
     pub fn set(&self, length: Option<Duration>, now: Moment) {
         self.end.set(length.map(|length| (self.end_of(length, now), length)));
         if let Some(end) = self.end().filter(|_| self.is_too_long())
@@ -122,12 +125,13 @@ impl Limit {
         }
     }
 
-    /// Whether this limit would need a shortening.
+    /// Whether a limit of `length` from `now` would need a shortening.
     pub fn would_shorten(&self, length: Duration, now: Moment) -> bool {
         self.is_stored && self.end_of(length, now) < self.promised.get()
     }
 
-    /// The holder of a stored limit gives up first, by the margin of the lease rule.
+    /// When a limit of `length` from `now` ends the hold. With a stored limit, the holder gives up before the server's expiry, by the same margin for clock
+    /// drift as with any lease ([`LeaseConfig::valid_until`]).
     fn end_of(&self, length: Duration, now: Moment) -> Moment {
         let ttl = length.max(SHORTEST_LIMIT);
         match self.is_stored {
@@ -140,12 +144,12 @@ impl Limit {
         }
     }
 
-    /// When the holder gives up.
+    /// When the limit ends the hold.
     pub fn end(&self) -> Option<Moment> {
         self.end.get().map(|(end, _)| end)
     }
 
-    /// The length of the limit, if it explains that the hold ends `now`.
+    /// The length of the limit, if `now` is past the limit or [nearly](NEARLY) so. The limit is then the reason why the hold ends.
     pub fn reached(&self, now: Moment) -> Option<Duration> {
         let (end, length) = self.end.get()?;
         (now + NEARLY >= end).then_some(length)
@@ -164,17 +168,18 @@ impl Limit {
         self.renew_short_at.get().filter(|_| !self.lasts_until(self.end()))
     }
 
-    /// Renews a short lease without waiting for its turn.
+    /// Makes the renewal of a [short](Self::is_short) lease due `now` at the latest.
     pub fn hurry(&self, now: Moment) {
         self.renew_short_at.update(|due| due.map(|due| due.min(now)));
     }
 
-    /// Whether the server's expiry suits a limit that ends at `end`, or the present one if that ends sooner.
+    /// Whether the server's expiry agrees with a limit that ends at `end`, or with the present limit if that ends sooner.
+    /// It agrees if the lease has the whole `ttl` or reaches that limit, and no shortening is needed or unanswered.
     pub fn is_in_force(&self, end: Option<Moment>) -> bool {
         self.covers(end) && !self.is_too_long() && self.proofs_from.get() != NEVER
     }
 
-    /// Begins to follow the limit that was just [set](Self::set).
+    /// Returns an [`Extension`], which tells when the server has confirmed the limit that was just [set](Self::set).
     pub fn extension(&self) -> Extension {
         Extension {
             end: self.end(),

@@ -44,7 +44,8 @@ pub struct LockRequest {
     pub attempt: Attempt,
     /// Whether a fencing token is wanted. The 1.x `acquire()` wants none and must not pay for one.
     pub fenced: bool,
-    /// Whether only a query can see that token. A store whose tokens are expensive may grant without one, and draw it for the query.
+    /// Whether the caller cannot read its fencing token, so that only a query can show it. A store whose tokens are expensive may then grant without a
+    /// token, and draw one when a query asks.
     pub defers_token: Cell<bool>,
     /// Whether this is the try of a job, for which "busy" means that the job is running. A store may withhold that answer while the holder may be dead.
     pub is_job: bool,
@@ -105,7 +106,7 @@ impl LockRequest {
         Self { fenced, ..self }
     }
 
-    /// The same request, for a caller that can or cannot read its token.
+    /// The same request, with the field `defers_token` set as given.
     pub fn deferring_token(self, defers_token: bool) -> Self {
         self.defers_token.set(defers_token);
         self
@@ -137,7 +138,7 @@ impl LockRequest {
         self.id.strip_prefix(SEMAPHORE).unwrap_or_else(|| url::shown(&self.id))
     }
 
-    /// A message that may take the lock, or a place in its queue, has left for the server. A store with its own record need not report this.
+    /// Notes that a message that may take the lock, or a place in its queue, has left for the server. A store that tracks this itself need not report it.
     pub fn sent(&self) {
         self.was_sent.set(true);
     }
@@ -151,7 +152,7 @@ impl LockRequest {
         self.waited.update(|waited| waited.max(Waited::WithoutPlace));
     }
 
-    /// A request that has waited outlives a short failure, see [`super::AcquireError::Fatal`].
+    /// Whether the request has had to wait. If so, it survives rejected credentials for a while, see [`super::AcquireError::Fatal`].
     pub fn has_waited(&self) -> bool {
         self.waited.get() != Waited::No
     }
@@ -217,12 +218,13 @@ impl LockRequest {
         self.is_refused.get()
     }
 
-    /// The server has rejected the credentials of this request, or of earlier ones in its local queue, without a break `since` then.
+    /// Notes that the server has been rejecting the credentials from the moment `since` on, without a success in between. That moment may stem from an
+    /// earlier request in the same local queue.
     pub fn denied(&self, since: Moment) {
         self.denied_since.set(Some(since));
     }
 
-    /// The server has accepted the credentials: the next denial counts anew.
+    /// Notes that the server has accepted the credentials, so the time in [`Self::denied_since`] starts again with the next rejection.
     pub fn authorized(&self) {
         self.denied_since.set(None);
     }
@@ -231,13 +233,13 @@ impl LockRequest {
         self.denied_since.get()
     }
 
-    /// While this request was under way, its process got `token` for a hold that excludes it.
+    /// Notes that a *rival* was granted `token` while this request was under way. A rival is a request of this process whose hold excludes this one.
     pub fn rival_granted(&self, token: Option<u64>) {
         self.rival_token.update(|known| known.max(token));
     }
 
-    /// The grant will answer a message that is not sent yet. So the grant is later than all rivals, even with a smaller token: a server that has
-    /// lost its data may count from the start.
+    /// Forgets the tokens of [rivals](Self::rival_granted). A store calls this when the grant can only answer a message that is not sent yet. Such a grant
+    /// is later than those of the rivals, even if its token is smaller: a server that has lost its data may count tokens from the start.
     pub fn restarted(&self) {
         self.rival_token.set(None);
     }
@@ -272,7 +274,7 @@ impl LockRequest {
         self.lease.end();
     }
 
-    /// The release has found that somebody took the hold away. That is a loss, however late the answer is.
+    /// Notes that the release has found that somebody took the hold away. The release then reports a loss, even if the lease has run out meanwhile.
     pub fn robbed(&self) {
         self.was_robbed.set(true);
         self.ended();

@@ -2,15 +2,15 @@
 
 use crate::options::Credentials;
 
-/// Statements have no closing semicolon.
+/// The statements that create a table and grant its use. They have no closing semicolon.
 pub struct Schema {
     /// What to know before running the statements, line by line.
     pub notes: &'static [&'static str],
-    /// They do nothing if the table exists.
+    /// The statements that create the table. They do nothing if the table exists.
     pub definitions: Vec<String>,
-    /// Each without its `TO <user>`.
+    /// The `GRANT` statements, each without its `TO <user>`.
     pub grants: Vec<String>,
-    /// Quoted. See [`grantee`].
+    /// The user who receives the grants, already quoted. See [`grantee`].
     pub grantee: Option<String>,
 }
 
@@ -24,7 +24,7 @@ impl Schema {
         Vec::from_iter(self.whole_grants()).join("; ")
     }
 
-    /// A file for a migration. It runs as it is, so grants for an unknown user are comments.
+    /// The text of a migration file. It must run unedited, so the grants are commented out if the user is unknown.
     pub fn script(&self) -> String {
         let sign = if self.grantee.is_some() { "" } else { "-- " };
         let notes = self.notes.iter().map(|note| format!("-- {note}\n"));
@@ -39,7 +39,8 @@ impl Schema {
     }
 }
 
-/// The URL's user between two `quote`s. `None` if a function may name another user, or if the name would steer a terminal.
+/// The URL's user between two `quote`s. `None` if the option `credentials` is a function, which may name another user, or if the name has control
+/// characters, which a terminal would act on.
 pub fn grantee(credentials: &Credentials, quote: &str) -> Option<String> {
     let is_shown = |user: &&str| credentials.provider.is_none() && !user.contains(char::is_control);
     let user = credentials.user.as_deref().filter(is_shown)?;

@@ -1,4 +1,5 @@
-//! A host that has no descriptor, memory or thread left. That passes, so it is an outage and says nothing about the configuration.
+//! Recognizes the errors of a machine that has run out of file descriptors, memory or threads.
+//! Such a shortage is temporary, so it is reported as an outage, and not as a mistake in the configuration.
 
 use ipc_mutex_core::error::Kind;
 use std::io;

@@ -12,7 +12,8 @@ use std::sync::Arc;
 /// Names one write of a mark; see [`MarkStorage::claim_mark`].
 pub type Receipt = Rc<Cell<Option<String>>>;
 
-/// A call of a [`MarkStorage`] or a [`RecordStorage`], as it travels to the runtime's thread. `Claim` has the number under which the caller hears the [`Receipt`].
+/// A call of a [`MarkStorage`] or a [`RecordStorage`], as it travels to the runtime's thread.
+/// The [`Receipt`] of a `Claim` goes to JavaScript in a notice of its own, under the call number `listener`.
 #[derive(Debug)]
 pub enum Operation {
     Raise(u64),
@@ -30,17 +31,19 @@ pub enum Operation {
 #[async_trait(?Send)]
 pub trait MarkStorage {
     /// Stores the larger of `period` and the [mark](ipc_mutex_core::mark) of lock `id`, atomically and without expiry. Returns the previous mark, or 0.
-    /// So a period of 0 only reads. The answer tells `once()` whether this call has raised the mark, so a write that may have met an earlier copy
-    /// of itself fails with `Connect`. Concurrent calls share round trips. Bounded by the caller; must be safe to drop.
+    /// So a period of 0 only reads. The answer tells `once()` whether this call has raised the mark. If the store has sent the write twice, the first copy
+    /// may have raised the mark, and the answer to the second would hide that. Such a call fails with `Connect`.
+    /// Concurrent calls share round trips. Bounded by the caller; must be safe to drop.
     async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64>;
 
-    /// Reads the mark. JavaScript before 2.8.0 announces a job's try by [`MarkStorage::raise_mark`] with a period of 0; this announces nothing.
+    /// Reads the mark. JavaScript before 2.8.0 calls [`MarkStorage::raise_mark`] with a period of 0 just before a job's try, so a store may take that call
+    /// as a sign that the next try of the lock is a job's. This call is no such sign.
     async fn read_mark(&self, id: Arc<str>) -> Result<u64> {
         self.raise_mark(id, 0).await
     }
 
-    /// [`MarkStorage::raise_mark`] for a caller that may lose the lock meanwhile. A store that can tell the write's fate later fills in `receipt` before
-    /// the write leaves.
+    /// [`MarkStorage::raise_mark`] for a caller that may lose the lock meanwhile. If the store can find out later whether the write took effect, it fills
+    /// in `receipt` before it sends the write. The caller can then ask [`MarkStorage::owns_mark`].
     async fn claim_mark(&self, id: Arc<str>, period: u64, _receipt: Receipt) -> Result<u64> {
         self.raise_mark(id, period).await
     }
@@ -51,7 +54,7 @@ pub trait MarkStorage {
         Ok(false)
     }
 
-    /// The server is full. Closes the connections that no lock or run needs, and returns whether there were any.
+    /// Called when the server accepts no more connections. Closes those that no lock or run needs, and returns whether there were any.
     async fn make_room(&self) -> bool {
         false
     }
@@ -59,7 +62,8 @@ pub trait MarkStorage {
     /// The marks of all locks, each once, in no order. Each exchange is bounded by `connect_timeout`.
     async fn list_marks(&self) -> Result<Vec<Listed>>;
 
-    /// `None`, without a request, from a store whose listings use an index. Each exchange is bounded by `connect_timeout`.
+    /// Finds what `scope` asks for in one pass over the keys. A store whose listings use an index returns `None`, without a request.
+    /// Each exchange is bounded by `connect_timeout`.
     async fn survey(&self, _scope: &Scope) -> Result<Option<Survey>> {
         Ok(None)
     }

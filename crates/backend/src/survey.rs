@@ -1,4 +1,4 @@
-//! One pass over the keys of a store that has no index. Each of its listings would be a pass of its own.
+//! A survey finds marks, locks, runs and reservations in one pass over a store's keys. In a store without an index, listing each kind would take a pass.
 
 use ipc_mutex_core::mark::Listed;
 use ipc_mutex_core::mode::SEMAPHORE;
@@ -19,7 +19,7 @@ impl Scope {
     }
 }
 
-/// The marks, and the ids of everything else.
+/// What a survey has found: the marks, and only the ids of locks, runs and reservations.
 #[derive(Debug, Clone, Default)]
 pub struct Survey {
     pub marks: Vec<Listed>,

@@ -2,7 +2,7 @@
 
 use crate::error::{Error, Kind, Result};
 
-/// Enough for JavaScript's last date. With a fixed width, the order of the texts is that of the numbers.
+/// The width of a stored mark, which is enough for JavaScript's last date. With a fixed width, the order of the texts is that of the numbers.
 const DIGITS: usize = 16;
 
 /// A mark in a listing.
@@ -12,7 +12,7 @@ pub struct Listed {
     pub id: String,
     /// Whether the store keeps only a digest of the id.
     pub is_digest: bool,
-    /// `None` for a foreign value, and 0 for a mark that was cleared.
+    /// The mark. `None` if the stored value is not a mark, and 0 for a mark that was cleared.
     pub period: Option<u64>,
 }
 
@@ -31,10 +31,10 @@ pub fn encode(period: u64) -> String {
     format!("{period:0DIGITS$}")
 }
 
-/// An empty value is no mark, and gives 0.
+/// Reads a stored mark. An empty value means that there is none, and gives 0.
 ///
 /// # Errors
-/// `Server` for a foreign value. The message calls it `place`.
+/// `Server` if the value is not a mark. The message names `place` as where the value is stored.
 pub fn decode(value: &[u8], place: &str) -> Result<u64> {
     if [0, DIGITS].contains(&value.len()) && value.iter().all(u8::is_ascii_digit) {
         return Ok(value.iter().fold(0, |sum, digit| sum * 10 + u64::from(digit - b'0')));

@@ -28,7 +28,7 @@ impl Space {
 pub struct Version {
     /// Grows with every write of a key, also across deletion and if the body stays the same. Below 2^53.
     pub number: u64,
-    /// Whatever else the driver needs to swap this state.
+    /// Whatever the store needs besides `number` to make a swap conditional on this state.
     pub tag: Option<Arc<str>>,
 }
 
@@ -47,12 +47,12 @@ pub struct Record {
 }
 
 impl Record {
-    /// The value for a store that keeps no time of writing itself.
+    /// The stored value of a record, for a store that keeps no time of writing itself: the time, a space, and the body.
     pub fn encode(written_at: u64, body: &str) -> String {
         format!("{written_at} {body}")
     }
 
-    /// The reverse of [`Self::encode`]. A foreign value gives an empty body.
+    /// The reverse of [`Self::encode`]. A value in another format gives an empty body.
     pub fn decode(version: u64, value: &[u8]) -> Self {
         let parts = str::from_utf8(value).ok().and_then(split_number);
         let (written_at, body) = parts.unwrap_or_default();
@@ -91,7 +91,8 @@ impl Swap {
 pub enum Operation {
     /// Shows every swap that was complete when the call began.
     Read(Arc<str>),
-    /// Atomic. After an error it may have happened, or may still happen. A store that may have met an earlier copy of it fails with `Connect`.
+    /// Atomic. After an error it may have happened, or may still happen. If the store has sent the swap twice, the second copy may conflict only because
+    /// the first took effect. A store that cannot rule this out fails with `Connect`.
     Swap(Arc<str>, Swap),
     /// The page at a cursor, or the first page.
     List(Option<String>),
@@ -100,14 +101,14 @@ pub enum Operation {
 /// What the rules must know of a store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Terms {
-    /// By how much a reading of the clock may lag, because the store cuts off the rest.
+    /// By how much a reading of the store's clock may lag, because the store rounds its time down.
     pub resolution: u64,
-    /// How long after its end a sweep may remove a reservation. `None` if the store removes records itself.
+    /// How long after a reservation's end a client may delete its record as garbage. `None` if the store removes records itself.
     pub sweep_after: Option<u64>,
 }
 
 impl Terms {
-    /// A store that tells milliseconds, and removes nothing.
+    /// The terms of a store whose clock shows milliseconds, and that removes no record by itself.
     pub const PLAIN: Self = Self {
         resolution: 1,
         sweep_after: Some(0),
@@ -118,7 +119,7 @@ impl Terms {
 pub struct Answer {
     /// Whether a swap took place. If so, `records` has exactly what it wrote. Otherwise `records` is as a read gives it.
     pub swapped: bool,
-    /// By their ids.
+    /// The records, each with its id.
     pub records: Vec<(Arc<str>, Record)>,
     /// The cursor of the next page, if there is one.
     pub next: Option<String>,
@@ -128,7 +129,7 @@ pub struct Answer {
 }
 
 impl Answer {
-    /// To a read or a swap.
+    /// The answer to a read or a swap.
     pub fn one(id: Arc<str>, swapped: bool, record: Option<Record>, now: u64, terms: Terms) -> Self {
         Self {
             swapped,

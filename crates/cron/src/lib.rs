@@ -7,7 +7,7 @@ use croner::{Cron, CronError};
 pub use zoned::Offsets;
 use zoned::{Zone, Zoned};
 
-/// `croner` knows only the first three letters of these.
+/// The full names of months and weekdays. `croner` knows only their first three letters, so `parse` shortens them.
 const NAMES: &str = "JANUARY FEBRUARY MARCH APRIL JUNE JULY AUGUST SEPTEMBER OCTOBER NOVEMBER DECEMBER \
      SUNDAY MONDAY TUESDAY WEDNESDAY THURSDAY FRIDAY SATURDAY";
 

@@ -6,7 +6,7 @@ use std::cmp::Ordering;
 use time::{Date, Month, OffsetDateTime};
 
 const DAY: i64 = 86_400;
-/// Ends the search of a pattern without times. The rarest date, 29 February on a given weekday, can be 40 years away.
+/// How far a search looks, so that it ends for a pattern that never matches. The rarest date, 29 February on a given weekday, can be 40 years away.
 const HORIZON_YEARS: u32 = 41;
 
 /// Gives the seconds by which a zone's clock is ahead of UTC at an instant.
@@ -15,7 +15,8 @@ pub type Offsets<'a> = &'a dyn Fn(i64) -> Option<i64>;
 /// The time zone of one search.
 pub struct Zone<'a> {
     offsets: Offsets<'a>,
-    /// The start and the end of the skipped wall times that the search met last. `croner` tries each second of them, and an offset is slow to get.
+    /// The start and the end of the last *gap* that the search met: the wall times that are skipped when the clock is put forward.
+    /// It is cached, because `croner` tries each second of a gap, and a call of `offsets` is slow.
     gap: Cell<(i64, i64)>,
 }
 
@@ -84,7 +85,7 @@ impl<'a> Zoned<'a> {
             return Some(Resolution::Gap);
         }
         let by_offset_at = |instant| Self::at(wall - (self.zone.offsets)(instant)?, self.zone);
-        // These differ if the clock is changed near that day.
+        // Reads `civil` with the zone's offset before that day, and with its offset after that day. The two differ if the clock is changed in between.
         let (before, after) = (by_offset_at(midnight - DAY)?, by_offset_at(midnight + 2 * DAY)?);
         Some(match (before.civil == civil, after.civil == civil) {
             (true, true) if before.instant != after.instant => Resolution::Ambiguous(before, after),

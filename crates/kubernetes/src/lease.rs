@@ -106,7 +106,8 @@ pub fn record(lease: &Value, now: u64) -> Result<Record> {
 }
 
 /// The `resourceVersion` of a Lease or a list, as a number below 2^53, which [`Version`] requires.
-/// Some servers use a time in nanoseconds, which is larger. It is cut to microseconds, which still tell the writes of one Lease apart.
+/// Some servers use a time in nanoseconds, which is larger: GKE has versions such as 1758568538175839001.
+/// Such a version is cut to microseconds, which still tell the writes of one Lease apart.
 pub fn version(object: &Value) -> Result<u64> {
     match metadata(object, "resourceVersion").parse::<u64>() {
         Ok(number) if number < VERSION_LIMIT => Ok(number),

@@ -35,7 +35,7 @@ impl Reservations {
             let record = self.records.get(&id).cloned();
             return Answer::one(id, false, record, now, Terms::PLAIN);
         };
-        // By the date, so that tokens also grow across a restart.
+        // A version serves as a reservation's fencing token. It is at least the date in microseconds, so that tokens also grow across a restart.
         self.last_version = (self.last_version + 1).max(clock::wall_ms() * 1000);
         let record = swap.body.map(|body| Record {
             version: self.last_version.into(),

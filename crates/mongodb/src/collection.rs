@@ -148,6 +148,7 @@ impl Store for Collection {
             Channel::Work if !operations.is_empty() => self.perform_and_note(session, operations).await,
             // These exchanges are not tracked. An empty one writes nothing, and `await_failed_swaps` covers only the channel `Work`.
             // If a failed swap of the heartbeat, on the channel `Renewal`, took effect after all, the next such swap finds that out by its version conflict.
+            // The engine's `replace_sealed_tickets` also swaps on `Renewal`. It adds no entry to a lock's record, so it leaves none that a cleanup could miss.
             _ => exchange::perform(session, operations).await,
         };
         let outcome = self.run(channel, perform).await?;

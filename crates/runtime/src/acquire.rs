@@ -1,7 +1,11 @@
 //! Gets the server's answer to a request, with as many attempts as that takes. [`super::lifecycle`] acts on the answer.
 //!
-//! A try that is still under way counts as a request ahead of the next try of this process, even if it fails afterwards. While Consul or etcd answers
-//! other calls of the process, a try may wait for ten times `connect_timeout`, unless it is behind another request of the process.
+//! Known limits:
+//!
+//! - While a try is under way, the next try of this process for that lock counts it as a request ahead. So the next try may report a busy lock,
+//!   even if the first one fails afterwards.
+//! - While Consul or etcd answers other calls of the process, a try's deadline moves, up to ten times `connect_timeout` in all. It does not move for a
+//!   try that waits in the local queue, behind another request of the process.
 
 use super::request::{Phase, Request};
 use super::server::{RemoteServer, no_answer};
@@ -39,7 +43,7 @@ pub async fn acquire(server: &RemoteServer, request: &Request) -> Result<Option<
         }
         match answer {
             Ok(grant) if spec.limit.begin(grant.leased_at, clock::now()) => return Ok(Some(grant)),
-            // The lease has passed while this process stood still. The next attempt finds what the server still has.
+            // The grant is too old to use, for example because this process was paused. The next attempt finds out whether the server still has the hold.
             Ok(_) if late_grants + 1 < MOST_LATE_GRANTS => {
                 late_grants += 1;
                 spec.limit.ask_for_ttl();
@@ -48,7 +52,7 @@ pub async fn acquire(server: &RemoteServer, request: &Request) -> Result<Option<
             Err(AcquireError::Busy) if spec.attempt == Attempt::Steal => return Err(server.stolen(request)),
             Err(AcquireError::Busy) => return Ok(None),
             Err(AcquireError::Withheld(rest)) => {
-                // The grant is its place at the server.
+                // The server has granted the lock, but the caller must still wait. That grant keeps the request's place, so the request counts as queued.
                 spec.queued();
                 request.note_failure(None);
                 Box::pin(server.health.pause(rest.min(server.terms.renew_every))).await;
@@ -61,7 +65,7 @@ pub async fn acquire(server: &RemoteServer, request: &Request) -> Result<Option<
                 }
                 request.note_failure(Some(error));
             }
-            // A connection that was cut unnoticed says nothing about the server: a new one does.
+            // A try that fails early is repeated once. Its connection may have been cut unnoticed, and only a new one shows whether the server is down.
             Err(AcquireError::Unavailable(_)) if !was_cut && clock::now().since(asked) < server.timeout() / 2 => {
                 was_cut = true;
                 continue;
@@ -88,7 +92,8 @@ pub async fn decide_queued_try(server: &RemoteServer, request: &Request) -> Resu
         .unwrap_or_else(|_| Err(undecided(server, request)))
 }
 
-/// Resolves when no earlier thief of this process can rob the request by being slower. A thief waits for all earlier requests.
+/// Resolves when no earlier thief (a request with `steal`) of this process can reach the server after `request`, and so take the lock from it.
+/// If `request` is a thief itself, it waits for the earlier admitted requests too.
 async fn earlier_calls(server: &RemoteServer, request: &Request) {
     let queue = server.queue_of(request);
     if request.attempt() == Attempt::Steal {
@@ -97,12 +102,12 @@ async fn earlier_calls(server: &RemoteServer, request: &Request) {
     }
     server.first_answers(queue.thieves(), request.entered()).await;
     if request.attempt() == Attempt::Try {
-        // A lock that a thief of this process is releasing is not held.
+        // A try waits for the releases of this process's thieves. Otherwise it could find the lock held by a thief that has released it already.
         let mut releasing = queue.thieves();
         releasing.retain(|thief| thief.phase() == Phase::Releasing);
         server.caught_up(|| releasing.clone()).await;
     }
-    // A withdrawn theft may still be on its way.
+    // The message of a cancelled thief may still be on its way, and would take the lock from this request.
     let mut withdrawn = queue.thieves();
     withdrawn.retain(|thief| thief.is_stopped());
     for thief in withdrawn {
@@ -110,17 +115,17 @@ async fn earlier_calls(server: &RemoteServer, request: &Request) {
     }
 }
 
-/// Whether a waiter goes on after this answer to an attempt that began at `asked`.
+/// Whether a waiter keeps trying after `error`, which ended an attempt that began at `asked`. It does so only for rejected credentials or certificates.
 ///
 /// Tokens, passwords and certificates are replaced while programs run, and for a moment the old ones are gone and the new ones not there yet.
-/// After one `ttl` no server keeps a place in line that could not be renewed, so there is nothing left to wait for. That goes for the next waiter of
-/// this process as well, which would otherwise wait as long once more.
+/// After one `ttl` no server keeps a place in line that could not be renewed, so there is nothing left to wait for. The next waiter of this process
+/// inherits the time of the first rejection, because it would otherwise wait for another `ttl`.
 fn outlives(server: &RemoteServer, request: &Request, error: &Error, asked: Moment) -> bool {
     if !matches!(error.kind, Kind::Auth | Kind::Tls) {
         return false;
     }
     let (spec, now) = (request.spec(), clock::now());
-    // A first reply this late means that the server queued the request.
+    // A rejection after more than `connect_timeout` means that the server had accepted the credentials at first, and had queued the request.
     if now.since(asked) > server.timeout() {
         spec.queued();
         spec.authorized();
@@ -141,7 +146,8 @@ async fn attempt(server: &RemoteServer, request: &Request) -> Result<Grant, Acqu
 
 async fn try_once(server: &RemoteServer, request: &Request, deadline: Instant) -> Result<Grant, AcquireError> {
     let queue = server.queue_of(request);
-    // The trace of a withdrawn request is not somebody else's hold. The trace has to go first, because a store forgets a request that it has refused.
+    // A withdrawn request of this process may have left an entry at the server, which the try must not mistake for somebody else's hold.
+    // The cleanup must end before the try is sent, and not after a "busy", because a store forgets a request that it has refused.
     if !queue.is_clean() {
         let cleaned = async {
             server.health.probe().await?;

@@ -1,4 +1,5 @@
-//! Starts the first of tokio's blocking threads. A new connection needs one for names and certificates, also when the system has none to give any more.
+//! Starts the first of tokio's blocking threads in advance. A new connection needs such a thread to resolve host names and to read certificates.
+//! By then, the operating system may refuse to start any more threads.
 
 use std::cell::Cell;
 use std::io;
@@ -8,7 +9,7 @@ use tokio::runtime::Runtime;
 
 thread_local!(static IS_STARTING: Cell<bool> = const { Cell::new(false) });
 
-/// tokio reports a refused thread only by a panic. That becomes the error here, and is not printed.
+/// Starts the thread. If the operating system refuses, tokio only panics. This returns that panic as an error, and keeps it from being printed.
 pub fn start(tokio: &Runtime) -> io::Result<()> {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {

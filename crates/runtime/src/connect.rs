@@ -25,7 +25,8 @@ struct Connection {
 #[derive(Default)]
 pub struct Servers(RefCell<HashMap<Server, Rc<Connection>>>);
 
-/// The records of advisory locks share their client with the locks in the same table.
+/// The key of `url` in [`Servers`]. With PostgreSQL's advisory locks, the runs of jobs are kept in the table of locks, by a client with `only_records`.
+/// The key ignores that option, so those runs share one client with the locks in the same table.
 fn key(url: &Server) -> Cow<'_, Server> {
     let mut key = Cow::Borrowed(url);
     if url.options.only_records {

@@ -1,6 +1,7 @@
 //! Whether a server is reachable: the probe that all callers share, the reconnect loop, and the beginning and end of an outage.
 //!
-//! A stalled server has to work off all that it was sent before it gets to a renewal, so the number of probes must not follow the number of callers.
+//! A *probe* checks that the server answers. A server that has stalled must work off all that it was sent before it gets to a renewal.
+//! So callers share probes: with one for each caller, the backlog could delay the renewals.
 
 use ipc_mutex_backend::net::backoff::Backoff;
 use ipc_mutex_backend::{Backend, Latch, catch_panic};
@@ -15,7 +16,7 @@ use tokio::sync::{Notify, watch};
 use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-/// A probe that is older may be waiting on a dead connection: the next caller begins another one.
+/// For how long new callers share a probe. An older probe may be waiting on a dead connection, so the next caller begins another one.
 pub const SHARED_FOR: Duration = Duration::from_secs(1);
 /// The longest pause between two attempts to reconnect.
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
@@ -53,7 +54,7 @@ pub struct Health {
     served: Cell<Instant>,
     retry: Notify,
     probes_begun: Cell<u64>,
-    /// Two at most: the oldest, which a slow server gets the time to answer, and the newest.
+    /// The probes under way, with their start times. There are two at most: the oldest, so that a slow server has the time to answer it, and the newest.
     probes: RefCell<Vec<(Moment, Task)>>,
     /// The number and the outcome of the last probe that has ended.
     probed: watch::Sender<(u64, Result<()>)>,
@@ -135,7 +136,7 @@ impl Health {
         };
         let (backend, limit) = (self.backend.clone(), self.timeout);
         let reconnect = spawn_local(async move {
-            // A server that accepts each connection and then drops it gets a rest.
+            // A connection that was lost soon after it opened is followed by a pause. A server that drops each new connection would otherwise be flooded.
             if clock::now().since(since) < LONGEST_PAUSE {
                 sleep(LONGEST_PAUSE).await;
             }
@@ -188,12 +189,13 @@ impl Health {
         self.retry.notify_waiters();
     }
 
-    /// The server has granted, refused or released a lock, or answered for a mark.
+    /// Notes that the server has granted, refused or released a lock, or answered for a mark. [`Health::extend`] counts from the last such moment.
     pub fn served(&self, at: Instant) {
         self.served.set(at);
     }
 
-    /// A server that serves other requests is busy, not down, and will come to this one: the deadline moves.
+    /// Moves `deadline` to `connect_timeout` after the server last [served](Health::served) any request, but by [`LONGEST_EXTENSION`] timeouts at most.
+    /// A server that serves other requests is busy, not down, and will come to the caller's request.
     pub fn extend(&self, deadline: Instant) -> Instant {
         (self.served.get() + self.timeout).clamp(deadline, deadline + self.timeout * LONGEST_EXTENSION)
     }

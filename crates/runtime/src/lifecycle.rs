@@ -39,8 +39,8 @@ pub fn enter(server: &Rc<RemoteServer>, request: &Rc<Request>) {
     }
 }
 
-/// Takes a request over from the express lane, whose last message left at `sent` and may be `unanswered`. The lane sees to it that a hold finds its
-/// local queue empty.
+/// Takes a request over from the [express lane](crate::express). Its last message there left at `sent`. `unanswered` means that the lane has sent a
+/// release, which may have freed the lock. The lane ensures that the local queue of an adopted hold is empty, so `enter` admits the hold at once.
 pub fn adopt(server: &Rc<RemoteServer>, request: &Rc<Request>, stage: Stage, sent: Moment, unanswered: bool) {
     if request.phase() == Phase::Held {
         server.backend.adopt(request.spec().clone(), sent);
@@ -62,7 +62,7 @@ fn start(server: &Rc<RemoteServer>, request: Rc<Request>, was_queued: bool) {
         .active
         .borrow_mut()
         .insert(request.spec().owner.clone(), request.clone());
-    // A request from the express lane may be further already.
+    // A request from the express lane may be holding or releasing already, and then needs no task to acquire.
     if request.start(was_queued) {
         spawn_local(run_acquire(server.clone(), request));
     }
@@ -79,7 +79,7 @@ async fn run_acquire(server: Rc<RemoteServer>, request: Rc<Request>) {
         Some(Ok(Some(grant))) => return hold(&server, &request, grant),
         Some(Ok(None)) => {
             server.notify(&request, Notice::Busy);
-            // A late message of the express lane could still find the lock free.
+            // If a message of the express lane is still on its way, it could yet take the lock. The request then needs the cleanup below.
             if request.late_message().is_none() {
                 return finish(&server, &request);
             }
@@ -115,7 +115,7 @@ fn hold(server: &Rc<RemoteServer>, request: &Rc<Request>, grant: Grant) {
     end_robbed_holds(server, &queue, request, lost.is_some());
     wake_renewer_for(server, request);
     if lost.is_some() {
-        // JavaScript may go on with the grant before it receives the loss.
+        // The lease ends before the grant is sent, because JavaScript may go on with the grant before it receives the loss.
         request.spec().ended();
     }
     server.notify(request, request.grant());
@@ -133,14 +133,14 @@ fn hold_limit(server: &RemoteServer) -> Option<Moment> {
 /// another order than the server's, so the tokens say which was last. `is_over`: the new grant itself is lost already.
 fn end_robbed_holds(server: &Rc<RemoteServer>, queue: &LockQueue, granted: &Request, is_over: bool) {
     let token = granted.token();
-    // A plain grant counts too: it proves that the earlier hold of a thief is over.
+    // A grant without `steal` counts too: it proves that the earlier hold of a thief is over.
     let is_earlier = |rival: &Request| match rival.token().zip(token) {
         Some((rival, token)) => rival <= token,
         None => !is_over && (granted.attempt() == Attempt::Steal || token.is_some()),
     };
     for rival in queue.rivals(granted) {
         match rival.phase() {
-            // This hold may be over when the rival's answer arrives.
+            // The rival keeps this grant's token. This hold may be over when the rival's own grant arrives, and the token still shows which came last.
             Phase::Acquiring => rival.spec().rival_granted(token),
             Phase::Held if is_earlier(&rival) => lose(server, &rival, server.stolen(&rival)),
             Phase::Queued | Phase::Held | Phase::Releasing | Phase::Done => {}
@@ -148,7 +148,8 @@ fn end_robbed_holds(server: &Rc<RemoteServer>, queue: &LockQueue, granted: &Requ
     }
 }
 
-/// The renewer wakes often enough for a fresh lease. An older lease, and a short limit, must not wait for that. Each wake-up scans all holds.
+/// Wakes the task that renews holds, if `request` needs it before its next planned wake-up. That plan suits a fresh lease, but may be too late for an
+/// older lease or a short limit. The task is not woken for every hold, because each wake-up scans all holds.
 pub fn wake_renewer_for(server: &RemoteServer, request: &Request) {
     let moments = [
         request.renewal_due(),
@@ -171,7 +172,7 @@ pub fn release(server: Rc<RemoteServer>, request: Rc<Request>, called: Moment) {
 }
 
 async fn run_release(server: Rc<RemoteServer>, request: Rc<Request>, deadline: Instant, unanswered: bool) {
-    // The waiters' tasks run after this one has sent the release.
+    // The next waiters may be started already: their tasks run only after this task has sent the release.
     if server.backend.acquires_behind_release(request.spec()) {
         for next in server.queue_of(&request).make_way(&request) {
             start(&server, next, true);
@@ -244,21 +245,23 @@ pub fn stolen_from(server: &Rc<RemoteServer>, owner: &Owner) -> bool {
         return false;
     };
     match request.phase() {
-        // The release has freed nothing, answered or not.
+        // The thief came first, so the release has freed nothing, whether or not it was answered. `release::release` reports the noted loss.
         Phase::Releasing => request.note_loss(server.stolen(&request)),
         _ => lose(server, &request, server.stolen(&request)),
     }
     true
 }
 
-/// The caller gives up. Returns the request that is withdrawn: this one, or its [successor](LockQueue::successor) after a swap of callers.
+/// The caller gives up. If `request` has a [successor](LockQueue::successor), the two swap callers: `request` goes on for the successor's caller, and the
+/// successor is withdrawn in its place. Returns the request that is withdrawn.
 pub fn cancel(server: &Rc<RemoteServer>, request: Rc<Request>) -> Rc<Request> {
     let successor = server.queue_of(&request).successor(&request, clock::now());
     if let Some(next) = &successor {
         request.swap_callers(next);
         let both = [&request, next].map(|each| (each.caller().call, each.clone()));
         server.process.requests.borrow_mut().extend(both);
-        // A grant that has crossed the withdrawal was seen by nobody. On a busy event loop, most do.
+        // The lock may have been granted while the cancellation was on its way, which is the usual case on a busy event loop.
+        // The first caller never saw that grant, so the new caller gets it, and the hold's limits count from now.
         if request.restart_hold(hold_limit(server)) {
             request.spec().limit.restart(clock::now());
             wake_renewer_for(server, &request);

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// The hold ends `length` from now, or never. A hold whose time is over is lost instead.
+/// Sets the limit: the hold ends `length` from now, or never. If the hold's lease or old limit has run out already, the hold is lost instead.
 pub fn set(server: &Rc<RemoteServer>, request: &Rc<Request>, length: Option<Duration>) {
     let (spec, now) = (request.spec(), clock::now());
     if request.phase() != Phase::Held || lifecycle::expire_if_due(server, request, now) {
@@ -23,7 +23,7 @@ pub fn set(server: &Rc<RemoteServer>, request: &Rc<Request>, length: Option<Dura
     lifecycle::wake_renewer_for(server, request);
 }
 
-/// Resolves when the server's expiry suits the limit that was just [set].
+/// Resolves when the server has confirmed an expiry that agrees with the limit that was just [set], or with a later limit that has replaced it.
 pub fn confirmed(server: Rc<RemoteServer>, request: Rc<Request>) -> impl Future<Output = Result<()>> {
     let limit = &request.spec().limit;
     let (mut extension, mut progress) = (limit.extension(), limit.progress());
@@ -37,7 +37,7 @@ pub fn confirmed(server: Rc<RemoteServer>, request: Rc<Request>) -> impl Future<
                 if extension.check(limit) {
                     return Ok(());
                 }
-                // The server has confirmed an older limit. Without such progress, the renewer pauses between its attempts.
+                // The server has answered, but for an older limit, so the next renewal goes out at once. Without such an answer, the renewer keeps its pauses.
                 if limit.progress() != progress && !matches!(request.renewal(), Renewal::UnderWay(_)) {
                     progress = limit.progress();
                     renew_now(&server, &request);
@@ -60,7 +60,7 @@ fn renew_now(server: &RemoteServer, request: &Request) {
     server.wake_renewer.notify_one();
 }
 
-/// JavaScript has released the hold, or has been told of its loss.
+/// The error for a hold that JavaScript has released, or whose loss it has been told of.
 pub fn not_held() -> Error {
     Error::new(Kind::NotAcquired, "still not acquired")
 }

@@ -1,4 +1,4 @@
-//! Batches the calls for a list of all locks. Each list may be a walk through the whole database, which renewals have to get past.
+//! Batches the calls for a list of all locks. Each list may scan the whole database, so many at a time could delay the renewals.
 
 use futures_util::future::LocalBoxFuture;
 use ipc_mutex_backend::{Batcher, Exchange, Part, Snapshots};
@@ -15,7 +15,7 @@ type Ids = BTreeSet<Arc<str>>;
 type Reading = LocalBoxFuture<'static, Result<Snapshots>>;
 
 pub struct ListCall {
-    /// Locks that the server may not know by name.
+    /// The ids of the caller's locks. A server that knows locks only by a hash of the id needs them to name those locks in the list.
     pub ids: Vec<Arc<str>>,
     /// Reads the list. The first call of a batch does so for all, with the ids of all.
     pub read: Box<dyn Fn(Ids) -> Reading>,

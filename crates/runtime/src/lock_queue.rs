@@ -1,14 +1,16 @@
-//! All that one process has of one lock on a server: its local queue, its thieves, its pending cleanups, and the tasks that wait for these.
+//! The state that one process keeps for one lock on a server: its local queue, its thieves, its pending cleanups, and the tasks that wait for these.
 //!
 //! Requests line up here by the [`rules`] of every lock table, so a process never contends with itself over the network. An *admitted* request
-//! has its turn: it may go to the server. A thief has no place in the queue, and goes before all waiters.
+//! has its turn: it may go to the server. A *thief*, a request with `steal`, has no place in the queue, and goes before all waiters.
+//! A *cleanup* removes the *trace* of an ended request: what it may have left at the server. It is pending from its first failure until its retries end.
 //!
 //! Nothing here does I/O or reads a clock.
 //!
 //! Known limits:
 //!
-//! - A request that takes over the place of a cancelled one also inherits its connection, so a backlog notices a silently dead connection up to one
-//!   `timeout` later. It can inherit a grant that was just stolen, and then starts before it is notified, with a smaller token than the thief's.
+//! - A [successor](LockQueue::successor), which takes over the place of a cancelled request, also inherits its connection. So a backlog of waiters notices
+//!   a silently dead connection up to one `timeout` later. A successor can also inherit a grant that was just stolen. Its caller then starts before it is
+//!   notified of the loss, with a smaller token than the thief's.
 //! - Steals and requests for one lock are sent in call order, so the last thief wins, and the waits of several thieves add up. A call waits at most a
 //!   quarter of `connect_timeout` for the previous one, and not at all while the server is unreachable.
 //! - A steal overtakes every queued request, even one that only waits for a release. A release does not wait for a steal, so the next waiter may get
@@ -55,12 +57,13 @@ pub struct LockQueue {
     tally: Rc<Tally>,
     waiting: InOrder,
     thieves: InOrder,
-    /// Whether a caller that reads its token has had to wait. It may become a [successor](Self::successor), so no request defers its token then.
+    /// Whether a caller that reads its fencing token has had to wait. That caller may become a [successor](Self::successor), and inherit the grant of
+    /// another request. So from then on, no request is admitted with [`LockRequest::defers_token`].
     has_token_reader: Cell<bool>,
     /// How many ended requests may still have a trace at the server, and why the last cleanup failed.
     cleanups: RefCell<Option<(usize, Box<Error>)>>,
-    // One wake-up for each kind of sleeper. During an outage, thousands of tries wait: woken by every change, they would leave the runtime no
-    // time to finish what they wait for.
+    // Each kind of waiting task has its own `Notify`. During an outage, thousands of tries wait. If every change woke them, they would leave the runtime
+    // no time to finish what they wait for.
     wake_tries: Notify,
     wake_thieves: Notify,
     wake_cleaned: Notify,
@@ -69,7 +72,7 @@ pub struct LockQueue {
 /// The lock as one request will find it at the server.
 struct View<'a> {
     queue: &'a LockQueue,
-    /// Whether the request may travel behind a release, so that the leaving holds do not count.
+    /// Whether the request may be sent right after a release, without waiting for its answer. The holds in `leaving` then do not count.
     follows: bool,
 }
 
@@ -99,7 +102,8 @@ impl Storage for View<'_> {
 
 impl LockQueue {
     fn view_for(&self, request: &Request) -> View<'_> {
-        // A try that overtook the release would find the lock held. So would a try for reading that met a reader behind the release.
+        // A try must not follow a release: if it overtook the release, it would find the lock held. Nor must a reader: a try for reading that met such a
+        // reader in the queue would also find the lock held.
         let follows = waits_alone(request.spec());
         View { queue: self, follows }
     }
@@ -110,7 +114,7 @@ impl LockQueue {
             Attempt::Steal => _ = self.thieves.borrow_mut().insert(request.serial(), request.clone()),
             Attempt::Wait | Attempt::Try if is_free => self.admit(request),
             Attempt::Try if self.tally.has(Phase::Held) && !self.has_room_soon(request) => return Admission::Busy,
-            // A try waits too, while nobody knows who has the lock.
+            // A try is queued too, until it is known whether the lock is held. See `try_decided`.
             Attempt::Wait | Attempt::Try => {
                 let reads_token = request.spec().fenced && !request.spec().defers_token.get();
                 self.has_token_reader.update(|has| has || reads_token);
@@ -136,7 +140,7 @@ impl LockQueue {
         (request.spec().defers_token).update(|defers| defers && !self.has_token_reader.get());
         self.admitted.borrow_mut().insert(request.serial(), request.clone());
         request.count_in(&self.tally);
-        // Behind a cleanup, only a hold answers the tries that wait.
+        // While a cleanup is pending, only a hold makes the queued tries busy (see `try_decided`), so an admission need not wake them.
         if self.is_clean() {
             self.wake_tries.notify_waiters();
         }
@@ -152,7 +156,7 @@ impl LockQueue {
         self.admit_waiters()
     }
 
-    /// The release of `hold` has been sent. Returns the waiters that are admitted behind it, in order.
+    /// Notes that the release of `hold` is sent before any waiter's next message. Returns the waiters that are admitted behind it, in order.
     pub fn make_way(&self, hold: &Request) -> Vec<Rc<Request>> {
         if hold.spec().mode != Mode::Shared {
             let entry = self.admitted.borrow_mut().remove_entry(&hold.serial());
@@ -212,10 +216,10 @@ impl LockQueue {
         self.admitted.borrow().values().next()?.spec().explanation()
     }
 
-    /// Resolves when the queued try is busy, provided that the server answers, or is queued no longer.
+    /// Resolves when the queued try can be answered with "busy", or is queued no longer. The caller checks that the server answers.
     ///
     /// "Held" and "unknown" are different answers. A request that is releasing says nothing about who has the lock. Nor does one that acquires
-    /// behind a cleanup: it may only be waiting for that.
+    /// while a cleanup is pending: it may only be waiting for the trace of the ended request to go.
     pub async fn try_decided(&self, request: &Request) {
         let is_busy = || self.tally.has(Phase::Held) || (self.tally.has(Phase::Acquiring) && self.is_clean());
         while request.phase() == Phase::Queued && (!is_busy() || self.has_room_soon(request)) {
@@ -236,7 +240,7 @@ impl LockQueue {
         }
     }
 
-    /// The requests that a theft may have robbed for `request`, or that may have robbed it.
+    /// The requests of this process that may have stolen the lock from `request`, or from which `request` may have stolen it.
     pub fn rivals(&self, request: &Request) -> Vec<Rc<Request>> {
         let mut rivals = self.thieves();
         if request.attempt() == Attempt::Steal {
@@ -253,11 +257,11 @@ impl LockQueue {
     pub fn successor(&self, request: &Request, now: Moment) -> Option<Rc<Request>> {
         self.next_waiter().filter(|next| {
             request.is_viable(now) && next.phase() == Phase::Queued
-                // The waiter came before all that are behind the request at the server, so it overtakes nobody.
+                // The waiter arrived before `request` went to the server, and so before all that queue behind `request` there. It overtakes nobody.
                 && next.entered() < request.entered()
                 && next.caller().call.env == request.caller().call.env
                 && are_alike(next.spec(), request.spec())
-                // A thief goes before a waiter. With this request, the waiter could be the thief's victim instead.
+                // A thief goes before a waiter. If the waiter took `request` over, it could get the lock first, and then lose it to the thief.
                 && self.thieves.borrow().values().all(|thief| thief.phase() == Phase::Held)
         })
     }
@@ -293,7 +297,7 @@ impl LockQueue {
         }
     }
 
-    /// Nobody waits unless somebody is admitted.
+    /// `waiting` needs no check: nobody waits unless some request is admitted or leaving.
     fn is_unused(&self) -> bool {
         let groups = [&self.admitted, &self.leaving, &self.thieves];
         groups.iter().all(|group| group.borrow().is_empty()) && self.is_clean()

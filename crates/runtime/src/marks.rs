@@ -16,7 +16,7 @@ pub async fn perform(server: &RemoteServer, id: Arc<str>, call: Call, operation:
     match operation {
         Operation::Raise(period) => bounded(server, marks.raise_mark(id, period)).await.map(Notice::Mark),
         Operation::Read => {
-            // A job retries at a full server, so a repeat here would double its refused logins.
+            // A read is not repeated if the server has no connection left. The job retries that by itself, so a repeat here would double the refused logins.
             let is_cut = |error: &Error| error.kind == Kind::Connect && error.condition != Some(Condition::ServerFull);
             let read = repeat_if(server, is_cut, || marks.read_mark(id.clone()));
             bounded(server, read).await.map(Notice::Mark)
@@ -63,13 +63,15 @@ pub async fn perform(server: &RemoteServer, id: Arc<str>, call: Call, operation:
     }
 }
 
-/// Not [`bounded`], whose success counts as an answer of the server.
+/// Closes the connections that no lock or run needs, for a server that accepts no more. Returns whether there were any.
+/// It does not use [`bounded`], because a success there counts as an answer of the server.
 pub async fn make_room(server: &RemoteServer) -> bool {
     let has_closed = tokio::time::timeout(server.timeout(), server.backend.marks().make_room()).await;
     has_closed.unwrap_or(false)
 }
 
-/// A listing takes as long as the server has data, so the store limits each exchange instead. It ends when the last mutex of the server closes.
+/// Runs a listing without an overall timeout: its time grows with the server's data, so the store limits each exchange instead.
+/// The listing fails when the last mutex of the server closes.
 async fn listing<T>(server: &RemoteServer, call: impl Future<Output = Result<T>>) -> Result<T> {
     tokio::select! {
         biased;
@@ -78,7 +80,8 @@ async fn listing<T>(server: &RemoteServer, call: impl Future<Output = Result<T>>
     }
 }
 
-/// Fails after `connect_timeout` of silence. In a burst, a call waits longer than that behind others that the server does answer.
+/// Runs `call`, and fails when the server has served nothing for `connect_timeout`. The deadline moves while the server answers other calls, because in a
+/// burst a call waits longer than that behind them.
 async fn bounded<T>(server: &RemoteServer, call: impl Future<Output = Result<T>>) -> Result<T> {
     still_open(server, "the lock manager was closed")?;
     let answer = server

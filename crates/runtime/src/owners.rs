@@ -1,7 +1,7 @@
 //! The names by which a server knows requests: `<process>-<number>-<mutex>`.
 //!
-//! A server takes two requests with one name for the same. Processes that were restored from one memory image have the same numbers, and the same
-//! `<process>` if the server was connected in the image. So each mutex draws a random part of its own when it opens.
+//! A server treats two requests with the same name as one request. Processes that were restored from one memory image count the same numbers. They also
+//! have the same `<process>` if the server was connected when the image was taken. So each mutex draws a random `<mutex>` when it opens.
 
 use ipc_mutex_backend::{Identity, Owner, random_word};
 use std::fmt::Write;
@@ -22,7 +22,8 @@ impl Owners {
         }
     }
 
-    /// `counter` tells whose number it is. Names of one counter and one length sort by their numbers.
+    /// The name of request `number`. The runtime and the express lane count separately, so the prefix `counter` keeps their names apart.
+    /// Names with the same prefix and length sort by their numbers.
     pub fn numbered(&self, counter: &str, number: u64) -> Owner {
         let instance = &self.identity.instance;
         // `format!` would grow its text twice.

@@ -11,19 +11,19 @@ use ipc_mutex_core::error::{Error, Kind, Result};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
-/// How long an answer in the express lane is waited for, when nothing says that it cannot come.
+/// The longest time that [`settle`] waits for the answer to a message of the express lane, while that answer can still come.
 const LONGEST_ANSWER: Duration = Duration::from_secs(1);
 /// How long one attempt to clean up in the background may take, in `connect_timeout`s.
 const LONGEST_ATTEMPT: u32 = 16;
 
 /// Frees the lock. After any failure, the server is asked again until `deadline`.
 ///
-/// The caller has released the hold in time. A hold that the server no longer knows was lost, unless something later explains that: the lease has run
-/// out since the call, or an `unanswered` attempt may have freed the lock.
+/// The caller has released the hold while its lease was valid. So if the server no longer knows the hold, it was lost, unless a later event explains
+/// that: the lease has run out since the call, or an `unanswered` attempt may have freed the lock.
 pub async fn release(server: &RemoteServer, request: &Request, deadline: Instant, mut unanswered: bool) -> Result<()> {
     let spec = request.spec();
     let lease_end = spec.lease.valid_until();
-    // A release that is refused does not wait behind others.
+    // Only a `Connect` failure extends the deadline, since the release may wait behind other requests. A release that the server has refused does not.
     let end = |error: &Error| match error.kind {
         Kind::Connect => server.health.extend(deadline),
         _ => deadline,
@@ -52,8 +52,8 @@ pub async fn release(server: &RemoteServer, request: &Request, deadline: Instant
 
 /// Removes every trace of the request from the server, and calls `finish` after the first attempt.
 ///
-/// Further attempts go on until the server has confirmed or the last mutex was closed: no failure says that nothing is left there. Only a waiter
-/// that finds too many cleanups pending is [abandoned](ipc_mutex_backend::Backend::abandon).
+/// Further attempts go on until the server has confirmed or the last mutex was closed, because after any failure something may still be left there.
+/// Only a request that never held, and finds too many cleanups pending, is [abandoned](ipc_mutex_backend::Backend::abandon).
 pub async fn clean_up(server: &RemoteServer, request: &Request, finish: impl FnOnce()) {
     if !request.needs_cleanup() {
         return finish();
@@ -66,7 +66,7 @@ pub async fn clean_up(server: &RemoteServer, request: &Request, finish: impl FnO
     let _pending = server.cleanups.add();
     server.queues.add_cleanup(&spec.id, error);
     finish();
-    // The store may still be at work for the request.
+    // `abandon` is repeated until it succeeds, because the store may still be at work for the request.
     let abandoned = async {
         while !server.backend.abandon(spec) {
             sleep(server.timeout()).await;
@@ -85,12 +85,13 @@ async fn persist(server: &RemoteServer, request: &Request, mut kind: Kind) {
     let (mut backoff, mut limit, mut turn) = (Backoff::default(), server.timeout(), None);
     while !server.health.is_closed() {
         server.health.pause(backoff.next_pause()).await;
-        // Holds skip the limit, because they block others. The rest may be thousands that never reached the server.
+        // `cleanups.turn` limits how many cleanups retry at a time, since there may be thousands of requests that never reached the server.
+        // A former hold skips that limit, because it blocks others.
         if request.spec().stage() != Stage::Held {
             drop(turn.take());
             turn = server.cleanups.turn(kind).await;
         }
-        // One attempt may need several slow answers: cut off too soon every time, it would never get to the last.
+        // The time limit doubles, because one attempt may need several slow answers. With a fixed limit, it might never get to the last one.
         limit = (limit * 2).min(server.timeout() * LONGEST_ATTEMPT);
         if server.health.is_closed() {
             break;
@@ -102,7 +103,7 @@ async fn persist(server: &RemoteServer, request: &Request, mut kind: Kind) {
     }
 }
 
-/// Asks the server once. If `deadline` comes first, the `failure` of the attempt before says more than that.
+/// Asks the server once. If `deadline` comes first, the error is the `failure` of the previous attempt, if any, which says more than a timeout.
 async fn attempt(
     server: &RemoteServer,
     request: &Request,
@@ -121,20 +122,20 @@ async fn attempt(
             Error::new(Kind::Connect, message)
         }))
     });
-    // `NotHeld` proves nothing: a store says that by itself of a request that never got to the server.
+    // `NotHeld` does not prove that the server answers: a store returns it without asking, for a request that never got to the server.
     if answer == Ok(Released::Freed) {
         server.health.served(Instant::now());
     }
     answer
 }
 
-/// Waits until nothing of the request is on its way in the express lane: what arrives after the release would take the lock for
-/// nobody.
+/// Waits until no message of the request is on its way in the express lane. One that arrived after the release would take the lock for nobody.
+/// If the message gets no answer, this has the server end the lane's connection.
 async fn settle(server: &RemoteServer, request: &Request, mut late: Late) -> Result<()> {
     let limit = LONGEST_ANSWER.min(server.timeout() / 4);
     let answered = timeout(limit, late.answered.wait_for(|answered| *answered)).await;
     if answered.is_err() {
-        // The server may not let this user end the connection.
+        // JavaScript gives up its socket too, because the server may deny this user the right to end the connection in `cut` below.
         server.process.sink.notify(late.socket, Notice::LineGivenUp);
     }
     if !matches!(answered, Ok(Ok(_))) {

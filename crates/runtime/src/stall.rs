@@ -1,6 +1,7 @@
-//! `maxStall`: ends the holds of a mutex whose event loop has stopped turning. This thread would otherwise renew them forever.
+//! `maxStall`: ends the holds of a mutex whose event loop is blocked. The runtime's thread would otherwise renew them forever.
 //!
-//! Holds end up to a quarter of `maxStall` late, and at most 1 s. A new hold that is still in the express lane can last a second or two longer.
+//! JavaScript sends a heartbeat every quarter of `maxStall`, but at least once a second, so holds end up to that interval late.
+//! A new hold that is still in the express lane can last a second or two longer.
 
 use super::commands::MutexId;
 use super::health::Task;
@@ -11,10 +12,10 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// During a stall, waiters become holders, and the express lane hands holds over.
+/// How often the watchdog looks for new holds during a stall. Waiters still become holders then, and the express lane hands holds over.
 const CHECK_EVERY: Duration = Duration::from_millis(50);
 
-/// From `limit` on, ends every hold of `mutex`. The next heartbeat drops the task.
+/// Starts a task that waits for `limit`, and from then on ends every hold of `mutex`. JavaScript's next heartbeat drops the task.
 pub fn watchdog(server: Rc<RemoteServer>, mutex: MutexId, limit: Duration) -> Task {
     Task::spawn(async move {
         sleep(limit).await;

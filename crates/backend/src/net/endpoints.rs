@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-/// The hosts of one server. All connections to the server share one, also across threads.
+/// The hosts of one server. All connections to the server share one `Endpoints`, also across threads.
 pub struct Endpoints {
     /// Never empty. The best comes first.
     hosts: Mutex<Vec<Entry>>,
@@ -41,9 +41,9 @@ pub enum ConnectError<E> {
 /// What a failed attempt means for the other hosts or addresses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
-    /// No useful answer. The others get all of their time.
+    /// No useful answer. The other hosts or addresses are tried, and each is waited for until its attempt ends.
     Unavailable,
-    /// A server said no. The others are tried, but one that has used up its share of the time is not waited for.
+    /// A server has refused. The others are still tried. But the time limit is divided among them, and one that has used up its share is not waited for.
     Refused,
     /// The others would say the same, and are not tried.
     Final,
@@ -83,7 +83,7 @@ impl Endpoints {
         self.hosts.lock().iter().find(|entry| entry.host == *host)?.preferred
     }
 
-    /// How many servers the hosts had at their last look-up, at least one each.
+    /// How many servers the hosts' names resolved to at their last look-up. Each host counts as at least one.
     pub fn count(&self) -> usize {
         self.hosts
             .lock()
@@ -92,7 +92,7 @@ impl Endpoints {
             .sum()
     }
 
-    /// The same for one host.
+    /// As [`Self::count`], for one host.
     pub fn count_of(host: &Address) -> usize {
         resolver(host).count()
     }
@@ -131,14 +131,15 @@ impl Endpoints {
         self.reach(host, &self.candidates(host).await?).await
     }
 
-    /// The same among `candidates` that the caller has resolved already.
+    /// As [`Self::dial`], among `candidates` that the caller has resolved already.
     pub async fn reach(&self, host: &Address, candidates: &[SocketAddr]) -> io::Result<Socket> {
         resolver(host).reach(candidates).await
     }
 
     /// The first successful `handshake` at an address of `host`, which is no Unix socket. Records successes and failures.
     ///
-    /// An address that accepts a connection and stays silent may be dead or slow. After its share of the time, the next one begins beside it.
+    /// An address that accepts a connection and stays silent may be dead or slow. So the time until `deadline` is divided among the addresses. When one has
+    /// used up its share, its attempt goes on, and the attempt at the next address begins beside it.
     /// `deadline` bounds the look-up and TCP; `handshake` must bound itself.
     pub async fn connect<T, E, F: Future<Output = Result<T, E>>>(
         &self,
@@ -204,7 +205,7 @@ impl Endpoints {
     }
 }
 
-/// Look-ups and failed addresses are kept per process, so they outlast an `open()` that fails.
+/// The record of the look-ups and failed addresses of `host`. It is kept per process, so it outlasts an `open()` that fails.
 fn resolver(host: &Address) -> Arc<Host> {
     Host::of(&host.host, host.port)
 }

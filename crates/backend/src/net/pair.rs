@@ -8,14 +8,14 @@ use tokio::time::Instant;
 
 /// An answer this recent makes a ping needless.
 const RECENT: Duration = Duration::from_millis(250);
-/// A renewal gets this long, however short the lease is.
+/// The least time that [`ConnectionPair::limit`] allows a renewal, however short the lease is. Only the call's own deadline can come sooner.
 const SHORTEST_RENEWAL: Duration = Duration::from_secs(1);
 
 struct Slot<Session> {
     session: Mutex<Option<Session>>,
-    /// From the start of a login until the first answer on its connection.
+    /// True from the start of a login until the first answer on its connection.
     is_opening: Cell<bool>,
-    /// `None` after a failure of either connection.
+    /// When this connection last answered. `None` after a failure of either connection.
     answered: Cell<Option<Instant>>,
 }
 
@@ -23,7 +23,7 @@ struct Slot<Session> {
 enum State<Channel> {
     Opening,
     Up,
-    /// Until this channel answers again.
+    /// An outage began on this channel, and lasts until this channel answers again.
     Down(Channel),
     Closed,
 }
@@ -36,7 +36,7 @@ pub struct ConnectionPair<Channel, Session> {
     work: Slot<Session>,
     renewal: Slot<Session>,
     state: Cell<State<Channel>>,
-    /// From [`Self::rest`] until the next call.
+    /// Whether the connections are closed, or being closed, as idle. True from [`Self::rest`] until the next call.
     is_resting: Cell<bool>,
 }
 
@@ -58,7 +58,7 @@ impl<Channel: Copy + PartialEq, Session> ConnectionPair<Channel, Session> {
         }
     }
 
-    /// Ends the opening.
+    /// Begins to report outages. A failure before this call, while the client is still opening, causes no event.
     pub fn report_outages(&self) {
         self.state.set(State::Up);
     }
@@ -70,7 +70,8 @@ impl<Channel: Copy + PartialEq, Session> ConnectionPair<Channel, Session> {
         self.slot(channel).session.lock().await
     }
 
-    /// When to give up an old connection. A renewal must leave time for another one within the lease.
+    /// When a call stops waiting on a reused connection, which may have died unnoticed. A renewal may stop before `deadline`, to leave time for another
+    /// attempt within the lease.
     pub fn limit(&self, channel: Channel, deadline: Instant) -> Instant {
         match channel == self.renewal_channel {
             true => deadline.min(Instant::now() + SHORTEST_RENEWAL.max(self.ttl / 3)),
@@ -118,7 +119,7 @@ impl<Channel: Copy + PartialEq, Session> ConnectionPair<Channel, Session> {
     /// Whether the channel's connection is open and has answered.
     pub fn is_open(&self, channel: Channel) -> bool {
         let slot = self.slot(channel);
-        // While a call has the lock, it also has the connection.
+        // `try_lock` fails while a call is under way. That call has the connection, which then counts as open.
         !slot.is_opening.get() && slot.session.try_lock().map_or(true, |kept| kept.is_some())
     }
 
@@ -142,7 +143,7 @@ impl<Channel: Copy + PartialEq, Session> ConnectionPair<Channel, Session> {
         }
     }
 
-    /// Passes each session to `disconnect` when its calls have ended, unless a new call begins first.
+    /// Closes the connections as idle: passes each session to `disconnect` when its calls have ended, unless a new call begins first.
     pub async fn rest(&self, disconnect: impl AsyncFn(Session)) {
         self.is_resting.set(true);
         for slot in [&self.work, &self.renewal] {
@@ -153,7 +154,7 @@ impl<Channel: Copy + PartialEq, Session> ConnectionPair<Channel, Session> {
         }
     }
 
-    /// Returns the idle sessions. A call must not put its session back afterwards.
+    /// Closes the pair, and returns the sessions that no call is using. A call that is under way must not put its session back afterwards.
     pub fn close(&self) -> Vec<Session> {
         self.state.set(State::Closed);
         let slots = [&self.work, &self.renewal].into_iter();

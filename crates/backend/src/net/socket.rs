@@ -1,10 +1,10 @@
-//! The end of a TCP connection. A connection that is given up sends nothing more.
+//! How a TCP connection is closed. A connection that the client *gives up*, for example after a timeout, sends nothing more.
 //!
-//! After an ordinary close, the system goes on for minutes to send what the server has not acknowledged. A request would then arrive after its
-//! repetition, and after the release of what the repetition took. A reset discards those bytes.
+//! After an ordinary close, the operating system goes on for minutes to send what the server has not acknowledged. Meanwhile the client may repeat the
+//! request on a new connection, get the lock and release it. The first copy would then arrive after that release. A TCP reset discards those bytes.
 //!
-//! Servers log resets, so a connection is reset only while it has such bytes, and never after its client has said good-bye with a shutdown.
-//! Nothing is set in advance, so the system still delivers the releases of a process that has exited.
+//! Servers log resets, so a connection is reset only while it has unacknowledged bytes. A drop after a shutdown, the orderly close, never resets it.
+//! The option that causes the reset (`SO_LINGER`) is not set in advance, so the system still delivers the releases of a process that has exited.
 
 mod system;
 
@@ -31,7 +31,7 @@ pub struct Socket {
 struct State {
     /// `None` after a reset.
     stream: Option<TcpStream>,
-    /// The task that last waited for the stream. A closed stream wakes nobody.
+    /// The task that last waited for the stream. A closed stream wakes nobody, so [`SocketHandle::give_up`] wakes this task itself.
     waker: Option<Waker>,
     /// Whether a drop is an ordinary close.
     ends_in_order: bool,

@@ -10,7 +10,7 @@ pub trait StoreOptions: Any + Debug + Clone + Eq + Hash + Send + Sync {
     const DEFAULT: &'static Self;
 }
 
-/// The [`StoreOptions`] of one store. Defaults are not stored, so a URL that spells one out names the same server.
+/// The [`StoreOptions`] of one store. Defaults are not stored, so a URL that spells out a default value compares equal to a URL that omits it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Own(Option<Arc<dyn Erased>>);
 

@@ -6,7 +6,7 @@ use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// By name. Any later connection may need a text, so each stays until the process ends.
+/// The registered texts, by name. Any later connection may need a text, so each stays until the process ends.
 static TEXTS: Mutex<BTreeMap<String, Secret>> = Mutex::new(BTreeMap::new());
 
 /// Returns the name that stands for `pem` as `ca`, `crt` or `key`. Equal texts have one name, so their managers share connections.
@@ -18,7 +18,7 @@ pub fn register(pem: String) -> String {
     name
 }
 
-/// `None`: `path` names a file.
+/// The text that was registered under the name `path`. `None` means that `path` names a file.
 pub fn find(path: &Path) -> Option<Secret> {
     TEXTS.lock().get(path.to_str()?).cloned()
 }

@@ -1,7 +1,7 @@
 //! Gathers concurrent calls, sends them as one message, and distributes the answers.
 //!
-//! No call waits for company. A batch leaves when the tasks that are ready have run and fewer than `at_once` batches are under way. Batches begin in
-//! the order of the calls. Each runs in a task of its own, so a caller that gives up cuts off no message.
+//! No call is delayed to fill a batch. A batch leaves when the tasks that are ready have run and fewer than `at_once` batches are under way. Batches begin
+//! in the order of the calls. Each runs in a task of its own, so a caller that gives up cuts off no message.
 
 use futures_util::FutureExt;
 use std::cell::{Cell, RefCell};
@@ -76,7 +76,7 @@ impl<E: Exchange> Batcher<E> {
     pub fn submit(self: &Rc<Self>, item: E::Item) -> oneshot::Receiver<E::Answer> {
         let (caller, answer) = oneshot::channel();
         let mut waiting = self.waiting.take();
-        // While a server is silent, callers come and go without end.
+        // While a server is silent, callers keep timing out and new ones arrive. So abandoned calls are dropped before the list grows, or it would never stop.
         if waiting.len() == waiting.capacity() {
             waiting.retain(Self::is_wanted);
             waiting.reserve(waiting.len());
@@ -112,7 +112,7 @@ impl<E: Exchange> Batcher<E> {
         }
         self.free_turns.update(|turns| turns - 1);
         self.gather();
-        // A driver that panics at an answer fails its batch, and must not keep the turn.
+        // If `send` panics, for example at an answer, only this batch fails. `free_turns` must still go up again, or later batches could wait forever.
         let _ = AssertUnwindSafe(self.exchange.send(parts)).catch_unwind().await;
         self.free_turns.update(|turns| turns + 1);
         self.gather();
@@ -126,7 +126,7 @@ impl<E: Exchange> Batcher<E> {
             .filter(Self::is_wanted)
             .take(count)
             .collect();
-        // An empty list gives back the memory of a burst.
+        // An empty list is dropped and not put back, which frees the memory that a burst of calls has left in it.
         if !waiting.is_empty() {
             self.waiting.replace(waiting);
         }

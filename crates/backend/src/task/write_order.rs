@@ -1,7 +1,7 @@
 //! Lets one write of a key be under way at a time.
 //!
-//! A batch goes on when its caller gives up. Where batches take several connections, the caller's repetition could overtake it, and the first copy
-//! would arrive after the caller's next write. So a write takes a turn, and its item in the batch keeps that until the batch has ended.
+//! A batch goes on when its caller gives up. If batches use several connections, the caller's retry could overtake the abandoned write, which could then
+//! arrive after the caller's next write. So each write first takes a [`WriteTurn`], and its item in the batch keeps that turn until the batch has ended.
 
 use std::cell::RefCell;
 use std::collections::HashMap;

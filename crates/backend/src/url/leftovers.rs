@@ -1,5 +1,6 @@
-//! What a file of settings leaves in a URL if its reader is no shell: variables and comments; and what a variable leaves that is a URL itself.
-//! Nothing is quoted, as each may be part of a password.
+//! Recognizes *leftovers* in a URL. If a file of settings is not read by a shell, a `${NAME}` may stay unexpanded, and a `# comment` may stay attached.
+//! And a variable that is used as the host or port may be a whole URL, which leaves a second `://`.
+//! No message quotes a leftover, because it may be part of a password.
 
 use super::{Resolved, Role, Warning, typed};
 use ipc_mutex_core::error::{Error, Result};
@@ -32,7 +33,7 @@ pub(super) fn explained(text: &str, role: Role, read: impl Fn(&str) -> Result<Re
     Ok(resolved)
 }
 
-/// A `Mutex` keeps the messages of 1.x, so there the leftover is the cause.
+/// Makes `leftover` the message, and `error` its cause. For a `Mutex` it is the other way round, because a `Mutex` keeps the messages of 1.x.
 fn blamed(error: Error, role: Role, leftover: &str) -> Error {
     if role == Role::Lock {
         return error.because(leftover);

@@ -43,7 +43,7 @@ impl<'a> Parts<'a> {
         }
     }
 
-    /// The URL, spelled behind its hosts as `new URL()` would.
+    /// The URL, with its path, query and fragment normalized as by `new URL()`. The authority stays as it is.
     pub fn normalized(&self, caret: Caret) -> String {
         let escaped = match caret {
             Caret::Kept => PATH,
@@ -54,7 +54,7 @@ impl<'a> Parts<'a> {
         format!("{}://{}{path}{}", self.prefix, self.authority, self.tail())
     }
 
-    /// Query and fragment, with their signs.
+    /// The query with its `?`, and the fragment with its `#`. An empty part is left out.
     pub fn tail(&self) -> String {
         [('?', self.query, QUERY), ('#', self.fragment, FRAGMENT)]
             .into_iter()

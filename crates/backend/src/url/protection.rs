@@ -54,7 +54,7 @@ pub enum Verdict {
     Met,
     /// The parameter demands no protection. It is ignored with a warning.
     Ignored,
-    /// The parameter demands what the connection lacks. With advice.
+    /// The parameter demands a protection that the connection lacks. The text advises what to write instead.
     Refused(&'static str),
 }
 
@@ -76,7 +76,7 @@ pub fn judge(scheme: &Scheme, name: &str, value: &str, tls: Tls) -> Verdict {
     let Some(advice) = advice(scheme, &name) else {
         return Verdict::Ignored;
     };
-    // HTML and XML write "&" as "&amp;". The usual advice would have the user remove a demand that we can obey.
+    // HTML and XML write "&" as "&amp;", which turns `tls` into `amp;tls`. The usual advice would have the user remove a demand that we can obey.
     let advice = if is_escaped { ESCAPED_SEPARATOR } else { advice };
     let is_negated = contains_any(&name, "insecure skip disable invalid nossl notls noverif trustserver");
     match (name.as_str(), value, switch(value).map(|is_on| is_on != is_negated)) {

@@ -1,4 +1,5 @@
-//! Errors about a URL that carry a [`UrlFault`]. `LockManager.fromRedis()` builds a URL that its caller never sees, and words its errors from that.
+//! Errors about a URL that carry a [`UrlFault`]: the faulty part and the reason, apart from the message.
+//! `LockManager.fromRedis()` builds a URL that its caller never sees, so it words its own errors from the `UrlFault`.
 
 use super::invalid;
 use ipc_mutex_core::error::{Error, UrlFault};
@@ -8,7 +9,7 @@ pub fn of_part(name: &str, reason: &str) -> Error {
     with_fault(format!("invalid {name} in URL: {reason}"), Some(name), reason)
 }
 
-/// A parameter has an invalid value. A name that is no identifier may be masked or shortened, so it names no setting.
+/// A parameter has an invalid value. If `name` is no identifier, it may have been masked or shortened, so the [`UrlFault`] does not name it as the part.
 pub fn of_parameter(name: &str, reason: &str) -> Error {
     let error = in_url(&format!("invalid parameter {name}"), &format!(": {reason}"));
     match !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_') {

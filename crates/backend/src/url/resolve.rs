@@ -1,4 +1,6 @@
-//! From what a user gives to a URL of ours, in its one spelling.
+//! Turns the text that a user gives into a URL of ours (`spm:`, `mpm:`, `lpm:` or `rpm+...`), in its canonical spelling.
+//!
+//! A *standard* URL is one of another client, such as `redis://host`. A *namespace* is a manager's URL: it has no id, and each lock inserts its own.
 
 use super::environment::Variables;
 use super::parts::{Caret, Parts, split};
@@ -18,11 +20,12 @@ pub enum Role {
     Lock,
     /// The locks of a manager: a standard URL, or one of ours without an id.
     Namespace,
-    /// Whichever of the two the text looks like. It is for one lock, so a namespace may have the parameter `pair`.
+    /// `Lock` or `Namespace`, whichever the text looks like. The text is used for one lock only, so a namespace may have the parameter `pair`, which
+    /// fixes the key of a lock in PostgreSQL.
     Either,
-    /// As `Lock`, for a command: an unknown scheme is reported as to a manager.
+    /// As `Lock`, for the command line. An unknown scheme gets a manager's error message, and not that of 1.x.
     CommandLock,
-    /// As `Either`, for a command. A namespace must not have `pair`.
+    /// As `Either`, for the command line. A namespace must not have `pair`.
     CommandEither,
     /// A database of PostgreSQL, as the package advisory-lock takes it.
     ConnectionString,
@@ -32,7 +35,7 @@ pub enum Role {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Url {
     Lock(String),
-    /// Any id of printable ASCII without `/`, `?` and `#` may stand between the two.
+    /// Any id of printable ASCII without `/`, `?` and `#` may stand between `before` and `after`.
     Namespace {
         before: String,
         after: String,
@@ -43,7 +46,7 @@ pub enum Url {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Resolved {
     pub url: Url,
-    /// Of a namespace: with a placeholder as the id.
+    /// The parsed `url`. For a namespace, its id is a placeholder.
     pub target: Target,
     pub warnings: Vec<Warning>,
 }
@@ -124,7 +127,8 @@ fn namespace(schemes: Schemes, url: &str, role: Role) -> Result<Resolved> {
     let parts = Parts::of(url);
     let halves = around_id(schemes, url);
     if schemes.of(parts.prefix).is_some() {
-        // Behind a manager's path, an "@" may be part of a value. Anywhere else it is probably the end of a password.
+        // An unescaped "/", "?" or "#" in a password ends the authority early, so the "@" that follows the password lands in a later part.
+        // Behind a manager's path, an "@" may also be part of a parameter's value. Anywhere else it is probably the end of such a password.
         let tail = parts.tail();
         let is_cut = match halves.is_some() && !parts.path.is_empty() {
             true => split(&tail, '=').0.contains('@'),
@@ -176,7 +180,8 @@ fn around_id(schemes: Schemes, url: &str) -> Option<(String, String)> {
     Some((format!("{prefix}://{}{path}", parts.authority), parts.tail()))
 }
 
-/// The URLs of other clients end with the database. A user who just deleted that would lock in another one.
+/// The error for a manager's URL that has an id or is not ours. A store may give its own advice: the URLs of other clients end with the database, which
+/// reads as an id here. A user who just deleted that "id" would take locks in another database.
 fn not_a_namespace(schemes: Schemes, url: &str) -> Error {
     let prefix = Parts::of(url).prefix;
     let advice = match (prefix, schemes.of(prefix)) {
@@ -189,7 +194,7 @@ fn not_a_namespace(schemes: Schemes, url: &str) -> Error {
             .map_or_else(|| format!("write \"{prefix}://host/\""), str::to_owned),
         (_, None) => return unknown::with_advice(schemes, url),
     };
-    // They may demand TLS.
+    // The advice shows a URL without parameters. The user must not drop them, because they may demand TLS.
     let kept = match Parts::of(url).query.is_empty() || schemes.of(prefix).is_none() {
         true => "",
         false => "; keep the parameters",

@@ -18,18 +18,18 @@ pub struct Scheme {
     pub default_port: u16,
     /// What the parameter `ttl` accepts.
     pub ttl: Span,
-    /// If it is not that of [`RemoteOptions`].
+    /// The default of `ttl`, if it differs from that of [`RemoteOptions`].
     pub default_ttl: Option<Duration>,
-    /// If it is not that of [`RemoteOptions`].
+    /// The default of `connect_timeout`, if it differs from that of [`RemoteOptions`].
     pub default_connect_timeout: Option<Duration>,
     pub user: User,
     pub takes_host_list: bool,
-    /// If not, a URL may leave the server and its TLS to the environment, and a standard URL needs no `//`.
+    /// Whether a URL must name a host. If not, it may leave the server and its TLS to the environment, and a [standard](Standard) URL needs no `//`.
     pub needs_host: bool,
-    /// For a URL that says nothing about TLS.
+    /// The TLS mode of a URL that says nothing about TLS.
     pub default_tls: Tls,
     pub socket: Socket,
-    /// With one, the path is `[/<database>]/<id>`.
+    /// The database of a URL that names none. If the store has one, the path is `[/<database>]/<id>`.
     pub default_database: Option<&'static str>,
     /// Whether `sslmode` and `tls=prefer` are accepted.
     pub has_ssl_modes: bool,
@@ -52,9 +52,9 @@ pub struct Scheme {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum User {
     Named,
-    /// Nothing: the server has no users.
+    /// The text is ignored, because the server has no users.
     Placeholder,
-    /// Nothing: a parameter names the user.
+    /// The text is ignored, because a parameter names the user.
     InParameter,
 }
 
@@ -64,22 +64,22 @@ pub enum Socket {
     Unsupported,
     /// A Unix socket, which has no port.
     File,
-    /// The folder of a Unix socket that is named by the port.
+    /// The folder that contains a Unix socket. The port determines the socket's file name.
     Folder,
 }
 
-/// A second form, `<prefix>://<hosts>/<service>/<id>`, whose hosts know where the service is.
+/// A second form of URL, `<prefix>://<hosts>/<service>/<id>`. Its hosts, such as Redis Sentinels, are asked where the service's server is.
 pub struct Discovery {
     pub prefix: &'static str,
     pub default_port: u16,
-    /// Notes the service of a path in the options. Returns the rest of the path, with its slash.
+    /// Stores the `<service>` of a path in the options. Returns the rest of the path, with its slash.
     pub read_service: for<'a> fn(&'a str, &mut RemoteOptions) -> Result<&'a str>,
 }
 
 /// Makes a manager's URL of ours from another client's text.
 pub type Translate = fn(&str, Variables) -> Result<Translation>;
 
-/// The URLs of the server's other clients.
+/// The *standard* URLs of a store: those that other clients of its server take, such as `redis://host`.
 pub struct Standard {
     /// How they begin, in lower case and without the colon.
     pub prefixes: &'static [&'static str],
@@ -92,7 +92,7 @@ pub struct Standard {
     pub connection_string: Option<Translate>,
 }
 
-/// What messages suggest. With `None`, they use general words.
+/// What errors and warnings about a store's URLs suggest. Where a field is or returns `None`, the message uses general words.
 pub struct Advice {
     /// Prefixes that people try, without `rpm+`, and what to write instead.
     pub meant: &'static [(&'static [&'static str], &'static str)],
@@ -147,7 +147,7 @@ impl Scheme {
         }
     }
 
-    /// The second form, if `prefix` is its own.
+    /// The scheme's [`Discovery`], if its URLs begin with `prefix`.
     pub(super) fn discovery_at(&self, prefix: &str) -> Option<&Discovery> {
         self.discovery.as_ref().filter(|discovery| discovery.prefix == prefix)
     }

@@ -4,7 +4,7 @@ use super::query;
 use super::warning::Warning;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
-/// A manager's `rpm+` URL, and what was left out of it.
+/// A manager's `rpm+` URL, and the warnings about what the translation has left out.
 pub struct Translation {
     pub url: String,
     pub warnings: Vec<Warning>,
@@ -22,7 +22,8 @@ pub fn encode(text: &str) -> String {
     utf8_percent_encode(text, ESCAPED).to_string()
 }
 
-/// The warning about an ignored parameter that seems to end with a lock's name, as `${DATABASE_URL}/job` makes it.
+/// The warning about an ignored parameter that seems to end with a lock's name. If the variable in `${DATABASE_URL}/job` has parameters, `/job` becomes
+/// part of the last one.
 pub fn appended_name(name: &str, value: &str) -> Option<Warning> {
     const WITH_SLASHES: &str = "timezone options fallback_application_name connectionName client_name";
     (value.contains('/') && !is_listed(WITH_SLASHES, name)).then(|| {

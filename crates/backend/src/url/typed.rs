@@ -7,7 +7,7 @@ use ipc_mutex_core::error::{Error, Result};
 /// Longer text is refused unread. There is room for the indentation of a URL in several lines.
 const MAX_TEXT: usize = 4 * MAX_LENGTH;
 
-/// `docker --env-file` and `set` on Windows keep the quotes around a value; word processors curl them.
+/// The quotes that may surround a URL. `docker --env-file` and `set` on Windows keep the quotes around a value; word processors curl them.
 pub(super) const QUOTES: [(char, char); 5] = [('"', '"'), ('\'', '\''), ('`', '`'), ('“', '”'), ('‘', '’')];
 
 /// White space, the byte order mark, and the marks for hyphenation, joining and direction.
@@ -28,12 +28,12 @@ pub fn trimmed(text: &str) -> Result<&str> {
     Ok(inner.unwrap_or(text).trim_matches(is_invisible))
 }
 
-/// `new URL()` drops tabs and line ends wherever they stand.
+/// Removes tabs and line ends wherever they stand, as `new URL()` does.
 pub fn in_one_line(text: &str) -> String {
     text.replace(['\t', '\n', '\r'], "")
 }
 
-/// The one spelling of a URL of ours. Other text stays as it is, for the message that refuses it.
+/// The canonical spelling of one of this package's own URLs. Other text stays as it is, for the message that refuses it.
 pub(super) fn normalized(schemes: Schemes, text: &str, caret: Caret) -> String {
     let line = in_one_line(text);
     let parts = Parts::of(&line);
@@ -98,7 +98,7 @@ fn check_remote(scheme: &Scheme, parts: Parts) -> Result<()> {
     Ok(())
 }
 
-/// Refuses a password among the parameters that `&` or `#` has cut short. A warning would quote its rest.
+/// Refuses a password parameter that an unescaped `&` or `#` has cut short. Otherwise a warning about the ignored rest would quote a part of the password.
 pub fn check_password_parameter(parts: Parts) -> Result<()> {
     let from_password = parts
         .query

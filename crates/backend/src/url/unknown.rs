@@ -6,7 +6,7 @@ use ipc_mutex_core::error::Error;
 const NO_LOCK: &str = "this URL names a server, not a lock";
 const QUOTED: &str = "the URL begins with a quote: remove it";
 
-/// For a `Mutex`, in the words of 1.x.
+/// The error for a `Mutex`. Its message is that of 1.x, and its cause has the advice.
 pub(super) fn for_mutex(schemes: Schemes, text: &str) -> Error {
     let error = invalid(format!("unknown implementation strategy \"{}\"", shown(text)));
     if schemes.standard_of(text).is_some() {
@@ -38,7 +38,7 @@ fn add_tls(text: &str) -> &'static str {
     }
 }
 
-/// For managers and commands. The message says what to write.
+/// The error for a manager or the command line. The message itself says what to write.
 pub(super) fn with_advice(schemes: Schemes, text: &str) -> Error {
     let url = shown(text);
     if schemes.standard_of(text).is_some() {
@@ -56,7 +56,7 @@ pub(super) fn with_advice(schemes: Schemes, text: &str) -> Error {
     }
     if let Some((scheme, meant)) = meant(schemes, text) {
         let standard = scheme.standard.as_ref().filter(|_| meant.starts_with("rpm+"));
-        // The prefix that was tried may ask for TLS.
+        // The user's prefix may ask for TLS, as `rediss` does. So the advice keeps that prefix if it is one of the store's standard prefixes.
         let tried = tried_prefix(text);
         let meant = standard
             .and_then(|standard| (standard.prefixes.iter().find(|&&prefix| prefix == tried)).or(standard.shown.first()))
@@ -100,7 +100,7 @@ fn other_syntax(text: &str) -> Option<&'static str> {
     }
 }
 
-/// In lower case, and without `rpm+`.
+/// The prefix that the user wrote, in lower case and without `rpm+`.
 fn tried_prefix(text: &str) -> String {
     let prefix = text.split_once(':').unwrap_or_default().0.to_ascii_lowercase();
     prefix.trim_start_matches("rpm+").to_owned()
@@ -148,7 +148,7 @@ fn choice(prefixes: impl Iterator<Item = &'static str>) -> String {
     }
 }
 
-/// What a URL that begins as other libraries have it would be here.
+/// If `text` has a prefix that people try for some store: that store's scheme, and what to write instead.
 fn meant(schemes: Schemes, text: &str) -> Option<(&'static Scheme, &'static str)> {
     let (prefix, rest) = (tried_prefix(text), text.split_once(':')?.1);
     schemes

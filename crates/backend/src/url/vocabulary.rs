@@ -1,4 +1,5 @@
-//! Whether the name of another client's parameter is about TLS or a login. Words decide, not letters: `author` and `ttlSeconds` are about neither.
+//! Whether the name of another client's parameter is about TLS or a login.
+//! The name is split into words first, because a search for substrings would find `auth` in `author`, and `tls` in `ttlSeconds`.
 
 /// These count at either end of any word: `sslcrl`, `dbpassword`.
 const STEMS: &str = "ssl tls https certificate x509 pkcs keystore truststore cipher encrypt secure security verif \

@@ -5,7 +5,7 @@ use super::{Parsed, Remote, Target, mask, query, shown, typed};
 use crate::options::Tls;
 use std::time::Duration;
 
-/// A time to live that is probably meant in milliseconds. Holds are renewed, so nobody needs such a long one.
+/// From this `ttl` on, the user has probably meant milliseconds, although the parameter is in seconds. Holds are renewed, so nobody needs such a long one.
 const LONG_TTL: Duration = Duration::from_secs(1000);
 
 /// A process warning.
@@ -53,7 +53,7 @@ pub(super) fn of_lock(parsed: &Parsed, given: &str, url: &str) -> Vec<Warning> {
         false => String::new(),
     };
     let mut warnings = collect(parsed, &hint);
-    // `new URL()` keeps such a character, so earlier versions take another lock.
+    // An invisible character at the end of the URL is trimmed here. `new URL()` keeps it, so earlier versions count it into the id, and take another lock.
     let end = given.chars().rfind(|&char| char > ' ');
     if let Some(char) = end.filter(|&char| typed::is_invisible(char) && url.ends_with(&remote.id)) {
         warnings.push(Warning::path(format!(
@@ -65,7 +65,8 @@ pub(super) fn of_lock(parsed: &Parsed, given: &str, url: &str) -> Vec<Warning> {
     warnings
 }
 
-/// `${DATABASE_URL}?pair=4711` appends the key to the last parameter, if the URL has one. The lock then has the key of its name.
+/// The warning about a `?pair=` inside another parameter. If the variable in `${DATABASE_URL}?pair=4711` has parameters already, `?pair=4711` becomes
+/// part of the last one. The lock's key is then derived from its name, and is not 4711.
 pub(super) fn of_swallowed_pair(target: &Target, given: &str) -> Option<Warning> {
     let has_pair = matches!(target, Target::Remote(remote) if remote.server.scheme.parameters.contains(&"pair"));
     let is_swallowed = has_pair && given.split_once('?').is_some_and(|(_, query)| query.contains("?pair="));

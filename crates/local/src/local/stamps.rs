@@ -1,7 +1,8 @@
-//! Token and time of holds by the word, for snapshots. No grant depends on them.
+//! A *stamp* keeps the fencing token and the start time of a hold *by the word*: one that JavaScript has taken by writing its [`Handle`] into the lock's
+//! shared word (see [`super`]). The lock table does not know such a hold, so snapshots read its stamp. No grant depends on a stamp.
 //!
 //! JavaScript writes a lock's stamp just after it has taken the word for `lock()`. The stamp counts while the handle that it names holds by the word.
-//! A snapshot of another thread in between shows that handle's previous stamp, or none.
+//! If another thread takes a snapshot between those two steps, the snapshot shows that handle's previous stamp, or none.
 
 use super::words::{CHUNK, Handle, Slot};
 use ipc_mutex_core::ids::Token;
@@ -13,11 +14,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 #[derive(Debug, Default)]
 #[repr(C)]
 pub struct Stamp {
-    /// The bits of an `f64`.
+    /// The holder's [`Handle`], as the bits of an `f64`.
     handle: AtomicU64,
     /// Milliseconds since 1970, as the bits of an `f64`.
     since: AtomicU64,
-    /// 0 if none was drawn.
+    /// The fencing token, or 0 if none was drawn.
     token: AtomicU64,
 }
 

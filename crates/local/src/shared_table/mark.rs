@@ -1,4 +1,4 @@
-//! The mark of `once()`: a file per lock beside the table. The table itself begins anew when its last process has ended.
+//! The mark of `once()`: a file per lock, beside the shared lock table. The table cannot keep marks, because it begins anew when its last process has ended.
 
 use super::member::Member;
 use super::system;
@@ -12,7 +12,7 @@ use std::thread;
 use uuid::Uuid;
 
 const PREFIX: &str = "period-";
-/// How many bytes of the file are read. The lock lies on the next one, since a lock on Windows also blocks reading.
+/// How many bytes of a mark's file are read. The file lock covers the byte after them, since a file lock on Windows also blocks reading.
 const LONGEST: u64 = 64;
 /// How many files are flushed at a time. Concurrent flushes share the commits of the file system's journal.
 const FLUSHERS: usize = 4;
@@ -58,7 +58,7 @@ pub fn change_marks<'a>(member: &Member, changes: impl Iterator<Item = (&'a str,
     results.collect()
 }
 
-/// The marks of the folder, by the names of their files: no file tells its id. A file that cannot be used has no period.
+/// Lists the marks of the folder under their file names, because a file does not contain its lock's id. A file that cannot be used has no period.
 ///
 /// # Errors
 /// `Server` if the folder cannot be read.
@@ -85,7 +85,7 @@ pub fn list_marks(member: &Member) -> Result<Vec<Listed>> {
     Ok(marks)
 }
 
-/// An id may be longer than a file name, and some file systems ignore case.
+/// The file is named by a hash of the id, because an id may be longer than a file name, and some file systems ignore case.
 fn path_of(member: &Member, id: &str) -> PathBuf {
     let name = Uuid::new_v5(&Uuid::NAMESPACE_URL, id.as_bytes());
     member.files.folder.path.join(format!("{PREFIX}{name}"))
@@ -130,7 +130,7 @@ fn rewrite(mut file: &File, change: MarkChange) -> io::Result<u64> {
     Ok(previous)
 }
 
-/// Opens each written file again, so that a batch of any size needs few descriptors.
+/// Flushes the written files to the disk. Each is opened again and not kept open since its write, so that a batch of any size needs few descriptors.
 fn flush(member: &Member, batch: &mut [Applied]) {
     let written: Vec<_> = batch.iter_mut().filter(|applied| applied.needs_flush).collect();
     let threads = written.len().min(FLUSHERS);
@@ -146,7 +146,7 @@ fn flush(member: &Member, batch: &mut [Applied]) {
     };
     thread::scope(|scope| {
         for _ in 1..threads {
-            // The other threads do the work of one that cannot start.
+            // An error is ignored: if a thread cannot start, the other threads do its work.
             let _ = thread::Builder::new().spawn_scoped(scope, work);
         }
         work();

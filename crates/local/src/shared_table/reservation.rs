@@ -1,6 +1,8 @@
-//! The record of a reservation or a run: a file per name beside the table. Its first line is `<id> <version> <time of writing> <body>`, and an empty file is no record.
+//! The record of a reservation or a run: a file per name, beside the shared lock table.
+//! Its first line is `<id> <version> <time of writing> <body>`, and an empty file is no record.
 //!
-//! Each read and swap holds the lock of one further file of its space, the *counter*, which has the last version. So a file can be deleted without a race.
+//! Each [`Space`] has one further file, the *counter*, which contains the last version that was given out. Each read and swap holds the counter's file
+//! lock, and not one on the record's own file. So a record's file can be deleted without a race.
 
 use super::member::Member;
 use super::system::{self, Folder};
@@ -13,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// Of the counter. Its lock lies on the next byte, since a lock on Windows also blocks reading.
+/// The width of the number in the counter. The file lock covers the byte after it, since a file lock on Windows also blocks reading.
 const DIGITS: usize = 16;
 /// How many bytes of a record's file are read.
 const LONGEST: u64 = 16 << 10;
@@ -32,7 +34,7 @@ pub fn perform_on_reservations(member: &Member, space: Space, operations: Vec<Op
     let only_reads = !operations
         .iter()
         .any(|operation| matches!(operation, Operation::Swap(..)));
-    // A look at runs creates no file. The first swap creates the counter.
+    // Reading runs creates no file. The first swap creates the counter, so without a counter there are no records.
     if space == Space::Run && only_reads && matches!(counter.try_exists(), Ok(false)) {
         return vec![Ok(Answer::page(Vec::new(), None, clock::wall_ms(), Terms::PLAIN)); operations.len()];
     }
@@ -45,7 +47,7 @@ pub fn perform_on_reservations(member: &Member, space: Space, operations: Vec<Op
         Err(error) => return vec![Err(failed(&error)); operations.len()],
     };
     let answers = Vec::from_iter(operations.into_iter().map(|operation| files.perform(operation)));
-    // After all writes, so that the flushes share a commit of the file system's journal.
+    // The flushes come after all writes, so that they share a commit of the file system's journal.
     let flushed = |answer: io::Result<Answer>| files.flush(answer?);
     let results = answers.into_iter().map(flushed);
     results.map(|result| result.map_err(|error| failed(&error))).collect()
@@ -82,7 +84,7 @@ impl Files<'_> {
         for entry in fs::read_dir(&self.folder.path)? {
             let path = entry?.path();
             let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-            // A file with an extension is still being made.
+            // `Folder::file` may create a file under a temporary name, which has an extension. Such a file is no record.
             if name.starts_with(&self.prefix) && path.extension().is_none() {
                 let found = self.locked(|| self.read(&path))?;
                 records.extend(found.filter(|(id, _)| self.path_of(id) == path));
@@ -91,7 +93,7 @@ impl Files<'_> {
         Ok(Answer::page(records, None, now, Terms::PLAIN))
     }
 
-    /// An id may be longer than a file name, and some file systems ignore case.
+    /// The file is named by a hash of the id, because an id may be longer than a file name, and some file systems ignore case.
     fn path_of(&self, id: &str) -> PathBuf {
         let name = Uuid::new_v5(&Uuid::NAMESPACE_URL, id.as_bytes());
         self.folder.path.join(format!("{}{name}", self.prefix))
@@ -104,7 +106,7 @@ impl Files<'_> {
         outcome
     }
 
-    /// The id and the record. A foreign text gives the version 0 and no body.
+    /// Reads the id and the record from a file. Text in another format gives the version 0 and no body.
     fn read(&self, path: &Path) -> io::Result<Option<(Arc<str>, Record)>> {
         let mut bytes = Vec::new();
         match path.symlink_metadata() {
@@ -128,7 +130,8 @@ impl Files<'_> {
         let line = format!("{id} {version} {}\n", Record::encode(now, &body));
         let (file, mut earlier) = (self.folder.file(path)?, Vec::new());
         (&file).take(LONGEST).read_to_end(&mut earlier)?;
-        // A full disk may take a part of the line, which would read as a reservation without an end. The earlier text has its room already.
+        // A full disk may take only a part of the line, which would read as a reservation without an end. So a failed write restores the earlier text,
+        // whose space on the disk is allocated already.
         overwrite(&file, line.as_bytes()).inspect_err(|_| {
             let _ = match earlier.is_empty() {
                 true => self.delete(path),
@@ -161,7 +164,7 @@ impl Files<'_> {
         Ok(version)
     }
 
-    /// A deletion needs no flush: if a power cut undoes it, the reservation lasts until its end.
+    /// Flushes the record that a swap has written. A deletion needs no flush: if a power cut undoes it, the reservation only lasts until its end.
     fn flush(&self, answer: Answer) -> io::Result<Answer> {
         if let (true, [(id, _)]) = (answer.swapped, &*answer.records) {
             match OpenOptions::new().write(true).open(self.path_of(id)) {

@@ -24,10 +24,10 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tower::{BoxError, Service};
 
-/// How long a connection is silent before each probe of the system. A watch has no other sign of a dead connection.
+/// The idle time and the interval of TCP keepalive. A watch request only waits for the server, so it has no other way to notice a dead connection.
 const PROBE_AFTER: Duration = Duration::from_secs(15);
 
-/// Where a connection leads, unless it is a Unix socket. Each response carries this.
+/// The server's address on a connection, or `None` for a Unix socket. Each response carries this.
 #[derive(Clone, Copy)]
 pub struct Peer(pub Option<SocketAddr>);
 
@@ -58,7 +58,7 @@ impl Connector {
         })
     }
 
-    /// Uses the certificates that are in the files now. The host in `uri` only names the certificate.
+    /// Opens a connection, with the certificates that are in the files now. `endpoints` chooses the address: the host in `uri` is only the name for TLS.
     async fn connect(&self, uri: &Uri) -> Result<Transport, BoxError> {
         if let Some((files, _)) = &self.secure {
             files.read().await?;
@@ -97,7 +97,7 @@ impl Connector {
         let probes = TcpKeepalive::new().with_time(PROBE_AFTER).with_interval(PROBE_AFTER);
         #[cfg(not(windows))]
         let probes = probes.with_retries(3);
-        // Where the system refuses these, the connection is good all the same.
+        // Errors are ignored: the connection also works if the operating system refuses these options.
         let _ = socket.with_options(|options| options.set_tcp_keepalive(&probes));
         #[cfg(target_os = "linux")]
         let _ = socket.with_options(|options| options.set_tcp_user_timeout(Some(2 * PROBE_AFTER)));
@@ -123,7 +123,8 @@ impl Service<Uri> for Connector {
     }
 }
 
-/// One connection, above TLS. hyper also shuts down a connection whose request was dropped, which must not pass for a good-bye.
+/// One connection, above TLS. A [`Socket`] takes a shutdown for an orderly close, and still delivers what was written. But hyper also shuts down a
+/// connection whose request was dropped, and that request must not arrive late. So a shutdown while an answer is awaited gives the socket up first.
 pub struct Transport {
     stream: Box<dyn Stream>,
     socket: SocketHandle,

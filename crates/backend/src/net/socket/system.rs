@@ -12,8 +12,8 @@ use std::os::windows::io::BorrowedSocket as Borrowed;
 /// What precedes the descriptor in the `Debug` text of a `TcpStream`.
 const LABEL: &str = if cfg!(windows) { ", socket: " } else { ", fd: " };
 
-/// Gives up the connection to `peer` of a `client` that dials by itself and shows its socket only in its `Debug` text. The caller then drops the client.
-/// Returns whether the socket was found.
+/// [Gives up](super) the connection to `peer` of a library's `client` that opens its own socket, and exposes it only in its `Debug` text.
+/// The caller then drops the client. Returns whether the socket was found.
 ///
 /// # Safety
 /// The first `TcpStream` that the text shows, if any, must stay open while `client` is borrowed.
@@ -31,7 +31,7 @@ pub unsafe fn give_up_socket_of(client: &dyn Debug, peer: SocketAddr) -> bool {
     let socket = SockRef::from(&borrowed);
     let is_found = socket.peer_addr().is_ok_and(|found| found.as_socket() == Some(peer));
     if is_found && super::prepare_reset(&socket) {
-        // A dropped client may wait for the rest of an answer before it closes the socket.
+        // A dropped client may wait for the rest of an answer before it closes the socket. The shutdown ends that wait.
         let _ = socket.shutdown(Shutdown::Both);
     }
     is_found

@@ -1,4 +1,4 @@
-//! TLS for a socket that somebody else owns: bytes in, bytes out.
+//! TLS without I/O, for the express lane, whose sockets JavaScript owns. This only turns plain text into bytes for the socket, and back.
 
 use rustls::{ClientConfig, ClientConnection};
 use rustls_pki_types::ServerName;
@@ -17,7 +17,7 @@ impl DetachedTls {
 
     /// Replaces `bytes` by what is to be written to the socket. Plain text stays here until the server's certificate is verified.
     pub fn encrypt(&mut self, bytes: &mut Vec<u8>) {
-        // Both writes go to memory without a limit. A connection that takes nothing more is over, and its calls time out.
+        // Errors are ignored, because both writes go to memory without a limit. If rustls still refuses one, the connection is broken, and its calls time out.
         let _ = self.0.writer().write_all(bytes);
         bytes.clear();
         while self.0.wants_write() && self.0.write_tls(bytes).is_ok() {}

@@ -1,4 +1,4 @@
-//! TLS for a client that takes certificates, but no configuration.
+//! TLS for a client library, such as MySQL's, that accepts certificates and keys, but no rustls `ClientConfig`.
 
 use super::{Setting, certified, files};
 use crate::options::{RemoteOptions, Tls};
@@ -14,9 +14,9 @@ pub struct Material {
     pub identity: Option<(Vec<u8>, Vec<u8>)>,
 }
 
-/// What [`super::client_config`] is made of, with the same errors. Bounded by the caller.
+/// Reads the certificates and the key that [`super::client_config`] would use, with the same errors. The caller sets the time limit.
 pub async fn material(options: &RemoteOptions) -> Result<Material> {
-    // Names what is wrong with a file, and lets only one thread wait for files that hang.
+    // Called for its checks: its errors name what is wrong with a file, and it lets only one thread wait for files that hang.
     files::current(options).await?;
     let options = options.clone();
     let reading = spawn_blocking(move || read(&options)).await;
@@ -30,7 +30,8 @@ fn read(options: &RemoteOptions) -> Result<Material> {
         (_, None) => files::default_authorities()?.certs,
     };
     roots.retain(|root| RootCertStore::empty().add(root.clone()).is_ok());
-    // Such a client lets rustls parse the certificate. A version 1 is the only fault that `certified` lets pass.
+    // The client library has rustls parse the certificate, and rustls cannot parse X.509 version 1. That version is the only fault that `certified`
+    // lets pass, so an error of `keys_match` here means version 1.
     if let Some(crt) = &options.crt
         && let Err(error) = certified(crt, options.key.as_deref())?.keys_match()
     {
