@@ -3,9 +3,9 @@
 //! On most servers the limit is only a moment at which the runtime releases the hold. Where [each hold expires by itself](crate::Backend::expires_holds),
 //! the limit is *stored*: a message asks for a *span* that ends with the limit, in place of the `ttl`, so a crash frees the lock by then.
 //!
-//! Messages can overtake each other, so an ordinary renewal must never replace a longer span at the server with a shorter one. Only a *shortening* does:
-//! the message that follows a lowered limit. It may undo any other message that is sent before its answer arrives. So the answer to such a message is
-//! no *proof*: it does not show how long the server keeps the hold, and does not extend the lease.
+//! Messages can overtake each other, so an ordinary message must never replace a longer span at the server with a shorter one. Only a *shortening* does:
+//! the message that follows a lowered limit. It may undo any other message that is sent before its answer arrives. So the answer to that other
+//! message is no *proof*: it does not show how long the server keeps the hold, and does not extend the lease.
 //!
 //! If the answer to a shortening is lost, `extend()` fails, and the hold cannot be extended past the lowered limit.
 
@@ -44,7 +44,7 @@ pub struct Limit {
     promised: Cell<Moment>,
     /// When to renew the present lease, if it is shorter than the `ttl`.
     renew_short_at: Cell<Option<Moment>>,
-    /// When the last shortening was answered. A message that was sent before then is no proof. [`NEVER`] while a shortening is unanswered.
+    /// When the last shortening was answered. Any other message sent before then is no proof. [`NEVER`] while a shortening is unanswered.
     proofs_from: Cell<Moment>,
     /// How many shortenings the server has answered.
     shortenings: Cell<u64>,

@@ -32,7 +32,7 @@ pub enum Operation {
 pub trait MarkStorage {
     /// Stores the larger of `period` and the [mark](ipc_mutex_core::mark) of lock `id`, atomically and without expiry. Returns the previous mark, or 0.
     /// So a period of 0 only reads. The answer tells `once()` whether this call has raised the mark. If the store has sent the write twice, the first copy
-    /// may have raised the mark, and the answer to the second would hide that. Such a call fails with `Connect`.
+    /// may have raised the mark, and the answer to the second would hide that. A store that cannot rule this out fails with `Connect`.
     /// Concurrent calls share round trips. Bounded by the caller; must be safe to drop.
     async fn raise_mark(&self, id: Arc<str>, period: u64) -> Result<u64>;
 

@@ -52,7 +52,8 @@ pub async fn acquire(server: &RemoteServer, request: &Request) -> Result<Option<
             Err(AcquireError::Busy) if spec.attempt == Attempt::Steal => return Err(server.stolen(request)),
             Err(AcquireError::Busy) => return Ok(None),
             Err(AcquireError::Withheld(rest)) => {
-                // The server has granted the lock, but the caller must still wait. That grant keeps the request's place, so the request counts as queued.
+                // The store withholds its answer: a grant that the caller must not have yet, or the "busy" of a job's try while the holder may be dead.
+                // A withheld grant is the request's place at the server, so the request counts as queued.
                 spec.queued();
                 request.note_failure(None);
                 Box::pin(server.health.pause(rest.min(server.terms.renew_every))).await;
@@ -92,8 +93,8 @@ pub async fn decide_queued_try(server: &RemoteServer, request: &Request) -> Resu
         .unwrap_or_else(|_| Err(undecided(server, request)))
 }
 
-/// Resolves when no earlier thief (a request with `steal`) of this process can reach the server after `request`, and so take the lock from it.
-/// If `request` is a thief itself, it waits for the earlier admitted requests too.
+/// Waits for the earlier thieves (requests with `steal`) of this process: one that reached the server after `request` would take the lock from it.
+/// If `request` is a thief itself, it also waits for the first answers of earlier admitted requests. Each wait for a first answer has a time limit.
 async fn earlier_calls(server: &RemoteServer, request: &Request) {
     let queue = server.queue_of(request);
     if request.attempt() == Attempt::Steal {
@@ -115,7 +116,7 @@ async fn earlier_calls(server: &RemoteServer, request: &Request) {
     }
 }
 
-/// Whether a waiter keeps trying after `error`, which ended an attempt that began at `asked`. It does so only for rejected credentials or certificates.
+/// Whether a waiter keeps trying after the fatal `error` of an attempt that began at `asked`. It does so only for rejected credentials or certificates.
 ///
 /// Tokens, passwords and certificates are replaced while programs run, and for a moment the old ones are gone and the new ones not there yet.
 /// After one `ttl` no server keeps a place in line that could not be renewed, so there is nothing left to wait for. The next waiter of this process

@@ -93,7 +93,7 @@ impl Health {
         Ok(())
     }
 
-    /// [`Health::probe`], but at once if the server answered recently: opening a thousand mutexes needs no thousand tasks.
+    /// [`Health::probe`], but succeeds at once if the server answered recently. So opening many mutexes does not start a task for each.
     pub async fn check(&self) -> Result<()> {
         if !self.backend.answered_recently() {
             return self.probe().await;

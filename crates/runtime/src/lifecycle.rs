@@ -220,7 +220,7 @@ pub fn expire_if_due(server: &Rc<RemoteServer>, request: &Rc<Request>, now: Mome
         None if spec.limit.is_short() => "its lease, which maxHold shortens, could not be renewed in time".to_owned(),
         None => "its lease could not be renewed in time".to_owned(),
     };
-    // A limit explains itself. Otherwise the last renewal tells what went wrong.
+    // A loss at a limit needs no `cause`. Any other loss gets the server's last failure, if any, which tells why the renewals failed.
     let is_at_limit = spec.limit.reached(now).is_some() || request.hold_limit().is_some_and(|limit| now >= limit);
     let failure = server.health.failure().filter(|_| !is_at_limit);
     let cause = failure.map(|failure| match failure.cause {

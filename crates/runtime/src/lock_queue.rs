@@ -102,8 +102,8 @@ impl Storage for View<'_> {
 
 impl LockQueue {
     fn view_for(&self, request: &Request) -> View<'_> {
-        // A try must not follow a release: if it overtook the release, it would find the lock held. Nor must a reader: a try for reading that met such a
-        // reader in the queue would also find the lock held.
+        // A try must not follow a release: if it overtook the release, it would find the lock held. Nor must a reader: a try for reading would be
+        // queued until the release is answered, and `try_decided` would call it busy because that reader is acquiring.
         let follows = waits_alone(request.spec());
         View { queue: self, follows }
     }

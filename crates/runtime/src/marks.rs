@@ -81,7 +81,7 @@ async fn listing<T>(server: &RemoteServer, call: impl Future<Output = Result<T>>
 }
 
 /// Runs `call`, and fails when the server has served nothing for `connect_timeout`. The deadline moves while the server answers other calls, because in a
-/// burst a call waits longer than that behind them.
+/// burst a call waits longer than that behind them. [`super::health::Health::extend`] limits how far it moves.
 async fn bounded<T>(server: &RemoteServer, call: impl Future<Output = Result<T>>) -> Result<T> {
     still_open(server, "the lock manager was closed")?;
     let answer = server

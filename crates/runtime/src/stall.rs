@@ -1,7 +1,7 @@
 //! `maxStall`: ends the holds of a mutex whose event loop is blocked. The runtime's thread would otherwise renew them forever.
 //!
 //! JavaScript sends a heartbeat every quarter of `maxStall`, but at least once a second, so holds end up to that interval late.
-//! A new hold that is still in the express lane can last a second or two longer.
+//! A new hold that is still in the express lane can last a second or two longer, because the watchdog sees it only once the runtime has adopted it.
 
 use super::commands::MutexId;
 use super::health::Task;

@@ -163,7 +163,7 @@ mod tests {
         (ours, listener.accept().await.unwrap().0)
     }
 
-    /// Our end has more to send than the other end takes without reading.
+    /// A connection whose first end has unacknowledged bytes: it has written more than the second end accepts without reading.
     async fn congested() -> (TcpStream, TcpStream) {
         let (ours, theirs) = pair().await;
         ours.writable().await.unwrap();

@@ -76,7 +76,7 @@ impl<E: Exchange> Batcher<E> {
     pub fn submit(self: &Rc<Self>, item: E::Item) -> oneshot::Receiver<E::Answer> {
         let (caller, answer) = oneshot::channel();
         let mut waiting = self.waiting.take();
-        // While a server is silent, callers keep timing out and new ones arrive. So abandoned calls are dropped before the list grows, or it would never stop.
+        // While a server is silent, callers keep timing out and new ones arrive. Unless their abandoned calls were dropped here, the list would grow forever.
         if waiting.len() == waiting.capacity() {
             waiting.retain(Self::is_wanted);
             waiting.reserve(waiting.len());

@@ -28,7 +28,7 @@ pub fn accepting_invalid(tls: Tls, mode: Option<&str>, has_ca: bool) -> Tls {
     }
 }
 
-/// What `ssl` means.
+/// The TLS mode for a value of the parameter `ssl`.
 pub fn ssl(value: &str) -> Option<Tls> {
     match switch(value) {
         Some(true) => Some(Tls::Verify),

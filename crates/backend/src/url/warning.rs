@@ -53,7 +53,7 @@ pub(super) fn of_lock(parsed: &Parsed, given: &str, url: &str) -> Vec<Warning> {
         false => String::new(),
     };
     let mut warnings = collect(parsed, &hint);
-    // An invisible character at the end of the URL is trimmed here. `new URL()` keeps it, so earlier versions count it into the id, and take another lock.
+    // `typed::trimmed` drops an invisible character at the URL's end. `new URL()` keeps it, so earlier versions count it into the id, and take another lock.
     let end = given.chars().rfind(|&char| char > ' ');
     if let Some(char) = end.filter(|&char| typed::is_invisible(char) && url.ends_with(&remote.id)) {
         warnings.push(Warning::path(format!(

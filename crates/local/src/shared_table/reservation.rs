@@ -164,7 +164,7 @@ impl Files<'_> {
         Ok(version)
     }
 
-    /// Flushes the record that a swap has written. A deletion needs no flush: if a power cut undoes it, the reservation only lasts until its end.
+    /// Flushes the record that a swap has written. A deletion needs no flush: if a power cut undoes it, the reservation still expires at its end.
     fn flush(&self, answer: Answer) -> io::Result<Answer> {
         if let (true, [(id, _)]) = (answer.swapped, &*answer.records) {
             match OpenOptions::new().write(true).open(self.path_of(id)) {
