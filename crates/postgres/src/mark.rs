@@ -1,12 +1,15 @@
 //! The mark of `once()`: a row in a table that the operator creates. Concurrent calls share one statement.
 //!
-//! A cut frees an advisory lock at once, often while its job's mark is being written. So such a write learns the id of its transaction first, as
-//! its receipt. With the lock again, its caller compares the row's system columns: `xmin` names the writer, and `xmax` the last transaction
-//! that has locked the row. Up to 2.0.0, a write locks the row even if it finds its period marked, and its caller goes on to run the job. A write with
-//! a receipt leaves such a row alone, because its caller leaves the job to the row's writer.
+//! A broken connection frees an advisory lock at once, often while its job's mark is being written. The caller must then find out whose mark is stored.
+//! So the write before a job first learns the id of its transaction, as its *receipt*. Once the caller has the lock again, it compares that id with two
+//! system columns of the row: `xmin` names the writer, and `xmax` the last transaction that has locked the row. Both must match.
 //!
-//! After a crash or a failover, a server gives out again the ids that its log has not kept. So a receipt also has the server's time of start
-//! and the time of the write. A failover changes the former. Recovery from a crash may keep it, but resets the statistics.
+//! `xmax` matters because a process with 2.0.0 or earlier locks the row even if it finds its period marked, and goes on to run the job. A write with
+//! a receipt does not lock a row whose period is already marked, because its caller leaves the job to the row's writer.
+//!
+//! After a crash or a failover, a server gives out again the transaction ids that its log has not kept. So a receipt also has the server's start time
+//! and the time of the write. A failover changes the start time. Recovery from a crash may keep the start time, but resets the server's statistics.
+//! So a receipt counts only if the start time is the same, and the last reset came before the write.
 
 use super::client::connection::Rows;
 use super::client::definition::{quoted, with_grants};
@@ -38,12 +41,13 @@ const BATCH: usize = 1000;
 const INDEXABLE: usize = 2692;
 /// Begins the digest of an id. No lock's id contains a slash.
 const DIGEST: &str = "sha256/";
-/// A mark is on disk before its job starts.
+/// Makes the commit wait for the disk even if `synchronous_commit` is off, so that a mark is on disk before its job starts.
 const DURABLE: &str = "SELECT pg_catalog.set_config('synchronous_commit', 'on', true) \
      WHERE pg_catalog.current_setting('synchronous_commit') = 'off'";
-/// If the statistics show a few rows in a large file, the planner would read that file for each mark, or start a JIT compilation.
+/// Makes the planner use the index. If the statistics show a few rows in a large file, it would otherwise read that file for each mark,
+/// or start a JIT compilation.
 const BY_INDEX: &str = "SET LOCAL enable_seqscan = off; SET LOCAL jit = off";
-/// Gives the receipt of the open transaction. System columns have the lower half of an id.
+/// Gives the receipt of the open transaction. The id is cut to its lower 32 bits, because `xmin` and `xmax` have only those.
 pub const NUMBER: &str = "SELECT pg_catalog.concat_ws(' ', pg_catalog.txid_current() % 4294967296, \
      EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time()), EXTRACT(epoch FROM pg_catalog.now()))";
 /// The server's time of start, and when its statistics began.
@@ -96,7 +100,8 @@ impl<D: Database> Marks<D> {
         }
     }
 
-    /// Earlier releases know no digests, so a digest replaces only an id that the index refuses.
+    /// Raises the mark of `id`, and returns the previous period. A long id is stored as its digest only if the index refuses the id itself,
+    /// because earlier releases do not look for digests.
     async fn raise(&self, id: Arc<str>, period: u64, receipt: Option<Receipt>) -> Result<u64> {
         if id.len() <= INDEXABLE {
             return self.raise_row(id, period, receipt).await;
@@ -176,7 +181,7 @@ impl<D: Database> Exchange for Table<D> {
     type Item = Raise;
     type Answer = Result<u64>;
 
-    /// A row that the index may refuse is written alone.
+    /// A row that the index may refuse is written alone, so that its error fails no other call.
     fn fitting<'a>(&self, waiting: impl Iterator<Item = &'a Raise>) -> usize {
         let is_safe = |raise: &&Raise| raise.period == 0 || raise.id.len() <= INDEXABLE;
         waiting.take(BATCH).take_while(is_safe).count()
@@ -196,14 +201,18 @@ impl<D: Database> Exchange for Table<D> {
 }
 
 impl<D: Database> Table<D> {
-    /// Returns the previous marks. A read is the same statement, so a missing permission shows before the job runs.
-    /// The subquery sees a row as of the statement's start; `raised` tells whether a concurrent statement came first.
+    /// Raises the marks to the `wanted` periods, and returns the previous ones. A read uses the same statement with the period 0, so a missing permission
+    /// to write shows before the job runs.
+    ///
+    /// The last subquery sees a row as of the statement's start, and so misses a concurrent write. A mark that is not among the `raised marks`
+    /// therefore counts as having had at least its wanted period.
     async fn raise_all(&self, wanted: Periods, receipts: Vec<Receipt>) -> Result<Periods> {
         let pairs = Vec::from_iter(wanted.iter().map(|(id, period)| (&**id, period)));
         let (table, pairs) = (self.name(), text(&json!(pairs).to_string()));
         let (insert, floor) = match receipts.is_empty() {
             true => (String::new(), "0".to_owned()),
-            // The insert waits for a write that is under way, and locks no row. It also makes the upsert an update, which leaves its id in `xmax`.
+            // This extra insert waits for a concurrent write of the row, and locks no row. It also creates a missing row, so the upsert below
+            // takes its update path. That path leaves the transaction's id in `xmax`, where `Check::is_proved_by` expects it.
             false => (
                 format!(
                     "INSERT INTO {table} (id, period) SELECT pair->>0, 0 FROM pg_catalog.json_array_elements({pairs}::json) pairs(pair) \
@@ -264,7 +273,8 @@ impl<D: Database> Table<D> {
             .map_err(|error| self.with_advice(error))
     }
 
-    /// A table in the role's own search path comes before one in the URL's, because earlier releases look only there.
+    /// Puts the transaction's settings before `sql`. The URL's search path applies only if the role's own path has no table of marks,
+    /// because earlier releases look only in the role's path.
     fn with_settings(&self, sql: &str) -> String {
         let search = Options::of(&self.0.login().options).search_path.as_ref().map(|path| {
             let (path, table) = (text(path), self.name());
@@ -280,7 +290,7 @@ impl<D: Database> Table<D> {
     fn with_advice(&self, error: Error) -> Error {
         let schema = schema(&self.0.login().options, &self.0.login().credentials);
         let (kind, message, condition) = if fault::has_state(&error, &SqlState::UNDEFINED_TABLE) {
-            // A search skips the schemas that the role may not use.
+            // The table may exist after all: the server skips the schemas of a search path that the role may not use.
             let place = match Options::of(&self.0.login().options).search_path {
                 Some(_) => " in a schema that the role may use",
                 None => "",
@@ -327,7 +337,8 @@ impl Check {
     }
 }
 
-/// After a cut, all jobs of a burst check their marks. Fencing tokens wait behind these statements.
+/// Sends concurrent checks as one statement. After a broken connection, all jobs of a burst check their marks, and fencing tokens would wait behind
+/// one statement for each job.
 struct Checks<D>(Table<D>);
 
 impl<D: Database> Exchange for Checks<D> {
@@ -353,7 +364,7 @@ impl<D: Database> Exchange for Checks<D> {
             Err(error) if error.kind == Kind::Connect => {
                 return parts.into_iter().for_each(|part| part.answer(Err(error.clone())));
             }
-            // A view has no system columns, and rights on single columns do not cover them.
+            // No mark can be proved then. The table may be a view, which has no system columns, or the role may have rights on single columns only.
             Err(_) => Rows::new(),
         };
         let placed = |row: SimpleQueryRow| Some((row.try_get(0).ok()??.parse::<usize>().ok()?, row));
@@ -365,7 +376,8 @@ impl<D: Database> Exchange for Checks<D> {
     }
 }
 
-/// The receipts that a statement for `parts` fills in. Two writes of one row could not be told apart, and get none.
+/// The receipts that a statement for `parts` fills in. If several parts write one row, none of them gets a receipt: they share a transaction id,
+/// so each would take the mark for its own.
 fn receipts<D: Database>(parts: &[Part<Table<D>>]) -> Vec<Receipt> {
     let mut by_id = BTreeMap::new();
     for Raise { id, receipt, .. } in parts.iter().map(|part| &part.item).filter(|raise| raise.period > 0) {

@@ -4,14 +4,14 @@ use ipc_mutex_backend::options::{RemoteOptions, StoreOptions};
 use std::borrow::Cow;
 use std::path::PathBuf;
 
-/// Whether the login with SCRAM is bound to the TLS connection, which exposes a proxy that decrypts.
+/// Whether the login with SCRAM is bound to the TLS connection. A bound login fails if a proxy in between decrypts the connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum ChannelBinding {
     Disable,
     /// If the server offers it.
     #[default]
     Prefer,
-    /// Any other login fails.
+    /// A login that is not bound fails.
     Require,
 }
 
@@ -28,7 +28,7 @@ pub enum Pooler {
 pub enum HoldLimit {
     /// From `max_connections`.
     Hard(usize),
-    /// The default, which yields when no hold ends.
+    /// The default. If no hold ends for a while, further holds are allowed beyond this count.
     Soft(usize),
 }
 
@@ -40,7 +40,7 @@ impl HoldLimit {
     }
 }
 
-/// Which keys a lock's name has.
+/// Which advisory lock keys stand for a lock's name: the parameter `lock_key`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum LockKey {
     /// 32 bits, as in all earlier releases.

@@ -15,7 +15,7 @@ use ipc_mutex_backend::url::{Server, Variables, invalid, protection};
 use ipc_mutex_core::error::Result;
 use std::path::PathBuf;
 
-/// PostgreSQL has no lease: a heartbeat more often than a few times a second would be mere load.
+/// The range of `ttl`, which sets the pace of heartbeats. PostgreSQL has no lease to renew, so more than a few heartbeats a second would be mere load.
 const TTL: Span = Span::from_ms(1_000, Span::DAY_MS);
 
 const HOME: &str = if cfg!(windows) { "APPDATA" } else { "HOME" };
@@ -68,7 +68,7 @@ pub static SCHEME: Scheme = Scheme {
     ..Scheme::plain("PostgreSQL", "rpm+pgsql", 5432, TTL)
 };
 
-/// Reads the variables as node-postgres does.
+/// Fills what the URL leaves open from the `PG*` environment variables, as node-postgres does.
 fn complete(server: &mut Server, variables: Variables) {
     let Server {
         credentials, options, ..
@@ -84,7 +84,7 @@ fn complete(server: &mut Server, variables: Variables) {
     }
     let is_open = !options.is_tls_chosen;
     if let Some(mode) = variables.get("PGSSLMODE").filter(|mode| is_open && mode != "disable") {
-        // A value that is not known asks for all there is.
+        // An unknown mode gets the strictest setting: TLS with full verification.
         options.tls = protection::ssl_mode(&mode, variables.get("PGSSLROOTCERT").is_some()).unwrap_or(Tls::Verify);
         options.ca = variables
             .get("PGSSLROOTCERT")
@@ -95,7 +95,7 @@ fn complete(server: &mut Server, variables: Variables) {
     }
 }
 
-/// Where libpq looks. Without `HOME`, as in a service of systemd, that is the home folder of the account.
+/// The path of the password file, as libpq finds it. Without `HOME`, as in a service of systemd, the account's home folder is used.
 fn password_file(variables: Variables) -> Option<PathBuf> {
     let home = variables.get(HOME).map(PathBuf::from);
     let usual = || match cfg!(windows) {
@@ -143,7 +143,7 @@ fn channel_binding(value: &str) -> Result<ChannelBinding> {
     }
 }
 
-/// The arguments of `pg_advisory_lock`, in one spelling, so that equal keys give equal ids.
+/// Reads the parameter `pair`: the one or two arguments of `pg_advisory_lock`. Returns them in one spelling, so that equal keys give equal lock ids.
 fn key(value: &str) -> Result<String> {
     let integer = |text: &str| text.parse::<i32>().ok();
     let key = match value.split_once(',') {
@@ -169,7 +169,7 @@ fn is_name(part: &str) -> bool {
     (1..=63).contains(&part.len()) && part.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
 }
 
-/// Without a schema, roles with different search paths would lock in different tables.
+/// Checks the parameter `table`, which must name a schema. Otherwise roles with different search paths would lock in different tables.
 fn table(value: String) -> Result<String> {
     match value.split_once('.') {
         Some((schema, name)) if is_name(schema) && is_name(name) => Ok(value),

@@ -12,7 +12,8 @@ thread_local! {
     static SHORTAGES: Rc<[Notify; 2]> = Rc::default();
 }
 
-/// Which connection of a job a server has refused this process. Waits and tokens can do without theirs.
+/// Which of a job's connections a full server has refused this process: the one for marks, or the one for the records of runs.
+/// Waits and tokens need no variant, because a waiter can poll, and a token can be drawn on another connection.
 #[derive(Clone, Copy)]
 pub enum Shortage {
     Marks,
@@ -54,12 +55,13 @@ impl Budget {
         self.free.clone().acquire_owned().await.ok()
     }
 
-    /// Names the one subscriber of [`refused`](Self::refused).
+    /// Sets the one callback that [`refused`](Self::refused) calls.
     pub fn on_refusal(&self, subscriber: impl Fn(&Error) + 'static) {
         let _ = self.on_refusal.set(Box::new(subscriber));
     }
 
-    /// Reports [`Shortage::Marks`] if `work` fails after a refusal.
+    /// Awaits `work` on a mark. If it fails and the server has refused a connection meanwhile, reports [`Shortage::Marks`].
+    /// That report asks the connection for records to close, and so to make room.
     pub async fn with_priority<T>(&self, work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
         let before = self.refusals.get();
         let outcome = work.await;
@@ -69,7 +71,7 @@ impl Budget {
         outcome
     }
 
-    /// The server has no connection left.
+    /// Notes that the server has refused a connection because it has none left.
     pub fn refused(&self, error: &Error) {
         self.refusals.update(|count| count + 1);
         if let Some(subscriber) = self.on_refusal.get() {

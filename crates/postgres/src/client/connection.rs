@@ -119,7 +119,8 @@ impl Connection {
 
     /// Executes implicit transactions that must not be repeated. After a failure, none is open.
     pub async fn execute_once(&self, sql: &str, limit: Duration) -> Result<Rows> {
-        // This fails only in a failed transaction block. Outside one, the server would log a warning about `ROLLBACK`.
+        // As the `undo`, `SELECT 1` fails only in a failed transaction block, and then the connection is closed.
+        // `ROLLBACK` would make the server log a warning whenever no block is open.
         self.execute_once_or(sql, "SELECT 1", limit).await
     }
 
@@ -133,14 +134,15 @@ impl Connection {
         Ok(outcome?)
     }
 
-    /// Executes a statement without which the connection is of no use.
+    /// Executes `sql`, and closes the connection if that fails.
     pub async fn execute_or_close(&self, sql: &str) -> Result<()> {
         let limit = self.login.options.connect_timeout;
         let outcome = uncancelled(async |_| self.exchange(sql, limit).await).await;
         outcome.map(drop).map_err(|fault| self.cut(fault.into()))
     }
 
-    /// Sends `settings` if `backend_pid` proves that the connection is direct. Waits for no answer, and ignores a refusal.
+    /// If no pooler is in between, turns lockstep off and sends `settings`. Waits for no answer, and ignores a refusal.
+    /// A pooler makes up the process id that it tells at the login, so only on a direct connection does that id equal `backend_pid`.
     pub async fn set_if_direct(&self, backend_pid: i32, settings: &str) {
         if pid_told_to(&self.client).await == Some(backend_pid) {
             self.lockstep.set(false);
@@ -191,7 +193,7 @@ impl Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        // The driver says good-bye only after the last answer, which may never come.
+        // The driver closes the connection only after the last answer, which may never come.
         if self.awaits_answer.get() {
             self.pump.abort();
         }

@@ -3,7 +3,7 @@
 use ipc_mutex_backend::options::Credentials;
 use ipc_mutex_backend::schema::{Schema, grantee};
 
-/// `name` is `table` or `schema.table`. The URL allows no quote in it.
+/// Quotes `name`, which is `table` or `schema.table`. Nothing needs escaping, because the URL allows no quote in a name.
 pub fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('.', "\".\""))
 }
@@ -12,12 +12,12 @@ pub fn create_schema(schema: &str) -> String {
     format!("CREATE SCHEMA IF NOT EXISTS {}", quoted(schema))
 }
 
-/// Adds the schema of the table `name` to its `definitions`, and gives the URL's user the `rights`.
+/// The SQL for an operator: creates the schema of the table `name`, runs the `definitions`, and gives the URL's user the `rights`.
 pub fn with_grants(name: &str, mut definitions: Vec<String>, rights: &str, credentials: &Credentials) -> Schema {
     let mut grants = vec![format!("GRANT {rights} ON {}", quoted(name))];
     if let Some((schema, _)) = name.split_once('.') {
         grants.insert(0, format!("GRANT USAGE ON SCHEMA {}", quoted(schema)));
-        // The statement needs the right to create schemas even if this one exists.
+        // Skips `public`: `CREATE SCHEMA IF NOT EXISTS` needs the right to create schemas even if the schema exists.
         if schema != "public" {
             definitions.insert(0, create_schema(schema));
         }

@@ -9,7 +9,7 @@ use tokio_postgres::{AsyncMessage, Connection, Error};
 
 #[derive(Clone)]
 pub struct Notifications {
-    /// Those that are numbers.
+    /// The payloads of `NOTIFY` that are numbers. Other payloads are dropped.
     payloads: Sender<i64>,
     cancelled_commits: Arc<AtomicUsize>,
 }
@@ -51,7 +51,8 @@ impl Notifications {
                         self.send(payload);
                     }
                 }
-                // The warning has no code of its own, and its text is translated.
+                // The server warns that a commit's wait for the synchronous standby was cancelled. That warning has no code of its own, and its text is
+                // translated, so the name of the server's routine identifies it.
                 AsyncMessage::Notice(notice) if notice.routine() == Some("SyncRepWaitForLSN") => {
                     self.cancelled_commits.fetch_add(1, Ordering::Relaxed);
                 }

@@ -12,7 +12,8 @@ const USUAL_FOLDERS: [&str; 3] = ["/var/run/postgresql", "/run/postgresql", "/tm
 
 /// The size of the largest file that is read, in MiB.
 const MAX_MIB: u64 = 16;
-/// PostgreSQL's own limit for a password in clear text, in bytes. For SCRAM, the driver hashes the whole password thousands of times.
+/// The longest password that is used, in bytes. This is PostgreSQL's own limit for a password in clear text.
+/// A longer one would be slow: for SCRAM, the driver hashes the whole password thousands of times.
 const MAX_PASSWORD: usize = 65_535;
 
 /// What the file says about one login.
@@ -35,7 +36,7 @@ impl Lookup {
 /// Reads the file, and blocks meanwhile. A file that cannot be used gives no password: the server may ask for none.
 ///
 /// # Errors
-/// `Connect` in a shortage, because a login without the password would be refused for good.
+/// `Connect` if the read fails for now, as for lack of file descriptors or memory. A login without the password would be refused for good.
 pub fn look_up(path: &Path, address: &Address, database: &str, user: &str) -> Result<Lookup> {
     let file = format!("the password file {}", path.display());
     let text = match read(path) {
@@ -43,7 +44,7 @@ pub fn look_up(path: &Path, address: &Address, database: &str, user: &str) -> Re
         Err(error) if is_shortage(&error) => {
             return Err(Error::new(Kind::Connect, "PostgreSQL's password file cannot be read").because(error));
         }
-        // The path is not shown: `PGPASSFILE` may have been taken for the place of the password itself.
+        // The path is not shown, because a user may have put the password itself into `PGPASSFILE`.
         Err(_) if !path.exists() => return Ok(Lookup::none("no password file was found (PGPASSFILE, or its default)")),
         Err(error) => return Ok(Lookup::none(format!("{file} is ignored: {error}"))),
     };
@@ -58,7 +59,7 @@ pub fn look_up(path: &Path, address: &Address, database: &str, user: &str) -> Re
             "line {line} of {file} is ignored: its password has more than {MAX_PASSWORD} bytes"
         )),
         Some((line, password)) => {
-            // `echo ... > file` of cmd.exe leaves one, and libpq counts it too.
+            // `echo ... > file` of cmd.exe leaves a trailing space, which is part of the password here as in libpq.
             let space = match password.ends_with(b" ") {
                 true => ", and ends with a space",
                 false => "",
@@ -86,7 +87,7 @@ fn read(path: &Path) -> io::Result<Vec<u8>> {
     fs::read(path)
 }
 
-/// Notepad may write a byte order mark, and `>` of Windows PowerShell writes UTF-16.
+/// Removes a byte order mark, which Notepad may write. Converts UTF-16, which `>` of Windows PowerShell writes, to UTF-8.
 fn decoded(bytes: Vec<u8>) -> Vec<u8> {
     let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
         let units = Vec::from_iter(bytes.as_chunks().0.iter().copied().map(unit));

@@ -9,7 +9,7 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// How many names are remembered besides those in use. A hash is a twentieth of the work for a request.
+/// How many names are remembered besides those in use. Remembering a name's keys saves its hash, which is a twentieth of the work for a request.
 const RECENT: usize = 1000;
 
 #[derive(Default)]
@@ -23,12 +23,12 @@ struct Memory {
 }
 
 impl Names {
-    /// The keys of a lock. If another name has the same key, warns and gives the `cause` for a timeout.
+    /// The keys of a lock. If another name has the same key, warns, and also returns the error that a timeout of the request gets as its `cause`.
     pub fn look_up(&self, id: &Arc<str>, login: &Login) -> (Keys, Option<Error>) {
         let Memory { keys, ids } = &mut *self.0.borrow_mut();
         if keys.len() >= RECENT + ids.len() / 2 {
             keys.clear();
-            // Requests and mutexes keep their ids alive.
+            // Requests and mutexes share the `Arc` of their id, so an id with another reference is still in use.
             ids.retain(|_, same| same.iter().any(|id| Arc::strong_count(id) > 1));
         }
         let found = *keys

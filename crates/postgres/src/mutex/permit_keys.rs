@@ -1,10 +1,10 @@
-//! The advisory locks that make up one semaphore.
+//! The advisory locks that make up one semaphore: a *slot* for each permit, the *turnstile* for waiters, and a *badge* for each hold.
 
 use super::key::{Key, Locator};
 use ipc_mutex_core::mode::Permits;
 use sha2::{Digest, Sha256};
 
-/// The first 64 bits of the SHA-256 of a semaphore's id, with the last ten cleared. Slot `n`, from 1 on, has the key `base + n`.
+/// `base` is the first 64 bits of the SHA-256 of a semaphore's id, with the last ten cleared. Slot `n`, from 1 on, has the key `base + n`.
 #[derive(Debug, Clone, Copy)]
 pub struct PermitKeys {
     pub base: i64,

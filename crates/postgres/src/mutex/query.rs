@@ -71,7 +71,7 @@ impl Wanted {
         Self(vec![(id.clone(), Keys::of(&id, width))])
     }
 
-    /// Leaves out the ids that spell out a key, which are no names.
+    /// The locks with these `ids`. Leaves out the ids that begin with [`PAIR`]: they spell out a key, and are no names.
     pub fn named(ids: impl IntoIterator<Item = Arc<str>>, width: LockKey) -> Self {
         let names = ids.into_iter().filter(|id| !id.starts_with(PAIR));
         Self(names.map(|id| (id.clone(), Keys::of(&id, width))).collect())
@@ -100,7 +100,7 @@ pub struct LockTable<'a> {
 
 impl<'a> LockTable<'a> {
     pub fn new(rows: Vec<LockRow>, mut own: Vec<OwnRequest>, identity: &'a Identity) -> Self {
-        // Requests that share a session are shown in the order of their calls. Owners are numbered.
+        // Requests that share a session are shown in the order of their calls. An owner contains a counter, which orders the calls of one millisecond.
         own.sort_by_key(|OwnRequest { request, .. }| (request.since, request.owner.0.len(), request.owner.clone()));
         let mut table = Self {
             identity,
@@ -129,7 +129,7 @@ impl<'a> LockTable<'a> {
             .collect()
     }
 
-    /// The server does not know the weights of waiters.
+    /// The holders and waiters of a semaphore. The server does not know the weights of waiters, so those of other processes are shown as shared.
     fn semaphore(&self, keys: PermitKeys) -> Snapshot {
         let mut held = Vec::new();
         for (badge, permits) in self.rows.keys().filter_map(|locator| keys.read_badge(*locator)) {
@@ -149,7 +149,7 @@ impl<'a> LockTable<'a> {
         let mut snapshot = Snapshot::default();
         let mut unlisted: Vec<_> = self.own.get(&key).into_iter().flatten().collect();
         for row in self.rows.get(&key.locator()).into_iter().flatten() {
-            // The grant of a waiter may be on its way.
+            // A waiter of this process also matches a granted row, because the server's answer may still be on its way.
             let is_row =
                 |own: &mut &OwnRequest| own.pid.is_some() && own.pid == row.pid && (own.is_waiting || row.is_granted);
             let mut infos: Vec<_> = unlisted.extract_if(.., is_row).map(|own| self.describe(own)).collect();
@@ -181,7 +181,7 @@ impl<'a> LockTable<'a> {
     }
 }
 
-/// A request for both keys holds the first while it waits for or holds the second, and is shown once.
+/// Merges the snapshots of a lock's two keys (`lock_key=both`). A request holds the first key while it waits for or holds the second, and is shown once.
 fn merged(mut first: Snapshot, mut second: Snapshot) -> Snapshot {
     for info in second.held.iter_mut().chain(&mut second.pending) {
         let host = info.host.as_deref().unwrap_or_default();
@@ -189,10 +189,10 @@ fn merged(mut first: Snapshot, mut second: Snapshot) -> Snapshot {
             (other.pid, other.mode) == (info.pid, info.mode)
                 && label::is_same_host(host, other.host.as_deref().unwrap_or_default())
         });
-        // A host without its end also fits its neighbours, so an equal spelling goes first.
+        // A long host name may be cut in a session's name, and then matches other hosts with the same start. So an equal spelling is preferred.
         if let Some((at, _)) = candidates.min_by_key(|(_, other)| other.host != info.host) {
             let same = first.held.remove(at);
-            // A session's name has a label for one key only.
+            // A session's name may show the label for only one of the two keys, so the label is taken from the first if the second lacks it.
             if info.thread.is_none() {
                 (info.thread, info.label) = (same.thread, same.label);
             }

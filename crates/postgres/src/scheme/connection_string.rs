@@ -7,10 +7,10 @@ use ipc_mutex_backend::url::{self, query};
 use ipc_mutex_core::error::{Error, Result};
 use percent_encoding::percent_decode_str;
 
-/// How to write what would end user or password.
+/// The advice in errors for a user or password with a character that has a meaning in a URL.
 const ENCODED: &str = "(in user and password, write \"@\", \":\", \"/\", \"?\" and \"%\" percent-encoded)";
 
-/// For whom a PostgreSQL URL is read.
+/// For whom a PostgreSQL URL is read: a lock manager, or the adapter that replaces the package advisory-lock.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Dialect {
     /// As in node-postgres, `+` in a value is a space, and `#` begins a fragment.
@@ -80,6 +80,7 @@ fn from_uri(rest: &str, dialect: Dialect) -> Result<Settings> {
     };
     let (hierarchy, query) = split(&rest, '?');
     let (authority, database) = split(hierarchy, '/');
+    // An unencoded `/` or `?` in a password cuts the authority short, and only a later `@` gives that away.
     // `u:12/hunter2@h` has the form of host, port and database, and `u:12?hunter2@h` that of host, port and parameter.
     let may_be_cut = !authority.ends_with(":5432") && (dialect == Dialect::Manager || !authority.contains('@'));
     let mut behind = query.split('&').filter(|part| !is_free_text(part)).chain([database]);
@@ -113,7 +114,7 @@ fn from_uri(rest: &str, dialect: Dialect) -> Result<Settings> {
     Ok(settings)
 }
 
-/// Rewrites a manager's URL, in which `#` and `+` have the meaning of `new URL()`, and a slash may follow the database.
+/// Rewrites a manager's URL to libpq's form. In a manager's URL, `#` and `+` have the meaning of `new URL()`, and a slash may follow the database.
 fn for_libpq(rest: &str) -> Result<String> {
     let (rest, fragment) = split(rest, '#');
     if fragment.contains(['@', '=']) {
@@ -129,7 +130,7 @@ fn for_libpq(rest: &str) -> Result<String> {
     ))
 }
 
-/// Whether an `@` is at home in the value of this parameter.
+/// Whether the value of this `name=value` may contain an `@`, so that one there is no sign of a password that was cut short.
 fn is_free_text(part: &str) -> bool {
     part.split_once('=').is_some_and(|(name, _)| {
         matches!(

@@ -1,4 +1,5 @@
 //! One database has three kinds of lock that do not exclude each other: 32-bit keys, 64-bit keys, and the table.
+//! Given the URL of one kind, this module writes the URLs of the others, so that a query can look for a lock there.
 
 use crate::options::{LockKey, Options};
 use ipc_mutex_backend::OtherUrl;
@@ -7,7 +8,7 @@ use ipc_mutex_backend::url::standard::is_listed;
 use ipc_mutex_backend::url::{Server, query, typed};
 
 const TABLE: &str = "+table";
-/// The parameters whose values are shown.
+/// The parameters whose values [`masked`] shows. All other values become `***`.
 const PUBLIC: &str = "host port dbname user sslmode tls ttl connect_timeout lock_key pooler pgbouncer table marks schema \
     max_connections idle_timeout target_session_attrs";
 
@@ -44,7 +45,7 @@ fn wide(parts: Parts) -> OtherUrl {
     advisory(parts, "as an advisory lock with lock_key=64", &["lock_key=64"])
 }
 
-/// A query with `pooler=transaction` works with and without a pooler.
+/// The URL of advisory locks with the parameters `key`. The URL that is queried gets `pooler=transaction`, which works with and without a pooler.
 fn advisory(parts: Parts, place: &'static str, key: &[&str]) -> OtherUrl {
     let pooled = [key, &["pooler=transaction"]].concat();
     OtherUrl {
@@ -72,7 +73,7 @@ fn rewritten(parts: Parts, suffix: &str, dropped: &[&str], added: &[&str]) -> St
     format!("{prefix}{suffix}://{}{}{sign}{query}", parts.authority, parts.path)
 }
 
-/// `url` is valid, so its password is known to end at the last `@` of its authority.
+/// Hides the password, and the values of parameters outside [`PUBLIC`]. `url` is valid, so its password ends at the last `@` of its authority.
 fn masked(url: &str) -> String {
     let parts = Parts::of(url);
     let authority = match parts.authority.rsplit_once('@') {

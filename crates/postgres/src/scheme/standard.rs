@@ -1,4 +1,5 @@
-//! What a PostgreSQL connection string and the `PG*` variables mean for a lock. The model is node-postgres.
+//! What a PostgreSQL connection string and the `PG*` variables mean for a lock. They are read as node-postgres reads them.
+//! "The adapter" is this package's replacement for the package advisory-lock: [`Dialect::AdvisoryLock`].
 
 use super::connection_string::{self, Dialect, Settings, invalid};
 use super::{SCHEME, search_path};
@@ -70,20 +71,21 @@ pub fn translate(scheme: &Scheme, text: &str, dialect: Dialect, variables: Varia
     let location = location(&mut settings, variables)?;
     let tls = tls(&mut settings, names_files, variables)?;
     let mut parameters = Serializer::new(String::new());
-    // Also "false": otherwise PGSSLMODE would count.
+    // `tls` is written even if it is "false". Otherwise PGSSLMODE would apply when the translated URL is read.
     parameters.append_pair("tls", query::tls_name(tls));
     parameters.extend_pairs(files(&mut settings, tls)?);
     if let Some(seconds) = settings.take("connect_timeout") {
         parameters.append_pair("connect_timeout", &connect_timeout(&seconds)?);
     }
-    // Prisma's word for it. Programs that use the adapter may have it in front of a session pooler, and hold many locks.
+    // `pgbouncer=true` is Prisma's spelling of `pooler=transaction`, which caps the number of holds. The adapter does not obey it: its programs may
+    // have that parameter in front of a session pooler, and hold many locks.
     if dialect != Dialect::AdvisoryLock
         && settings.take("pgbouncer").as_deref() == Some("true")
         && !settings.has("pooler")
     {
         parameters.append_pair("pooler", "transaction");
     }
-    // The adapter has no marks.
+    // The search path only serves to find the table of marks, which the adapter does not use.
     if let Some(path) = search_path::read(&settings).filter(|_| dialect == Dialect::Manager) {
         parameters.append_pair("search_path", &path);
     }
@@ -95,7 +97,7 @@ pub fn translate(scheme: &Scheme, text: &str, dialect: Dialect, variables: Varia
             ("target_session_attrs", value) if value != "read-write" => warnings.push(Warning::parameter(
                 "parameter \"target_session_attrs\" is ignored: locks need the primary; write read-write, primary or any".to_owned(),
             )),
-            // The adapter lets a verified certificate stand in, so that logins without SCRAM work as with the original.
+            // The adapter accepts a verified certificate in place of channel binding, so that logins without SCRAM work as with advisory-lock.
             ("channel_binding", "require") if dialect == Dialect::AdvisoryLock && tls == Tls::Verify => {}
             // The adapter derives each lock's pair from its name.
             ("pair", _) if dialect == Dialect::AdvisoryLock => warnings.push(ignored()),
@@ -126,7 +128,8 @@ pub fn translate(scheme: &Scheme, text: &str, dialect: Dialect, variables: Varia
     Ok(Translation { url, warnings })
 }
 
-/// libpq and node-postgres ignore white space around a number. A blank value stays, so that it selects no default.
+/// libpq and node-postgres ignore white space around a number. A value of only white space is kept: an empty one would count as not given,
+/// and select the default.
 fn trim_numbers(settings: &mut Settings) {
     for name in ["port", "connect_timeout"] {
         if let Some(text) = settings.take(name) {
@@ -246,7 +249,7 @@ fn files(settings: &mut Settings, tls: Tls) -> Result<Vec<(&'static str, String)
         .collect())
 }
 
-/// For libpq, zero or less means no limit.
+/// Caps `connect_timeout` at our maximum. For libpq, zero or less means no limit, which becomes that maximum too.
 fn connect_timeout(seconds: &str) -> Result<String> {
     let longest = Span::CONNECT_TIMEOUT.max.as_secs_f64();
     match seconds.parse::<f64>() {

@@ -1,4 +1,4 @@
-//! Server sessions and their liveness. A session announces its end, and does not know what it holds.
+//! Server sessions and their liveness. A session reports when it has ended, but does not know which locks it holds.
 
 pub mod control;
 pub mod dedicated;

@@ -22,8 +22,8 @@ use tokio::time::{Instant, timeout};
 
 /// How long an unused connection stays open, unless `idle_timeout` says otherwise.
 const IDLE: Duration = Duration::from_secs(10);
-/// A message waits for a session for `connect_timeout` plus `ttl`, or plus this if it is shorter. Its caller may leave sooner.
-/// PgBouncer does not notice that a queued client has closed its connection, so quick retries would use up its `max_client_conn`.
+/// A message waits in the pooler's queue for `connect_timeout` plus the shorter of `ttl` and this, even if its caller has given up.
+/// PgBouncer does not notice that a queued client has closed its connection, so quick retries on new connections would use up its `max_client_conn`.
 const LINGER: Duration = Duration::from_secs(30);
 
 pub struct Pool {
@@ -64,8 +64,8 @@ impl Pool {
         self.answered.get()
     }
 
-    /// For a caller that has a seat: the seat of short statements as well. Both have an open connection, so that two transactions
-    /// that begin now stand side by side in the pooler's queue.
+    /// Reserves the connection for short statements, for a caller that already has the right to one transaction (a seat) and needs a second.
+    /// Makes sure that two connections are open, so that two transactions that begin now stand side by side in the pooler's queue.
     pub async fn second_seat(&self) -> Result<OwnedSemaphorePermit> {
         let seat = self.service.clone().acquire_owned().await.map_err(closed)?;
         self.close_unused();
@@ -117,7 +117,7 @@ impl Pool {
         outcome.unwrap_or_else(|_| Err(self.silence()))
     }
 
-    /// The beginning of each transaction. Its settings end with it. A stricter isolation level would keep a snapshot.
+    /// The SQL that begins each transaction. Its settings end with the transaction. A stricter isolation level would keep a snapshot, which holds back VACUUM.
     pub(super) fn begin(&self) -> String {
         let silence = settings::silence(self.login.terms.ttl) * 1000;
         format!(
@@ -155,7 +155,7 @@ impl Pool {
         let mut idle = self.idle.borrow_mut();
         match connection.is_open() {
             true => idle.push((Instant::now(), connection)),
-            // The same cause may have silenced the others.
+            // Whatever closed this connection may have broken the idle ones unnoticed.
             false => idle.clear(),
         }
     }
@@ -180,7 +180,8 @@ impl Pool {
         let open = async |host: &Address, limit| {
             let deadline = Instant::now() + login.options.patience();
             let connection = Connection::open(login, host, limit).await?;
-            // With one host, the first real transaction finds out the same.
+            // The probe fails on a replica, so that the next host is tried. With one host, it is skipped after the first login,
+            // because the first real transaction fails in the same way.
             if login.has_several_hosts || !login.was_in.get() {
                 let probe = format!("{} SHOW server_version_num", self.begin());
                 let rows = connection

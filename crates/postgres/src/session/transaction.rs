@@ -15,13 +15,13 @@ use tokio::sync::{Mutex, mpsc, oneshot, watch};
 
 /// An error undoes only what follows the savepoint. Without one, the error would free the transaction's locks.
 const SAVEPOINT: &str = "SAVEPOINT ipc_mutex";
-/// Servers before version 17 lack this limit.
+/// Turns `transaction_timeout` off, which would end a long hold. Servers before version 17 lack that setting.
 const NO_TIME_LIMIT: &str = "SELECT pg_catalog.set_config('transaction_timeout', '0', true) \
      WHERE pg_catalog.current_setting('transaction_timeout', true) IS NOT NULL";
 
 type Statement = (String, oneshot::Sender<Result<Rows>>);
 
-/// A task owns the connection, so every call is safe to drop. Dropping the transaction rolls it back.
+/// A task owns the connection, so the future of every method is safe to drop. Dropping the transaction rolls it back.
 pub struct Transaction {
     /// `None` once the rollback is requested.
     statements: RefCell<Option<mpsc::UnboundedSender<Statement>>>,
@@ -93,12 +93,12 @@ impl Transaction {
         }
     }
 
-    /// Executes `sql` and commits. The rollback that always follows finds an empty transaction.
+    /// Executes `sql` and commits. Then begins an empty transaction, because the task that owns the connection always ends with `ROLLBACK`.
     pub async fn commit(self, pool: &Pool, sql: &str) -> Result<Rows> {
         self.query(format!("{sql}; COMMIT; {}", pool.begin())).await
     }
 
-    /// Rolls back, behind the message that is under way.
+    /// Requests the rollback, which is sent once the message under way is answered.
     pub fn roll_back(&self) {
         self.statements.take();
     }

@@ -20,7 +20,7 @@ const DUPLICATES: [SqlState; 4] = [
     SqlState::DUPLICATE_TABLE,
     SqlState::DUPLICATE_OBJECT,
 ];
-/// Renewals and hand-overs change no indexed column.
+/// The columns of the second index. Renewals and hand-overs of a lock change none of them.
 const INDEXED: &str = "(deleted_at, key)";
 const COLUMNS: &str = "(key text COLLATE \"C\" PRIMARY KEY, id text NOT NULL, version bigint NOT NULL, \
      written_at bigint NOT NULL, body text, deleted_at bigint)";
@@ -57,7 +57,7 @@ pub async fn find(login: &Login, line: &Rc<Line>) -> Result<()> {
     Ok(())
 }
 
-/// Creates the table that a statement has `missed`, and warns unless another process was faster.
+/// Creates the table after a statement has failed for lack of it, with the error `missed`. Warns of the new table, unless another process was faster.
 ///
 /// # Errors
 /// With [`Condition::TableMissing`] if the client or the role may not create the table, or if a publication would include it.
@@ -95,7 +95,8 @@ pub async fn create(login: &Login, line: &Rc<Line>, missed: Error) -> Result<()>
     }
 }
 
-/// The table comes first: `CREATE SCHEMA IF NOT EXISTS` needs its right even if the schema exists.
+/// Creates the table, and its schema only if that turns out to be missing. `CREATE SCHEMA IF NOT EXISTS` needs the right to create schemas
+/// even if the schema exists.
 async fn define(login: &Login, line: &Rc<Line>, table: &str) -> Result<()> {
     let durably = async |sql: &str| run(login, line, &format!("{DURABLE} {sql}")).await.map(drop);
     let definition = format!("CREATE TABLE {table} {COLUMNS}; CREATE INDEX ON {table} {INDEXED}");
@@ -130,7 +131,7 @@ async fn publication(login: &Login, line: &Rc<Line>) -> Result<Option<String>> {
     Ok(None)
 }
 
-/// The statements of one message are one transaction, with which the settings end.
+/// Runs `sql` within `connect_timeout`. The statements of one message are one transaction, so the `SET LOCAL` settings end with the message.
 async fn run(login: &Login, line: &Rc<Line>, sql: &str) -> Result<Rows> {
     let limit = login.options.connect_timeout.as_millis();
     let settings = format!("SET LOCAL statement_timeout = {limit}; SET LOCAL lock_timeout = 0");

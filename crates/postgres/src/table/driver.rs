@@ -26,7 +26,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tokio_postgres::SimpleQueryRow as Row;
 use tokio_postgres::error::SqlState;
 
-/// How long the end of the connections may take.
+/// How long `close` waits for the connections to close.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub struct Driver {
@@ -36,19 +36,22 @@ pub struct Driver {
     stand_in: StandIn,
     has_leftover: Cell<bool>,
     /// For each channel: whether its last write may be visible without being on the synchronous standby. That happens when a cancel or a restart
-    /// ends the wait of a commit. The next exchange then writes a row whatever it does, because a commit waits for all earlier ones.
+    /// ends a commit's wait for the standby. The next exchange then writes an extra row, even if it would only read. Its commit waits until the standby
+    /// has all earlier commits too.
     is_in_doubt: [Cell<bool>; 2],
-    /// Since the last purge. A process purges more rows than it leaves, however short its life.
+    /// The deletions since the last purge. Each leaves a row behind for a later purge. A process purges when it opens, and after a quarter of
+    /// [`sql::PURGE`] deletions. So it can purge more rows than it leaves, however short its life.
     deletions: Cell<u64>,
 }
 
 impl Driver {
-    /// Opens both connections, creates the table if it is missing, and purges once. A client that only looks renews nothing, and just opens one.
+    /// Opens both connections, creates the table if it is missing, and purges once.
+    /// A client with `only_looks` takes no locks and renews nothing, so it just opens one connection.
     pub async fn open(server: &Server, context: Context) -> Result<Self> {
         let (options, own) = (&server.options, Options::of(&server.options));
-        // A pooler would set a default name anew whenever a session changes its client.
+        // The connections get no default `application_name`, because a pooler would set it anew whenever a server session changes its client.
         let login = Rc::new(Login::new(server, context, own.application_name.clone()));
-        // A renewal on a dead connection must leave time for another.
+        // A renewal gives up a silent connection after this time, so that another renewal still fits into the `ttl`.
         let renewal_silence = (options.ttl / 3).max(Duration::from_secs(1));
         let lines = Rc::new(Lines {
             work: Line::new(&login, options.patience()),
@@ -100,7 +103,8 @@ impl Driver {
         self.run_on(self.lines.of(carrier), sql).await
     }
 
-    /// Runs a message that only reads, and again if it finds its connection ended. The server's keepalive ends that of a suspended machine unseen.
+    /// Runs a message that only reads, and repeats it once if its connection turns out to be closed.
+    /// While this machine is suspended, the server's keepalive may end the connection without this process noticing.
     async fn read(&self, channel: Channel, sql: String) -> Result<Rows> {
         let (line, deadline) = (self.lines.of(channel), Instant::now() + self.login.options.patience());
         let was_open = line.has_answered();
@@ -128,7 +132,7 @@ impl Driver {
     }
 
     fn with_advice(&self, error: Error) -> Error {
-        // A login without the right to connect has the same state.
+        // A login without the right to connect fails with the same SQLSTATE, but leaves no open connection.
         let is_denied = has_state(&error, &SqlState::INSUFFICIENT_PRIVILEGE) && self.lines.work.is_open();
         let message = if is_denied && error.condition.is_none() {
             let grants = creation::schema(&self.login.options, &self.login.credentials).grants_in_one_line();
@@ -178,7 +182,7 @@ impl Store for Driver {
             resolution: Duration::from_millis(1),
             max_bytes: 1 << 20,
             max_operations: 1000,
-            // A pooler may take a session back after the first of two pipelined messages.
+            // No pipelining: a pooler may take the server session back after the first of two pipelined messages.
             max_exchanges: 1,
             renewals_per_ttl: 3,
             has_watch: false,
@@ -352,7 +356,7 @@ fn written<'a>(writes: &[Write<'a>], rows: &'a [Row]) -> Option<HashMap<&'a str,
     })
 }
 
-/// The rows of swaps and of reads differ in their number of columns.
+/// The result of each operation, from the `rows` of its message. The number of columns tells the rows of swaps from those of reads.
 fn answers(operations: &[Operation], keys: &[String], writes: &[Write], rows: &[Row]) -> Option<Vec<Result<Seen>>> {
     let now = number(rows.last()?, 0)?;
     let written = written(writes, rows)?;

@@ -20,7 +20,7 @@ use tokio::sync::{Mutex, oneshot};
 use tokio::task::spawn_local;
 use tokio::time::{Instant, timeout};
 
-/// An answer that is not older than this is as good as a new one.
+/// For this long, an answer of the server counts as proof that it is reachable.
 const FRESH: Duration = Duration::from_millis(500);
 /// The most that a queued message waits beyond `connect_timeout`.
 const LINGER: Duration = Duration::from_secs(30);
@@ -32,7 +32,7 @@ pub struct Lines {
 }
 
 impl Lines {
-    /// Without locks, nothing is renewed, so one connection serves both channels.
+    /// The line that carries `channel`. With `only_records`, there are no locks to renew, so one connection serves both channels.
     pub fn of(&self, channel: Channel) -> &Rc<Line> {
         match channel {
             Channel::Renewal if !self.work.only_records.get() => &self.renewal,
@@ -40,7 +40,8 @@ impl Lines {
         }
     }
 
-    /// While the table has no locks, frees its connection whenever the server has no room for the one that a job needs.
+    /// Closes the connection for records whenever a full server refuses the connection for a job's mark.
+    /// This applies only while the process keeps no locks in the table (`only_records`).
     pub async fn yield_to_locks(self: Rc<Self>) {
         loop {
             tokio::select! {
@@ -69,9 +70,9 @@ pub struct Line {
     connection: RefCell<Option<Rc<Connection>>>,
     /// The last success on the present connection.
     answered: Cell<Option<Moment>>,
-    /// Whether the last connection was closed on purpose, so that the next one ends no outage.
+    /// Whether the last connection was closed on purpose. The next connection then reports no `Reconnected`, because there was no outage.
     has_rested: Cell<bool>,
-    /// Whether it carries only the records of jobs on advisory locks.
+    /// Whether this line carries no locks, but only the run records of jobs whose locks are advisory locks.
     pub only_records: Cell<bool>,
     closed: Latch,
 }
@@ -90,7 +91,7 @@ impl Line {
         })
     }
 
-    /// Sends `sql` at most once. Bounded by `connect_timeout`. If the caller leaves, a message that was sent is left to end.
+    /// Sends `sql` at most once. Bounded by `connect_timeout`. If the caller gives up, a message that was already sent still runs to its end.
     pub async fn run(self: &Rc<Self>, sql: String) -> Result<Rows> {
         let (answer, answered) = oneshot::channel();
         let this = self.clone();
@@ -117,13 +118,14 @@ impl Line {
         let outcome = match self.connect().await {
             Ok(_) if answer.is_closed() => return,
             Ok(connection) => self.send(&connection, sql).await,
-            // This is no outage: the runtime's pings would take the next free connection for nobody.
+            // A full server is not reported as an outage. The runtime would then ping until it connects, and so take the next free connection
+            // although no job may need it.
             Err(error) if self.only_records.get() && error.condition == Some(Condition::ServerFull) => {
                 Shortage::Records.report();
                 Err(error)
             }
             Err(error) => {
-                // No connection was open that could have shown the outage.
+                // The last connection was closed on purpose, so this failed login is the first sign of the outage.
                 if error.kind == Kind::Connect && self.has_rested.take() {
                     self.login.context.tell(Event::Disconnected);
                 }
@@ -136,8 +138,8 @@ impl Line {
     async fn send(&self, connection: &Connection, sql: &str) -> Result<Rows> {
         let Login { options, context, .. } = &*self.login;
         let is_new = self.answered.get().is_none();
-        // Silence right after a login means a pooler's queue. PgBouncer counts a client that has left the queue until its turn comes,
-        // so quick retries would use up `max_client_conn`.
+        // Silence right after a login means that the message waits in a pooler's queue, so the first message gets more time. PgBouncer keeps counting
+        // a queued client that has disconnected until that client's turn comes, so quick retries would use up `max_client_conn`.
         let limit = match is_new {
             true => options.connect_timeout + options.ttl.min(LINGER),
             false => self.silence,
@@ -174,7 +176,7 @@ impl Line {
         let open = async |host: &Address, limit| {
             let deadline = Instant::now() + limit;
             let connection = Connection::open(login, host, limit).await?;
-            // With one host, the first real transaction finds out the same.
+            // The probe fails on a standby, so that the next host is tried. With one host, the first real transaction fails in the same way.
             if login.has_several_hosts {
                 connection
                     .execute_once(&sql::probe(), deadline - Instant::now())
@@ -191,7 +193,7 @@ impl Line {
         self.open_connection().is_some()
     }
 
-    /// Behind a pooler, a login succeeds before there is a session that answers.
+    /// Whether the connection is open and has answered a message. Behind a pooler, a login succeeds before there is a server session that answers.
     pub fn has_answered(&self) -> bool {
         self.is_open() && self.answered.get().is_some()
     }
@@ -229,10 +231,10 @@ impl Line {
 }
 
 /// Sends the first message of a connection, and sets the server's keepalive if no pooler is in between. That adds no round trip.
-/// A pooler would refuse the settings at the login, and may pin a session that gets them later.
+/// A pooler would refuse the settings at the login. If it gets them later, it may tie a server session to this client.
 async fn send_first(connection: &Connection, sql: &str, limit: Duration) -> Result<Rows> {
     let mut rows = match connection.execute_once(&(sql::backend_pid() + sql), limit).await {
-        // The server names the function that the role may not call. It has skipped `sql` then.
+        // The role may not call `pg_backend_pid`, which the server's error then names. The server has skipped `sql`, so it is safe to send again.
         Err(error)
             if error
                 .cause

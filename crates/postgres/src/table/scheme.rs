@@ -8,7 +8,7 @@ use ipc_mutex_core::error::Result;
 
 pub static SCHEME: Scheme = Scheme {
     prefix: "rpm+pgsql+table",
-    // A table in `template1` would be copied into every new database.
+    // Advisory locks default to `template1`, but a table there would be copied into every new database.
     default_database: Some("postgres"),
     parameters: &[
         "table",
@@ -16,7 +16,7 @@ pub static SCHEME: Scheme = Scheme {
         "idle_timeout",
         "channel_binding",
         "target_session_attrs",
-        // These have no effect. A fleet that switches uses one URL for both kinds of lock.
+        // The rest have no effect here. They are accepted because a fleet that switches from advisory locks to the table uses one URL for both.
         "max_waiting",
         "max_connections",
         "pooler",

@@ -1,4 +1,5 @@
-//! The statements. They come as whole transactions, whose settings end with them. Several transactions can share a message.
+//! The SQL for the table of locks. Statements come as whole transactions, whose settings end with them. Several transactions can share a message.
+//! A *swap* writes or deletes a record only if the record has the expected version, or is absent as expected.
 //!
 //! A transaction that locks rows answers only a few kilobytes, which fit the server's buffer. With a larger answer, the server would wait for
 //! its client before the commit, and a client that has vanished would keep the rows locked. `statement_timeout` does not end that wait, and
@@ -17,7 +18,8 @@ use std::time::Duration;
 pub const PAGE: usize = 500;
 /// How many rows one purge deletes at most.
 pub const PURGE: u64 = 2000;
-/// How long the row of a deleted record keeps its version. A later row starts at the clock, which must have passed that version.
+/// How long the row of a deleted record stays, and keeps its version. After the purge, a new row for that key takes its version from the server's clock,
+/// which must have passed the old version by then.
 const TOMBSTONE_MS: u64 = 10 * 60 * 1000;
 
 const MILLISECONDS: &str = "(pg_catalog.date_part('epoch', pg_catalog.statement_timestamp()) * 1000)::bigint";
@@ -26,25 +28,29 @@ const MICROSECONDS: &str = "(pg_catalog.date_part('epoch', pg_catalog.clock_time
 const OVERWRITE: &str = "ON CONFLICT (key) DO UPDATE SET version = GREATEST(r.version + 1, excluded.version), \
      written_at = excluded.written_at, body = excluded.body, deleted_at = excluded.deleted_at";
 
-/// A stricter level would turn conflicts into errors. A standby refuses `READ WRITE`, so no read is stale.
+/// Starts each transaction. A stricter isolation level would turn concurrent writes into errors. A standby refuses `READ WRITE`, so no read is stale.
 pub const BEGIN: &str = "SET TRANSACTION ISOLATION LEVEL READ COMMITTED READ WRITE;";
-/// A transaction is implicit until its end, so the server rolls it back after an error. PgBouncer in statement mode would answer a failed transaction
-/// block by closing the connection, and hide the error. Without `BEGIN`, the server would log a warning.
+/// Ends a transaction. Until this point the transaction is implicit, so the server itself rolls it back after an error. An explicit block would stay
+/// open as failed, and PgBouncer in statement mode would then close the connection and hide the error.
+/// The `BEGIN` is needed because the server logs a warning for a `COMMIT` outside a block.
 const COMMIT: &str = "BEGIN; COMMIT;";
-/// Only a warning tells that the wait for a synchronous standby was cancelled.
+/// Makes the commit wait for the disk and any synchronous standby. Also lets warnings through, because only a warning tells that the wait for the
+/// standby was cancelled.
 pub const DURABLE: &str = "SET LOCAL synchronous_commit = on; SET LOCAL client_min_messages = warning;";
-/// For statements about many rows. Their estimates can be high enough for a JIT compilation, which takes longer than they do.
-/// CockroachDB rejects these settings. The `SELECT` answers no row.
+/// Turns sorts off, so that an `ORDER BY` selects its index, for statements about many rows. Turns JIT off too: their estimates can be high enough for a
+/// compilation, which takes longer than the statement. CockroachDB rejects these settings, and so skips them. The `SELECT` answers no row.
 const BY_INDEX: &str = "SELECT 1 WHERE CASE WHEN pg_catalog.version() LIKE 'CockroachDB%' THEN false \
      ELSE pg_catalog.set_config('enable_sort', 'off', true) || pg_catalog.set_config('jit', 'off', true) IS NULL END;";
-/// For a batch of swaps, which must be free to sort. From PostgreSQL 16 on, the join in [`packed`] would otherwise compare each key with each row.
+/// As [`BY_INDEX`], but leaves sorts on, for a batch of swaps. Without sorts, from PostgreSQL 16 on, the join in [`packed`] would compare each key
+/// with each row.
 const NO_JIT: &str = "SELECT 1 WHERE CASE WHEN pg_catalog.version() LIKE 'CockroachDB%' THEN false \
      ELSE pg_catalog.set_config('jit', 'off', true) IS NULL END;";
 /// True for each row that has a body.
 const LIVE: &str = "deleted_at IS NULL";
 
-/// The only settings that outlast a transaction, and only for a direct connection. If an outage swallows our reset, the server's next keepalive probe
-/// gets another. Without any answer, the server ends the session after 50 s. A pooler that was not recognized just answers the probes.
+/// Turns on the server's TCP keepalive. These are the only settings that outlast a transaction, and only a direct connection gets them.
+/// This process resets a connection that it gives up, but an outage can swallow that reset. The server's next probe then gets another reset.
+/// Without any answer, the server ends the session after 50 s. A pooler that was mistaken for a direct connection just answers the probes.
 pub const KEEPALIVE: &str =
     "SET tcp_keepalives_idle = 10; SET tcp_keepalives_interval = 5; SET tcp_keepalives_count = 8";
 
@@ -56,14 +62,14 @@ const ROWS_BYTES: usize = 4096;
 /// The size of such a row without its key.
 const ROW_BYTES: usize = 48;
 
-/// A swap, in stored text.
+/// A swap, with its texts [encoded](super::text::encode) as the table stores them.
 pub struct Write<'a> {
     pub key: &'a str,
     pub id: String,
     pub expect: Option<u64>,
-    /// With `pieces`, the length of the stored body that they refer to.
+    /// The new body, or `None` for a deletion. With `pieces`, it is instead the length of the stored body that the pieces refer to.
     pub body: Option<String>,
-    /// If there are any, they make the new body.
+    /// If not empty, the server builds the new body from these pieces, which reuse parts of the stored body.
     pub pieces: Vec<Piece>,
 }
 
@@ -96,7 +102,7 @@ pub struct Statements {
 
 impl Statements {
     /// `name` is `schema.table`, and has no quote. A blocked statement frees its session of the pool after `limit`.
-    /// Only a swap has a `lock_timeout`, so that error proves that nothing was written.
+    /// Only a swap has a `lock_timeout`, so an error from that timeout proves that nothing was written.
     pub fn new(name: &str, limit: Duration) -> Self {
         Self {
             table: quoted(name),
@@ -146,8 +152,8 @@ impl Statements {
         }
     }
 
-    /// One pass locks the rows in the order of `writes`, which all processes share, so batches cannot deadlock. The filter compares an expected
-    /// version under the row's lock. It also spares most failing swaps a lock and a flush.
+    /// One statement for all `writes`. It locks the rows in the order of `writes`, which all processes share, so batches cannot deadlock.
+    /// The `WHERE` of its `SELECT` compares an expected version under the row's lock. That clause also spares most failing swaps a row lock and a disk flush.
     fn swap_batch(&self, writes: &[Write]) -> String {
         let table = &self.table;
         let keys = array(writes.iter().map(|write| Some(write.key)));
@@ -171,7 +177,8 @@ impl Statements {
         swap
     }
 
-    /// For [`Self::swap_batch`]: the new body, and the condition that a body which is spliced was not edited by hand.
+    /// For [`Self::swap_batch`]: the SQL for the new body, and a condition for writes with pieces. The stored body must have the expected length,
+    /// because an edit by hand can change the body without its version.
     fn splices(&self, writes: &[Write]) -> (String, String) {
         let pieces = || {
             writes
@@ -212,9 +219,10 @@ impl Statements {
         )
     }
 
-    /// Answers key, version, time and body of each record, and then the server's time. A body is NULL if it is among the `known` ones.
+    /// Answers key, version, time and body of each record, and then the server's time.
+    /// A body is NULL if its [fingerprint](super::text::fingerprint) is among the `known` ones, because the caller already has that body.
     ///
-    /// This follows the commit of the swaps. So a conflict shows the winner's write, and a client that reads slowly blocks no row.
+    /// In a message with swaps, the read follows their commit. So a swap that lost sees the winner's write, and a client that reads slowly blocks no row.
     pub fn read(&self, keys: &[String], known: &[String]) -> String {
         let Self { begin, table, .. } = self;
         let (settings, search, order) = match keys {
@@ -238,7 +246,8 @@ impl Statements {
         )
     }
 
-    /// Answers as [`Self::read`], with the id as a further column. The character `0` follows `/`.
+    /// Answers a page of `space` as [`Self::read`] does, with the id as a further column.
+    /// Its keys begin with `<space>/`, and the character `0` follows `/`, so `<space>0` is their upper bound.
     pub fn list(&self, space: &str, after: Option<&str>) -> String {
         let Self { begin, table, .. } = self;
         let after = literal(after.unwrap_or(space));
@@ -249,7 +258,8 @@ impl Statements {
         )
     }
 
-    /// Answers 1 if the oldest record of a sample is a [leftover](ipc_mutex_records::store::Store::has_leftover), and else 0. Marks and reservations sort behind all others.
+    /// Answers 1 if the oldest record of a sample is a [leftover](ipc_mutex_records::store::Store::has_leftover), and else 0.
+    /// `key < 'mark'` leaves marks, reservations and runs out of the sample, because their keys sort behind all others.
     pub fn leftover(&self, age: Duration) -> String {
         let Self { begin, table, .. } = self;
         let (records, age) = (format!("{table} WHERE {LIVE} AND body IS NOT NULL"), age.as_millis());
@@ -263,7 +273,7 @@ impl Statements {
     }
 
     /// Answers the number of deleted rows. Waits for no row and no flush.
-    /// A `DELETE` has no `ORDER BY`, so a bound on `deleted_at` keeps it to these rows in either index.
+    /// A `DELETE` has no `ORDER BY` that could choose its index. So it also gets a bound on `deleted_at`, which keeps the scan short in either index.
     pub fn purge(&self) -> String {
         let Self { begin, table, .. } = self;
         let limit = format!("({MILLISECONDS} - {TOMBSTONE_MS})");

@@ -5,10 +5,11 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ipc_mutex_records::store::Key;
 use sha2::{Digest, Sha256};
 
-/// The longest stored id that is part of its key. An index refuses long texts.
+/// The longest encoded id that appears in a row's key. A longer id is replaced by its digest there, because an index refuses long texts.
 const LONGEST_IN_KEY: usize = 200;
 
-/// Writes `#` and all but printable ASCII as `#<hexadecimal code point>;`. An id from a URL has neither, and JSON stays JSON.
+/// Escapes `#` and every character outside printable ASCII as `#<hexadecimal code point>;`.
+/// An id from a URL has no such character, and JSON stays valid JSON.
 pub fn encode(text: &str) -> String {
     let mut stored = String::with_capacity(text.len());
     for character in text.chars() {
@@ -35,7 +36,7 @@ pub fn decode(stored: &str) -> String {
     text
 }
 
-/// The primary key of a record. No stored id contains `##`.
+/// The primary key of a record. `##` marks a digest, and cannot be mistaken for an id, because no encoded id contains it.
 pub fn row_key(key: &Key) -> String {
     let (space, id) = (key.space.name(), encode(&key.id));
     match id.len() <= LONGEST_IN_KEY {
@@ -44,7 +45,7 @@ pub fn row_key(key: &Key) -> String {
     }
 }
 
-/// Stands for a stored body in a read: the key, and the digest as `bytea` shows it.
+/// Identifies a body that the caller already has, so that a read need not return it: the key, and the body's SHA-256 as PostgreSQL prints a `bytea`.
 pub fn fingerprint(key: &str, stored: &str) -> String {
     let digits = Sha256::digest(stored).into_iter().map(|byte| format!("{byte:02x}"));
     format!(r"{key}\x{}", String::from_iter(digits))

@@ -1,6 +1,7 @@
 //! Delays a batch for a fraction of a round trip while calls are concurrent.
 //!
-//! An answer makes its callers send again, one after another. Without the delay, most would just miss the next batch, and need two round trips.
+//! When a batch is answered, its callers send their next requests one after another. Without the delay, the first of them would make up the next batch.
+//! Most others would just miss that batch, and need two round trips.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -9,17 +10,17 @@ use tokio::time::{Instant, Sleep, sleep};
 
 /// The delay is the round trip divided by this.
 const FRACTION: u32 = 4;
-/// With a shorter round trip, the resolution of the timer costs more than the delay saves.
+/// Up to this round trip there is no delay, because the resolution of the timer would cost more than the delay saves.
 const NEAR: Duration = Duration::from_micros(1500);
 
 #[derive(Default)]
 pub struct Linger {
-    /// The driver's writes for the next batch, and for the last one.
+    /// How often the driver has written for the next batch, and for the last one.
     writes: usize,
     last_writes: usize,
     /// When the unanswered batch was sent.
     sent: Option<Instant>,
-    /// The shortest so far, because a statement may wait for a lock.
+    /// The shortest time that an answer has taken so far. A longer time may include a statement's wait for a lock.
     round_trip: Option<Duration>,
     timer: Option<Pin<Box<Sleep>>>,
 }
@@ -34,7 +35,7 @@ impl Linger {
         self.sent = Some(Instant::now());
     }
 
-    /// Ready when the next batch may leave. The first call after a batch dates its answer.
+    /// Ready when the next batch may be sent. The first call after a batch counts as the arrival of its answer, and so measures the round trip.
     pub fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         if let Some(sent) = self.sent.take() {
             let round_trip = sent.elapsed().min(self.round_trip.unwrap_or(Duration::MAX));

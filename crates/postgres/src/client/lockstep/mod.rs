@@ -1,8 +1,8 @@
 //! Keeps a connection from pipelining: nothing is sent before the ReadyForQuery of what was sent last.
 //!
-//! PgBouncer before 1.21 takes a session for idle at the first ReadyForQuery. If our connection then ends with a request unanswered, the session's
-//! next client gets that answer. The rule is enforced below the driver, because the driver also sends for dropped futures and statements, and reports
-//! an error before its ReadyForQuery.
+//! PgBouncer before 1.21 considers a server session idle at the first ReadyForQuery. If our connection then ends with a request unanswered, the session's
+//! next client gets that answer. The rule is enforced in the stream below the driver, `tokio_postgres`. Callers could not enforce it, because the driver
+//! also sends messages for dropped futures and statements, and reports an error before its ReadyForQuery has arrived.
 
 mod linger;
 mod queue;

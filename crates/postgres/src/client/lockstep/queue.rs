@@ -1,8 +1,8 @@
 //! Which requests go to the server next, and which replies go to the driver. No I/O.
 //!
 //! A *request* is what the driver sends up to a Query, Sync or Terminate. Requests of the extended protocol that have queued up leave as one
-//! batch with one Sync, so concurrent calls still share a round trip. [`COMMIT`] replaces each other Sync, and the driver gets a ReadyForQuery in
-//! place of its replies. So each request keeps a transaction and an outcome of its own.
+//! batch with one Sync, so concurrent calls still share a round trip. [`COMMIT`] replaces the Sync of every request but the last, and the driver gets a
+//! ReadyForQuery in place of the replies to that commit. So each request keeps a transaction and an outcome of its own.
 
 use std::collections::VecDeque;
 use std::io;
@@ -38,7 +38,7 @@ struct Request {
 enum State {
     #[default]
     Idle,
-    /// Idle in a transaction block of the driver, which a batch would commit.
+    /// Idle in a transaction block that the driver has begun. Requests are sent one by one, because the [`COMMIT`] in a batch would end that block.
     InTransaction,
     /// The server works on the first request, and `behind` more of its batch follow.
     Busy { behind: usize, completions: usize },
@@ -51,10 +51,10 @@ pub struct Queue {
     pub to_server: VecDeque<u8>,
     pub to_driver: VecDeque<u8>,
     state: State,
-    /// A request stays until it is answered: after an error, the server skips the rest of the batch.
+    /// The unanswered requests, sent or not. After an error, the server skips the rest of the batch, so those requests must be sent again.
     requests: VecDeque<Request>,
     incomplete: Request,
-    /// The beginning of a message of each side.
+    /// The bytes of a message that has not arrived whole yet, from the driver and from the server.
     from_driver: Vec<u8>,
     from_server: Vec<u8>,
 }

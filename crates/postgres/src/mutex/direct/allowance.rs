@@ -7,10 +7,10 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// After a refusal, the allowance grows once in this time, in steps that double.
+/// After the server has refused a connection, the number of allowed sessions grows once in this time, in steps that double.
 const RECOVERY: Duration = Duration::from_secs(10);
 
-/// The right to one such session, until it is dropped.
+/// The right to one session for a wait, and for the lock that is granted there. Dropping the seat frees it.
 pub struct Seat {
     _counted: Rc<()>,
 }
@@ -22,7 +22,7 @@ struct Refusal {
 }
 
 pub struct Allowance {
-    /// What `max_connections` leaves.
+    /// The most seats: `max_connections` less the [`STANDING`] sessions.
     most: usize,
     seats: Rc<()>,
     refusal: RefCell<Option<Refusal>>,
@@ -46,7 +46,8 @@ impl Allowance {
         self.in_use() < self.most && self.shortage().is_none()
     }
 
-    /// A seat within `max_connections`. Waiters ask [`has_room`](Self::has_room) first; a thief cannot poll instead.
+    /// A seat, unless `max_connections` is reached. A waiter that needs a new session asks [`has_room`](Self::has_room) first, and polls while a refusal
+    /// of the server limits the seats. A request that steals skips that check, because it cannot steal by polling.
     pub fn seat(&self) -> Option<Seat> {
         (self.in_use() < self.most).then(|| Seat {
             _counted: self.seats.clone(),

@@ -1,6 +1,7 @@
 //! Takes and frees many locks with few statements.
 //!
-//! After each statement, the server walks through all locks of the session. With one statement per lock, the time would grow with the square of their number.
+//! After each statement, the server walks through all locks of the session. With one statement per lock, the time would grow with the square of the
+//! number of locks.
 
 use super::calls;
 use crate::client::fault::{self, Fault};
@@ -16,7 +17,7 @@ use tokio_postgres::types::FromSqlOwned;
 /// The most keys in one statement.
 const KEYS: usize = 1024;
 
-/// Tries and releases. A try never leaves ahead of an earlier release. After an error, a call may have had its effect all the same.
+/// Sends tries and releases in batches. A try is never sent ahead of an earlier release. After an error, a call may have had its effect all the same.
 pub struct Batches(Rc<Batcher<Statements>>);
 
 impl Batches {
@@ -57,7 +58,7 @@ struct Statements;
 
 impl Exchange for Statements {
     type Item = Item;
-    /// `None` is the server's "no".
+    /// `None` if a try did not get the lock, or if a release found that the session did not have it.
     type Answer = Result<Option<i32>, Fault>;
 
     const SENDS_ABANDONED: bool = true;

@@ -2,11 +2,12 @@
 //!
 //! A token that is drawn after the grant is such a token if a heartbeat then finds the lock still held. With the try, that makes three round trips.
 //!
-//! For a free lock, one is usually enough. The commit is sent just ahead of the try, and the try reads the server's next transaction id once it has
-//! the lock. If the token was the newest id at that moment, it is as good as one that was drawn then: no id lies between the two.
+//! For a free lock, one round trip is usually enough. The commit that draws an *early token* is sent just ahead of the try, and the try reads the server's
+//! next transaction id once it has the lock. A token is a transaction id. If the early token was the newest id at that moment, it is as good as a token
+//! that was drawn then: no id lies between the two.
 //!
-//! A request for permits has its slots before it orders a token, so no token is too old. Its token fences nothing unless it takes all permits,
-//! so only then a late token needs the heartbeat.
+//! A request for permits already has its permits (slots) when it orders a token, so its token is never too old. That token fences other holders only if
+//! the request takes all permits. So only such a request needs the heartbeat after a late token.
 
 use super::request::{Claim, Request, State};
 use crate::mutex::permit_keys::PermitKeys;
@@ -25,7 +26,8 @@ const PAUSE: u8 = 8;
 /// A token that was ordered before its request's try.
 pub struct EarlyToken {
     request: Rc<Request>,
-    /// The session for tokens. If it outlasts the try and the commit, no crash lies between them, after which the server would repeat ids.
+    /// The session that draws the token. If it is still open after the try and the commit, the server has not crashed between the two.
+    /// After a crash, the server may repeat ids, so the token could not be compared with the try's answer.
     session: Option<Rc<Session>>,
     ticket: Ticket,
 }
@@ -55,7 +57,7 @@ enum Position {
 }
 
 impl Position {
-    /// Without their epoch, ids have 32 bits and wrap around.
+    /// Compares `token` with the next id at the grant, which `age` gives without its epoch. Such ids have 32 bits and wrap around.
     fn of(token: u64, age: i32) -> Self {
         let next = OLDEST_ID.wrapping_add_signed(age);
         match token.wrapping_sub(next.into()) & 0xffff_ffff {
@@ -91,7 +93,7 @@ impl Fence {
             .first()
             .filter(|first| claim.state() == State::Trying && first.wants_token())?;
         let session = self.control.tokens.current();
-        // Polling for a taken lock must not write to the server's log.
+        // An early token costs a commit, and a caller that polls a taken lock with tries must not keep writing to the server's log.
         let expects_grant = claim.waits() || (!claim.steals && self.do_tries_succeed.get());
         let is_due = || self.pause.replace(self.pause.get().saturating_sub(1)) == 0;
         (claim.is_badge() || (expects_grant && session.is_some() && is_due())).then(|| EarlyToken {
@@ -108,13 +110,13 @@ impl Fence {
         }
     }
 
-    /// An early token was of no use.
+    /// Notes that an early token was of no use, which starts a [`PAUSE`].
     pub fn missed(&self) {
         self.pause.set(PAUSE);
     }
 
-    /// What a caller waits for when the server has granted its lock: the token, unless the request defers it, and the session's new name.
-    /// So other processes see the label of a hold from its start.
+    /// Awaits what must be done between the server's grant and the caller's: the token, unless the request defers it, and a pending change of the session's
+    /// `application_name`. That name carries the label, so other processes see the label of a hold from its start.
     pub async fn before_grant(&self, request: &Rc<Request>, tried: Option<Tried>) -> Result<Option<u64>> {
         let token = OptionFuture::from(request.wants_token().then(|| self.token(request, tried))).await;
         let token = token.transpose()?;
@@ -158,7 +160,8 @@ impl Fence {
     }
 
     fn order(&self, request: &Rc<Request>) -> Ticket {
-        // The holds of one semaphore have different badges, and need different tokens.
+        // Orders with different keys may get the same token. The holds of one semaphore have different keys (badges) but need different tokens,
+        // so they all order under the key of the semaphore's turnstile.
         let key = match request.ask.mode.permits() {
             Some(_) => PermitKeys::of(&request.ask.id).turnstile(),
             None => request.key,

@@ -1,4 +1,4 @@
-//! Chooses the name of the main session, which has one name for all of its holds.
+//! Chooses the `application_name` of the main session, where other processes read a hold's label. The session has one name for all of its holds.
 //!
 //! The name shows the label of the oldest hold that has one, writers first. So a leader keeps its label while other locks come and go.
 //! If all holds have that label, the name says so.
@@ -26,7 +26,7 @@ impl Labels {
         }
     }
 
-    /// `request` now stands for its lock on `session`.
+    /// Updates the name of `session`, now that `request` is the holder to show for its lock there.
     pub async fn show(&self, session: &Session, request: &Request) {
         if session.purpose != Purpose::Main {
             label::rename(session, request.key, &request.ask);
@@ -35,14 +35,14 @@ impl Labels {
         }
     }
 
-    /// A lock on `session` has been released.
+    /// Updates the name of `session` after one of its locks has been released.
     pub async fn released(&self, session: &Session) {
         if session.purpose == Purpose::Main && session.name().is_some() {
             self.refresh(session).await;
         }
     }
 
-    /// Chooses once for all changes of a burst.
+    /// Chooses the name anew. Yields first, so that one choice serves a whole burst of grants and releases.
     async fn refresh(&self, main: &Session) {
         self.is_stale.set(true);
         yield_now().await;
@@ -71,7 +71,7 @@ impl Labels {
         let are_alike = holds
             .iter()
             .all(|hold| hold.ask.label == ask.label && hold.ask.thread == ask.thread);
-        // A name that is still true stays, so that a leader's short locks cost no statement for it.
+        // A name that is still true stays. Otherwise each short lock that a leader takes would cost statements that rename the session.
         let (current, for_one) = (main.name(), label::noted(identity, shown.key, ask));
         let for_all = match label::with_host_end(identity, shown.key, ask) {
             Some(name) => (holds.len() > 1 || current != for_one).then_some(name),

@@ -1,4 +1,4 @@
-//! Marks commit, so they use the session for tokens.
+//! Runs the statements about marks on the session that draws fencing tokens, because both need a commit, which may take long.
 
 use super::locks::Locks;
 use crate::client::connection::Rows;
@@ -15,7 +15,8 @@ impl Database for Rc<Locks> {
     }
 
     async fn commit(&self, sql: &str) -> Result<Rows> {
-        // Without a holder the statement is not repeated after a cut: it would find its own marks.
+        // `|| None` names no holder's session, so the statement is not repeated after a broken connection. A repeat could find the marks that the first
+        // attempt wrote, and report them as already set.
         let commit = self
             .control
             .commit(async |session| session.simple_rows(sql).await, || None);
@@ -30,14 +31,14 @@ impl Database for Rc<Locks> {
     }
 }
 
-/// Waits for `commit`, and looks after the sessions meanwhile.
+/// Waits for `commit`. Closes the sessions if it fails or takes `connect_timeout` while the process has no lock request.
 async fn attend(locks: &Rc<Locks>, commit: impl Future<Output = Result<Rows>>) -> Result<Rows> {
     locks.tidy_soon();
     let mut commit = pin!(commit);
     loop {
         match timeout(locks.login().options.connect_timeout, &mut commit).await {
             Ok(rows) => return rows.inspect_err(|_| locks.leave_if_unused()),
-            // Without requests there is no renewal that would find a silent session.
+            // Without lock requests, no renewal runs that would notice a session that has stopped answering.
             Err(_) => locks.leave_if_unused(),
         }
     }

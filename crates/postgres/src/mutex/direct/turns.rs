@@ -1,13 +1,13 @@
-//! The processes of a crowd take turns to [look around](sql::look_around).
+//! When many processes wait, they take turns to [look around](sql::look_around). Such a *look* finds the waits at the server that must restart.
 //!
 //! A look reads all locks and all sessions, so the looks of all processes together would cost the square of their number. But every session of one
 //! role in one database sees the same waits and may restart the same waits. So one look in each period of the server's clock serves the whole role.
 //!
-//! The first process to ask in a period gets [that period's lock](sql::TakeTurn), and keeps the lock until the period ends. No process has a duty to
-//! hand on: one that dies or stands still has taken a single period from the others.
+//! The first process to ask in a period gets [that period's lock](sql::TakeTurn), and keeps the lock until the period ends. No process has to pass
+//! the turn on. So if a process dies or is paused during its turn, the others miss only the look of that period.
 //!
-//! Every process asks at the start of each period. So the next look is one period away even if all others leave at once, which matters to an
-//! index build that has only `deadlock_timeout`.
+//! Every process asks at the start of each period. So the next look is one period away even if all other processes stop waiting at once. That matters to
+//! `CREATE INDEX CONCURRENTLY` in a holder's session: it fails as a deadlock unless the waits restart within `deadlock_timeout`.
 
 use crate::client::fault::{self, Fault, uncancelled};
 use crate::mutex::sql;
@@ -16,7 +16,8 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout};
 
-/// So many waits of other processes make a crowd. A turn reads the locks once more for its release, so fewer processes would save little.
+/// A process takes turns once it sees this many waits of other processes. The release of a turn reads all locks once more, so turns among
+/// fewer processes would save little.
 const CROWD: usize = 3;
 
 /// The turns of this process.
@@ -43,7 +44,7 @@ impl Turns {
         tokio::join!(sleep_until(end), self.end());
     }
 
-    /// Whether this process is to look now. Only the server's word that another process has the turn spares the look.
+    /// Whether this process is to look now. It skips the look only if the server answers that another process has the turn.
     pub async fn take(&mut self, control: Option<Rc<Session>>) -> bool {
         let Some(session) = control.filter(|_| self.waits >= CROWD) else {
             return true;
@@ -56,7 +57,7 @@ impl Turns {
         if answer.is_some_and(i64::is_negative) {
             return false;
         }
-        // A statement that has failed may have taken the lock before.
+        // Also after a failure: the statement may have taken the period's lock before it failed.
         self.taken = Some((session, sent + left.unwrap_or_default()));
         true
     }

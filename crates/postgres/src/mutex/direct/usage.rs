@@ -1,7 +1,7 @@
-//! Gives a full server back the sessions that only serve schedules which cannot start.
+//! When the server has no connection left, closes the sessions that this process keeps only for scheduled jobs that cannot start.
 //!
-//! A scheduled job needs three connections: for its lock, its mark and its records. Each retry reads the mark, so that session never becomes idle.
-//! Instances that kept it while they waited for the connection of records would block each other forever.
+//! A scheduled job needs three connections: for its lock, its mark and its records. Each retry reads the mark, so the session for marks never becomes idle.
+//! If all instances kept that session while they waited for the connection for records, they would block each other forever.
 
 use super::locks::Locks;
 use crate::client::budget::Shortage;
@@ -12,7 +12,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// Beyond so many announced jobs, a job's try may count as the application's, which only keeps the sessions longer.
+/// The most ids in [`Usage::announced`], which is cleared when it is full. The try of a forgotten job counts as a lock of the application,
+/// which only keeps the sessions longer.
 const MAX_ANNOUNCED: usize = 4096;
 
 /// Tracks the work for which a process keeps its sessions: the application's locks, and jobs that run.
@@ -21,7 +22,8 @@ pub struct Usage {
     last_work: Cell<Option<Instant>>,
     /// The jobs that have written their mark, and not yet released their lock.
     running: RefCell<HashSet<Arc<str>>>,
-    /// The jobs of a copy of the package before 2.8.0 that shares this addon. It raises a mark to 0, and then tries that lock without `is_job`.
+    /// The jobs that a copy of the package before 2.8.0 has announced through this addon. Such a copy does not set `is_job` on a job's try.
+    /// But it first reads the job's mark by raising it to 0, and that call serves as the announcement.
     announced: RefCell<HashSet<Arc<str>>>,
 }
 
@@ -34,7 +36,7 @@ impl Usage {
         }
     }
 
-    /// The period 0 announces a job.
+    /// Notes a call that raises a mark. The period 0 announces a job, and any other period means that the job runs.
     pub fn note_mark(&self, id: &Arc<str>, period: u64) {
         let mut announced = self.announced.borrow_mut();
         if period > 0 {
@@ -48,7 +50,8 @@ impl Usage {
         announced.insert(id.clone());
     }
 
-    /// A copy that announces its jobs never asks for room, so any refusal of records stands for that. Runs until it is dropped.
+    /// Makes room whenever the server refuses the connection for records while jobs are announced. A copy of the package that announces its jobs
+    /// never calls `makeRoom()` itself. Runs until the future is dropped.
     pub async fn yield_in_shortage(self: Rc<Self>, locks: Rc<Locks>) {
         loop {
             Shortage::Records.reported().await;

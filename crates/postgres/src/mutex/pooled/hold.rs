@@ -17,17 +17,17 @@ use tokio::time::Instant;
 /// What the requests of this process for one lock share.
 pub struct Lock {
     pub keys: Keys,
-    /// Locked while a request asks the server.
+    /// The last answer about this lock. A request keeps the mutex while it asks the server, so only one asks at a time.
     pub last_try: Mutex<Option<Try>>,
     /// Locked by the waiter that polls. The next waiter takes over, however that one leaves.
     pub poller: Mutex<()>,
-    /// When the request that asks the server got its seat. `None` while it waits for one.
+    /// When the request that asks the server got its seat, which is the right to open a transaction. `None` while it waits for one.
     pub seated: Cell<Option<Instant>>,
     /// The transactions that have not ended.
     pub holds: RefCell<Vec<Rc<Hold>>>,
 }
 
-/// The server's answer, which also serves the requests of the same mode that came before it was asked.
+/// The server's answer to a try. It also serves the other requests of the same mode that were made before the try was `sent`.
 #[derive(Clone, Copy)]
 pub struct Try {
     pub sent: Moment,
@@ -127,7 +127,7 @@ impl Member {
         matches!(self.state(), State::Held { hold, .. } if hold.is_held())
     }
 
-    /// Gives a timeout its `cause`.
+    /// Sets the `cause` that a timeout of the request gets: the `obstacle`, or else the collision of its key with that of another name.
     pub fn explain(&self, obstacle: Option<Error>) {
         self.request.explain(obstacle.or_else(|| self.collision.clone()));
     }

@@ -1,7 +1,9 @@
 //! How a request gets its lock behind a pooler.
 //!
-//! A lock with a token needs two sessions of the pool for a moment. If requests asked for one after the other, locks without a token would fill
-//! a crowded pool. So once the pool is slow, a request asks for both sessions at the same time.
+//! A lock with a token needs two server sessions of the pooler for a moment: one holds the lock, and one commits the token. If requests asked for the second
+//! only once they had the first, locks that still lack their token would fill a crowded pool. So once the pool is slow, a request asks for both at once.
+//!
+//! A *seat* is the right to keep a transaction open, and the *cap* is the limit on seats: see [`crate::session::seats`].
 
 use super::hold::{Hold, Lock, Member, Origin, State, Try};
 use crate::client::connection::Rows;
@@ -32,9 +34,9 @@ const SLOW_WITH_LOGIN: Duration = Duration::from_secs(2);
 /// A lock and its token that take longer together mean that the pool is crowded.
 const CROWDED_AFTER: Duration = Duration::from_millis(500);
 const CROWDED_FOR: Duration = Duration::from_secs(60);
-/// How long the cap does not yield after the pool had no session to spare.
+/// How long no seat beyond the cap is given after the pool had no session to spare.
 const NO_SPARE_FOR: Duration = Duration::from_secs(2);
-/// How often the pool may have no session to spare before the caller hears of it.
+/// A request beyond the cap fails once it has found this many times that the pool has no session to spare.
 const SPARE_CHECKS: u32 = 3;
 
 pub struct Locks {
@@ -135,7 +137,7 @@ impl Locks {
             member.request.accepted();
             member.request.authorized();
             if poller.is_none() {
-                // The previous poller's last answer serves the next attempt.
+                // Only one waiter of a lock polls. A waiter that takes over need not ask at once: it can use the previous poller's last answer.
                 poller = Some(member.lock.poller.lock().await);
             } else {
                 until_next_look().await;
@@ -159,7 +161,7 @@ impl Locks {
         self.pool.silence()
     }
 
-    /// `None` if the lock was taken at some moment after `since`.
+    /// Makes one attempt to get the lock. `None` if somebody else had the lock at some moment after `since`.
     async fn attempt(self: &Rc<Self>, member: &Member, since: Moment) -> Result<Option<Grant>> {
         let (lock, mode) = (&member.lock, member.request.mode);
         let mut last_try = self.unless_full(member, lock.last_try.lock()).await?;
@@ -169,7 +171,7 @@ impl Locks {
         }
         let (sent, mut token) = (clock::now(), None);
         let hold = if let Some(readers) = lock.joinable(mode) {
-            // Joined first, so that the transaction outlasts the question.
+            // Joins before it asks about waiting writers. Otherwise the last of the other readers could roll the transaction back meanwhile.
             member.join(&readers);
             (known.is_some() || !self.has_waiting_writer(&readers, lock).await?).then_some(readers)
         } else {
@@ -196,7 +198,7 @@ impl Locks {
     async fn take(self: &Rc<Self>, member: &Member) -> Result<Option<(Rc<Hold>, Option<u64>)>> {
         let mut spare_checks = 0;
         loop {
-            // A transaction that is being rolled back is not another process's hold.
+            // Waits for this process's own rollbacks. Otherwise the try could find the lock still taken, as if another process held it.
             let holds = member.lock.holds.borrow().clone();
             for ending in holds.iter().filter(|hold| !hold.transaction.is_open()) {
                 let _ = self.through_pool(member, ending.transaction.ended()).await;
@@ -237,7 +239,8 @@ impl Locks {
         }
     }
 
-    /// A hold beyond the cap must not keep the pool's last session: the holders' own queries would wait forever. `usual` is how long an answer has just taken.
+    /// Whether the pool still has a session for a short statement. A hold beyond the cap must not keep the pool's last session, or the holders' own queries
+    /// would wait forever. `usual` is how long an answer has just taken.
     async fn has_spare_session(&self, usual: Duration) -> Result<bool> {
         let answer = timeout(CROWDED_AFTER + 3 * usual, self.pool.run(&["SELECT 1"])).await;
         Ok(answer.ok().transpose()?.is_some())
@@ -317,9 +320,10 @@ impl Locks {
         });
     }
 
-    /// Makes the server's grant a hold. The heartbeat shows that the lock was still held when the token was drawn, and dates a slow grant anew.
+    /// Makes the server's grant a hold. A heartbeat shows that the lock was still held when the token was drawn.
+    /// After a slow grant, a heartbeat also gives the lease a later start.
     async fn complete(&self, member: &Member, hold: Rc<Hold>, mut token: Option<u64>) -> Result<Grant> {
-        // A reader that has joined others, or a hold beyond the cap.
+        // A reader that has joined other readers, and a hold beyond the cap, have no token yet.
         if member.request.fenced && token.is_none() {
             let drawn = self.tokens.order(member.lock.keys.first, hold.clone()).token();
             token = Some(self.through_pool(member, drawn).await?);
@@ -337,7 +341,7 @@ impl Locks {
         Ok(Grant { token, leased_at })
     }
 
-    /// Awaits an answer that needs a session of the pool. While the answer is overdue, a timeout names the pool.
+    /// Awaits an answer that needs a session of the pool. While the answer is overdue, a timeout of the request names the pool in its `cause`.
     async fn through_pool<T>(&self, member: &Member, answer: impl Future<Output = T>) -> T {
         let mut answer = pin!(answer);
         let slow = match member.request.is_behind_login() {
@@ -358,7 +362,8 @@ impl Locks {
         holds.len() >= cap && holds.iter().filter(|hold| hold.is_held()).count() >= cap
     }
 
-    /// Awaits a `turn` that may depend on a free connection. If held locks have all connections, a try fails under a hard cap; all else waits.
+    /// Awaits a `turn` that may depend on a free connection. If held locks have all connections, a try under a hard cap fails.
+    /// Any other request then warns and goes on waiting.
     async fn unless_full<T>(&self, member: &Member, turn: impl Future<Output = T>) -> Result<T> {
         let mut turn = pin!(turn);
         let full = async {
@@ -404,7 +409,7 @@ impl Source for Rc<Pool> {
     }
 }
 
-/// Tokens of another server would say nothing about these locks.
+/// Reads `count` tokens from `rows`. Fails if another server has granted a lock of the `holders`, because the tokens would say nothing about that lock.
 fn read_tokens(pool: &Pool, rows: &Rows, count: usize, holders: &[&Rc<Hold>]) -> Result<Vec<u64>> {
     let server: i64 = pool.read(rows, 2)?;
     if holders

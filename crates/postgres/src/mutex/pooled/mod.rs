@@ -3,7 +3,8 @@
 //! A hold is an open transaction, and a release is its rollback. So no lock and no setting stays in the pool's sessions.
 //! Waiters poll: a wait in the server's queue would occupy a session of the pool and keep a snapshot.
 //!
-//! If the network loses a grant or a release, the lock stays taken for `ttl` plus a second, also for this process.
+//! If the network loses a grant or a release, the lock stays taken, also for this process, until the server ends the idle transaction.
+//! That takes `ttl` plus a second.
 
 mod hold;
 mod locks;
@@ -31,9 +32,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// An answer that is not older than this is as good as a new one.
+/// For this long, an answer of the server counts as proof that it is reachable.
 const FRESH: Duration = Duration::from_millis(500);
-/// How long the end of all connections may take.
+/// How long `close` waits for the connections to close.
 const GOODBYE: Duration = Duration::from_millis(500);
 
 pub async fn connect(login: Login, limit: HoldLimit) -> Result<Rc<dyn Backend>> {
@@ -82,7 +83,7 @@ impl Backend for Pooled {
 
     async fn ping(&self) -> Result<()> {
         match self.locks.held().first() {
-            // A hold has its session even when the pool is full.
+            // A hold's transaction already has a server session, so it can answer even when the pool is full.
             Some(hold) => self.in_time(hold.transaction.confirm()).await?,
             None => self.locks.pool.run(&["SELECT 1"]).await.map(drop),
         }
@@ -101,7 +102,7 @@ impl Backend for Pooled {
             request.needs_login();
         }
         let member = self.locks.register(request.clone());
-        // A grant that came too late is taken anew: there is no place in a queue to keep.
+        // A repeated call, as after a grant that came too late, gives up its transaction and starts over. Waiters poll, so it loses no place in a queue.
         member.leave();
         request.restarted();
         let outcome = match request.attempt {
@@ -121,7 +122,7 @@ impl Backend for Pooled {
         };
         match &outcome {
             Ok(_) => {}
-            // No release follows. With two keys, the transaction may have the first.
+            // The runtime sends no release after `Busy`. But if the lock has two keys (`lock_key=both`), the transaction may have taken the first.
             Err(AcquireError::Busy) => _ = self.release(request).await?,
             Err(_) => {
                 request.refused();
@@ -135,7 +136,7 @@ impl Backend for Pooled {
         true
     }
 
-    /// Closing its connection is all that can be done about a transaction that does not answer. The server ends it after `ttl`.
+    /// If the rollback gets no answer, this process can only close the connection. The server then ends the idle transaction after about `ttl`.
     async fn release(&self, request: Rc<LockRequest>) -> Result<Released> {
         let Some(member) = self.locks.find(&request.owner) else {
             return Ok(Released::NotHeld);
@@ -159,7 +160,7 @@ impl Backend for Pooled {
         true
     }
 
-    /// Each loss is reported when its transaction ends.
+    /// Sends a heartbeat in each hold's transaction. Returns no lost owners, because [`Locks`] reports each loss when its transaction ends.
     async fn renew(&self, _: Vec<Rc<LockRequest>>) -> Result<Vec<Owner>> {
         self.locks.pool.close_unused();
         let heartbeat = |hold: Rc<Hold>| {

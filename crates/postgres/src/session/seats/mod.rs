@@ -1,4 +1,4 @@
-//! The right to keep a transaction open behind a pooler. [`queue`] has the rules.
+//! A *seat* is the right to keep a transaction open behind a pooler. [`HoldLimit`] caps the number of seats, and [`queue`] has the rules.
 
 mod queue;
 
@@ -20,7 +20,7 @@ pub struct Seats {
     waiters: RefCell<HashMap<Ticket, oneshot::Sender<bool>>>,
     changed: Notify,
     is_serving: Cell<bool>,
-    /// When the server last granted a lock, or no seat waited for the server.
+    /// When the server last granted a lock, or when a seat was last given while no other seat waited for the server.
     progress: Cell<Instant>,
 }
 
@@ -28,7 +28,7 @@ pub struct Seats {
 pub struct Seat {
     seats: Rc<Seats>,
     pub ticket: Ticket,
-    /// Whether the cap has yielded for this seat.
+    /// Whether this is an *extra* seat: one beyond a soft cap.
     pub is_extra: bool,
 }
 

@@ -1,11 +1,13 @@
 //! Who gets the next seat, and when. Seats under a hard cap go first come, first served.
 //!
-//! Under a soft cap, every second seat goes to a request that may be nested in the oldest hold. Otherwise outer holds last for a whole
-//! pass of the queue, and those of several processes fill the pool.
+//! A request *may be nested* in a hold if it arrived after that hold's grant: the holder may have made it, and may release only once it is served.
 //!
-//! A soft cap yields when held locks have all seats, because their holders may wait for nested locks, or never release. An extra seat serves one request.
-//! It goes to a request that may be nested in the youngest hold: any other could nest too, and need yet another seat.
-//! Each extra seat doubles the wait for the next, because holds take the sessions of the application's own queries.
+//! Under a soft cap, every second seat goes to a request that may be nested in the oldest hold. Otherwise a nested request would wait behind the whole
+//! queue while its outer hold keeps a server session, and the outer holds of several processes would fill the pooler's pool.
+//!
+//! When held locks have all seats, a soft cap gives out *extra* seats, because the holders may wait for nested locks, or never release. An extra seat serves
+//! one request. It goes to a request that may be nested in the youngest hold: any other request could take a nested lock too, and need yet another seat.
+//! Each extra seat doubles the wait for the next, because holds use up the server sessions that the application's own queries need.
 //!
 //! A hold beyond the cap never keeps the pool's last session: a waiting call goes on waiting, and a try fails with `ERR_CONNECT`. Nesting is only
 //! guessed, so under lasting overload outer holds can still fill the pool.
@@ -16,13 +18,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The first and the longest wait of a request that may be nested.
+/// The first and the longest wait for an extra seat, for a request that may be nested.
 const NESTED: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(2)];
 /// The same for the head of the queue.
 const HEAD: [Duration; 2] = [Duration::from_millis(250), Duration::from_secs(30)];
-/// The longest wait of a try among other tries. Most such bursts start jobs of `once()`, and a pool that is full of jobs has no room for their nested locks.
+/// The longest wait for an extra seat, for a try while other tries wait too. Most such bursts start jobs of `once()`, and a pool that is full of jobs
+/// has no room for their nested locks.
 const LONGEST_TRY: Duration = Duration::from_secs(600);
-/// After a nested lock, its holder has this long to release the outer lock or to request the next.
+/// No extra seat is given for this long after a release. If the released lock was nested, its holder has that time to release the outer lock,
+/// or to request the next nested one.
 const SETTLE: Duration = Duration::from_millis(10);
 
 /// Numbers the requests in the order of their arrival.
@@ -134,7 +138,7 @@ impl Queue {
         let from = |first: Ticket| self.waiting.range(first..).map(|(ticket, _)| *ticket);
         let nested = (from(grant.next_ticket).find(|ticket| !self.is_try(*ticket)))
             .or_else(|| from(grant.next_ticket).next_back())
-            // A hold that has passed the queue may be the first of several names.
+            // A hold that has overtaken the head may be the first lock of a call for several names. The call's other requests arrived right behind it.
             .or_else(|| from(youngest).next().filter(|_| head < youngest));
         // The head's wait runs on while other requests pass it.
         let for_head = due(head, self.head_served.min(grant.at), HEAD);

@@ -1,4 +1,5 @@
-//! The requests of this process for one semaphore that have no slots yet. One task serves them in order, in rounds.
+//! The requests of this process for one semaphore that have no slots yet. One task serves them in order, in [rounds](Round).
+//! The [parent module](super) explains slots, turnstile and badges.
 
 use super::slots::{CHANNEL, Slots, Taken};
 use crate::client::connect::SessionId;
@@ -21,7 +22,8 @@ use tokio::time::{Instant, sleep};
 
 /// How often the first waiter looks for the slots of a dead holder.
 const POLL: Duration = Duration::from_millis(250);
-/// How often, and how long at most, requests ask again while the server's queue drains. Its first waiter may be a paused process.
+/// How often, and how long at most, requests ask again while the turnstile's queue at the server drains.
+/// The limit is needed because the first waiter in that queue may be a paused process.
 const DRAIN_POLL: Duration = Duration::from_millis(10);
 const DRAIN_LIMIT: Duration = Duration::from_secs(1);
 
@@ -69,7 +71,7 @@ pub struct Admission {
 }
 
 impl Admission {
-    /// Badges are taken side by side, but callers receive their grants in order.
+    /// Waits until the previous request's admission is dropped. Requests take their badges concurrently, but callers must receive their grants in order.
     pub async fn earlier_grants(&mut self) {
         if let Some(earlier) = self.earlier.take() {
             let _ = earlier.await;
@@ -126,7 +128,8 @@ impl Member {
     }
 }
 
-/// Serves the requests that stand in line when it begins. Later ones would pass the waiters of other processes.
+/// One pass over the requests that are in the line when it begins. Later requests wait for the next round, or they would overtake the waiters of
+/// other processes.
 struct Round {
     /// The first place that is not part of the round.
     end: u64,
@@ -144,7 +147,8 @@ pub struct Line {
     next_place: Cell<u64>,
     round: RefCell<Option<Rc<Round>>>,
     is_served: Cell<bool>,
-    /// A count reads the server's whole lock table, so a full semaphore is counted once per [`POLL`].
+    /// When [`Self::has_plenty`] may next count the taken slots. A count reads the server's whole lock table, so a full semaphore is counted
+    /// only once per [`POLL`].
     next_count: Cell<Instant>,
     /// A waiter has given up.
     left: Notify,
@@ -264,10 +268,10 @@ impl Line {
         }
     }
 
-    /// Returns the first request that needs the turnstile.
+    /// Serves requests from the free slots. Returns the first request that has to wait for the turnstile.
     ///
-    /// While slots are plenty, requests let the server's queue drain instead of joining it. Otherwise busy processes would queue behind each
-    /// other long after a shortage, and each try would be refused.
+    /// A round without the turnstile gets no slot while another process holds or waits for the turnstile. While slots are plenty, requests let that queue
+    /// drain instead of joining it. Otherwise busy processes would queue behind each other long after a shortage, and each try would be refused.
     async fn serve_without_turn(&self) -> Result<Option<Rc<Member>>> {
         let deadline = Instant::now() + DRAIN_LIMIT;
         while let Some(first) = self.take_free_slots().await? {
@@ -300,7 +304,7 @@ impl Line {
     async fn take_free_slots(&self) -> Result<Option<Rc<Member>>> {
         self.locks.tidy_soon();
         let mut spare = Taken::none(self.locks.main.session().await?);
-        // A former session of ours may have slots. Should this fail, they are taken.
+        // A session that this process has given up may still have slots at the server. If ending that session fails, its slots just count as taken.
         let _ = self.locks.control.end_left_behind().await;
         let round = self.begin_round(None);
         let blocked = self.admit(&round, &mut spare).await;
@@ -328,13 +332,13 @@ impl Line {
             self.slots.free(spare).await;
             collected.map_err(AcquireError::from)
         };
-        // After a failure, the other waiters keep their order.
+        // A failure goes only to the first request. The other waiters stay in the line, in their order.
         if let Err(refusal) = catch_panic(served).await
             && let Some(first) = self.first_of(&round)
         {
             first.answer(Err(refusal));
         }
-        // This fails only for a session that was cut, which the members' releases end.
+        // This fails only if this process has cut the session's connection. The releases of the round's requests then end that session at the server.
         let _ = parts::release_keys(&self.locks, &turn).await;
         self.locks.forget(&turn.owner);
     }
@@ -376,7 +380,8 @@ impl Line {
             let first = self.first_of(round).map(|first| first.place);
             match self.admit(round, spare).await? {
                 None => return Ok(()),
-                // Releases come in runs, and another look finds the next ones a round trip before their notification.
+                // The first waiter has changed, so slots were probably just released. Releases come in bursts, and asking again at once
+                // finds the next free slots a round trip before their notification.
                 Some(blocked) if Some(blocked.place) != first => continue,
                 Some(_) => {}
             }
@@ -419,7 +424,7 @@ impl Line {
         member.slots.set(Some(slots));
     }
 
-    /// Uses the session for tokens, which the requests need anyway.
+    /// Subscribes to the notifications of releases. `LISTEN` runs on the session for tokens, which the requests need anyway.
     async fn listen(&self) -> Result<()> {
         let (control, listener) = (&self.locks.control, &self.lines.listener);
         if listener.borrow().upgrade().is_none_or(|session| !session.is_open()) {

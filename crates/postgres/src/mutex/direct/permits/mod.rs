@@ -47,7 +47,7 @@ impl Semaphores {
         }
         let line = self.lines.of(&self.locks, &request.id);
         if request.attempt == Attempt::Try && line.has_waiters() {
-            // The waiter before this try may only be waiting for the server.
+            // An earlier waiter may only be waiting for the server's answer, not for a holder. So the line is checked again after a round trip.
             self.locks.main.session().await?.confirm().await.map_err(Error::from)?;
             if line.has_waiters() {
                 return Err(AcquireError::Busy);
@@ -56,9 +56,9 @@ impl Semaphores {
         let outcome = self.obtain(&line, request, wanted).await;
         match outcome {
             Ok(_) => {}
-            // No release follows.
+            // The runtime sends no release after `Busy`, so the request is cleaned up here.
             Err(AcquireError::Busy) => _ = Box::pin(self.release(request)).await?,
-            // If this fails, the next call repeats it.
+            // If this release fails, the next call for the request repeats it.
             Err(_) => {
                 request.refused();
                 _ = Box::pin(self.release(request)).await;
@@ -80,7 +80,7 @@ impl Semaphores {
         }
     }
 
-    /// Frees the badge, the slots and the place in line, each whatever becomes of the others.
+    /// Frees the badge, the slots and the place in line. A failure of one does not stop the others.
     pub async fn release(&self, request: &LockRequest) -> Result<Released> {
         let leave = async {
             if let Some(member) = self.member(request) {
@@ -89,7 +89,7 @@ impl Semaphores {
         };
         let (badge, ()) = tokio::join!(parts::release_keys(&self.locks, request), leave);
         self.members.borrow_mut().remove(&request.owner);
-        // The slots or the turnstile may be on a session that was cut.
+        // The slots or the turnstile may be on a session whose connection this process has cut. `clear` ends such sessions at the server.
         parts::clear(&self.locks, request).await?;
         badge
     }

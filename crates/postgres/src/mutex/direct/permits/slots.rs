@@ -12,17 +12,19 @@ use std::collections::HashSet;
 use std::rc::Rc;
 use tokio_postgres::types::Type;
 
-/// The payload is the key of the turnstile.
+/// The channel on which a release wakes the first waiter by `NOTIFY`. The payload is the key of the semaphore's turnstile.
 pub const CHANNEL: &str = "ipc_mutex_permits";
 
-/// `$1` is the turnstile, and `$2` are numbers of slots. A shared try of the turnstile fails if another session holds it or waits for it.
+/// The statements about slots. `$1` is the key of the turnstile, and `$2` are numbers of slots.
+/// A shared try of the turnstile tells whether somebody waits: it fails if another session holds the turnstile or waits for it.
 #[derive(Clone, Copy)]
 enum Statement {
     /// Takes up to `$3` slots, unless somebody waits and the caller is not first (`$4`). Gives their numbers.
     Take,
     /// Frees the slots, and then tells whether somebody waits.
     Free,
-    /// Counts the taken slots up to the number `$2`. A try of each would hide free slots from the first waiter.
+    /// Counts the taken slots up to the number `$2` in `pg_locks`. Trying each slot instead would take the free ones for a moment,
+    /// and so hide them from the first waiter.
     Count,
 }
 
@@ -81,7 +83,8 @@ impl Taken {
 
 pub struct Slots {
     pub keys: PermitKeys,
-    /// Slots count until their release is answered. The server would grant a session its own slots again.
+    /// The slots that this process has, by number and session, until the server has answered their release.
+    /// [`Self::fill`] skips them, because the server would grant a session its own slots again.
     in_use: RefCell<HashSet<(i32, SessionId)>>,
     releases: Rc<Batcher<Releases>>,
 }
