@@ -364,7 +364,8 @@ impl<D: Database> Exchange for Checks<D> {
             Err(error) if error.kind == Kind::Connect => {
                 return parts.into_iter().for_each(|part| part.answer(Err(error.clone())));
             }
-            // No mark can be proved then. The table may be a view, which has no system columns, or the role may have rights on single columns only.
+            // After any other error, no mark counts as the caller's own. The table may be a view, which has no system columns, or the role may have
+            // rights on single columns only, which do not cover system columns.
             Err(_) => Rows::new(),
         };
         let placed = |row: SimpleQueryRow| Some((row.try_get(0).ok()??.parse::<usize>().ok()?, row));

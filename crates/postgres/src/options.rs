@@ -4,7 +4,7 @@ use ipc_mutex_backend::options::{RemoteOptions, StoreOptions};
 use std::borrow::Cow;
 use std::path::PathBuf;
 
-/// Whether the login with SCRAM is bound to the TLS connection. A bound login fails if a proxy in between decrypts the connection.
+/// Whether the login with SCRAM is bound to the TLS connection. A bound login fails if a proxy decrypts the connection with a certificate of its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum ChannelBinding {
     Disable,

@@ -142,7 +142,7 @@ impl Connection {
     }
 
     /// If no pooler is in between, turns lockstep off and sends `settings`. Waits for no answer, and ignores a refusal.
-    /// A pooler makes up the process id that it tells at the login, so only on a direct connection does that id equal `backend_pid`.
+    /// The connection counts as direct if the process id from the login equals `backend_pid`, because a pooler such as PgBouncer makes that id up.
     pub async fn set_if_direct(&self, backend_pid: i32, settings: &str) {
         if pid_told_to(&self.client).await == Some(backend_pid) {
             self.lockstep.set(false);

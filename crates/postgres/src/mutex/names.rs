@@ -9,7 +9,7 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// How many names are remembered besides those in use. Remembering a name's keys saves its hash, which is a twentieth of the work for a request.
+/// How many names are remembered besides those in use. A remembered name is not hashed again, and hashing is a twentieth of the work for a request.
 const RECENT: usize = 1000;
 
 #[derive(Default)]

@@ -1,4 +1,4 @@
-//! What a PostgreSQL connection string and the `PG*` variables mean for a lock. They are read as node-postgres reads them.
+//! What a PostgreSQL connection string and the `PG*` variables mean for a lock. The rules are modelled on those of node-postgres.
 //! "The adapter" is this package's replacement for the package advisory-lock: [`Dialect::AdvisoryLock`].
 
 use super::connection_string::{self, Dialect, Settings, invalid};

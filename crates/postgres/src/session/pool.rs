@@ -22,7 +22,7 @@ use tokio::time::{Instant, timeout};
 
 /// How long an unused connection stays open, unless `idle_timeout` says otherwise.
 const IDLE: Duration = Duration::from_secs(10);
-/// A message waits in the pooler's queue for `connect_timeout` plus the shorter of `ttl` and this, even if its caller has given up.
+/// A message waits in the pooler's queue for up to `connect_timeout` plus the shorter of `ttl` and this, even if its caller has given up.
 /// PgBouncer does not notice that a queued client has closed its connection, so quick retries on new connections would use up its `max_client_conn`.
 const LINGER: Duration = Duration::from_secs(30);
 
@@ -30,7 +30,7 @@ pub struct Pool {
     pub login: Rc<Login>,
     service: Arc<Semaphore>,
     idle: RefCell<Vec<(Instant, Connection)>>,
-    /// Whether a connection was closed for being idle, and no request has found enough of them since.
+    /// Whether a connection was closed for being idle. [`Self::needs_login`] clears this once it finds enough open connections.
     has_closed_idle: Cell<bool>,
     version: Cell<i32>,
     answered: Cell<Option<Moment>>,

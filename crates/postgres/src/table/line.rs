@@ -125,7 +125,7 @@ impl Line {
                 Err(error)
             }
             Err(error) => {
-                // The last connection was closed on purpose, so this failed login is the first sign of the outage.
+                // If the last connection was closed on purpose, this failed login is the first sign of the outage.
                 if error.kind == Kind::Connect && self.has_rested.take() {
                     self.login.context.tell(Event::Disconnected);
                 }

@@ -37,8 +37,8 @@ const COMMIT: &str = "BEGIN; COMMIT;";
 /// Makes the commit wait for the disk and any synchronous standby. Also lets warnings through, because only a warning tells that the wait for the
 /// standby was cancelled.
 pub const DURABLE: &str = "SET LOCAL synchronous_commit = on; SET LOCAL client_min_messages = warning;";
-/// Turns sorts off, so that an `ORDER BY` selects its index, for statements about many rows. Turns JIT off too: their estimates can be high enough for a
-/// compilation, which takes longer than the statement. CockroachDB rejects these settings, and so skips them. The `SELECT` answers no row.
+/// Settings for statements about many rows. Sorts are off, so that an `ORDER BY` selects its index. JIT is off, because the planner's estimate can be high
+/// enough for a compilation, which takes longer than the statement. The `CASE` skips both on CockroachDB, which rejects them. The `SELECT` answers no row.
 const BY_INDEX: &str = "SELECT 1 WHERE CASE WHEN pg_catalog.version() LIKE 'CockroachDB%' THEN false \
      ELSE pg_catalog.set_config('enable_sort', 'off', true) || pg_catalog.set_config('jit', 'off', true) IS NULL END;";
 /// As [`BY_INDEX`], but leaves sorts on, for a batch of swaps. Without sorts, from PostgreSQL 16 on, the join in [`packed`] would compare each key
@@ -273,7 +273,8 @@ impl Statements {
     }
 
     /// Answers the number of deleted rows. Waits for no row and no flush.
-    /// A `DELETE` has no `ORDER BY` that could choose its index. So it also gets a bound on `deleted_at`, which keeps the scan short in either index.
+    /// A `DELETE` has no `ORDER BY` that could choose its index. So it has a condition for each index: the keys for the primary key,
+    /// and a bound on `deleted_at` for the index on `(deleted_at, key)`.
     pub fn purge(&self) -> String {
         let Self { begin, table, .. } = self;
         let limit = format!("({MILLISECONDS} - {TOMBSTONE_MS})");

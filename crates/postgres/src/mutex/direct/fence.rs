@@ -7,7 +7,7 @@
 //! that was drawn then: no id lies between the two.
 //!
 //! A request for permits already has its permits (slots) when it orders a token, so its token is never too old. That token fences other holders only if
-//! the request takes all permits. So only such a request needs the heartbeat after a late token.
+//! the request takes all permits. So a request for fewer permits needs no heartbeat after a token that was drawn after the grant.
 
 use super::request::{Claim, Request, State};
 use crate::mutex::permit_keys::PermitKeys;

@@ -1,4 +1,5 @@
-//! When many processes wait, they take turns to [look around](sql::look_around). Such a *look* finds the waits at the server that must restart.
+//! When many processes wait, they take turns to [look around](sql::look_around). Such a *look* finds the waits at the server that must restart,
+//! and the requests that wait to steal.
 //!
 //! A look reads all locks and all sessions, so the looks of all processes together would cost the square of their number. But every session of one
 //! role in one database sees the same waits and may restart the same waits. So one look in each period of the server's clock serves the whole role.
@@ -7,7 +8,7 @@
 //! the turn on. So if a process dies or is paused during its turn, the others miss only the look of that period.
 //!
 //! Every process asks at the start of each period. So the next look is one period away even if all other processes stop waiting at once. That matters to
-//! `CREATE INDEX CONCURRENTLY` in a holder's session: it fails as a deadlock unless the waits restart within `deadlock_timeout`.
+//! `CREATE INDEX CONCURRENTLY` in a holder's session: it can fail as a deadlock unless the waits restart within `deadlock_timeout`.
 
 use crate::client::fault::{self, Fault, uncancelled};
 use crate::mutex::sql;

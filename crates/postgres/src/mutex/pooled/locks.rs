@@ -161,7 +161,7 @@ impl Locks {
         self.pool.silence()
     }
 
-    /// Makes one attempt to get the lock. `None` if somebody else had the lock at some moment after `since`.
+    /// Makes one attempt to get the lock. `None` if, at some moment after `since`, the lock was taken or a waiting writer kept this reader out.
     async fn attempt(self: &Rc<Self>, member: &Member, since: Moment) -> Result<Option<Grant>> {
         let (lock, mode) = (&member.lock, member.request.mode);
         let mut last_try = self.unless_full(member, lock.last_try.lock()).await?;

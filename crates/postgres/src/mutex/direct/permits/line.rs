@@ -338,7 +338,7 @@ impl Line {
         {
             first.answer(Err(refusal));
         }
-        // This fails only if this process has cut the session's connection. The releases of the round's requests then end that session at the server.
+        // This fails only after a session's connection has broken or was given up. The releases of the round's requests then end that session at the server.
         let _ = parts::release_keys(&self.locks, &turn).await;
         self.locks.forget(&turn.owner);
     }
@@ -394,7 +394,8 @@ impl Line {
         Err(lost(turn))
     }
 
-    /// Gives slots to the round's requests in order, and returns the first waiter that does not fit. Neighbours with one limit share a statement.
+    /// Gives slots to the round's requests in order, and returns the first waiter that does not fit.
+    /// Consecutive requests with the same limit share a statement.
     async fn admit(&self, round: &Round, spare: &mut Taken) -> Result<Option<Rc<Member>>> {
         while let Some(limit) = self.first_of(round).map(|first| first.wanted.limit()) {
             let members = self.members(round.end).into_iter();

@@ -89,7 +89,7 @@ impl Semaphores {
         };
         let (badge, ()) = tokio::join!(parts::release_keys(&self.locks, request), leave);
         self.members.borrow_mut().remove(&request.owner);
-        // The slots or the turnstile may be on a session whose connection this process has cut. `clear` ends such sessions at the server.
+        // The slots or the turnstile may be on a session whose connection has broken or was given up. `clear` ends such sessions at the server.
         parts::clear(&self.locks, request).await?;
         badge
     }
