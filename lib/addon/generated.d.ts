@@ -30,11 +30,11 @@ export interface LaneConnection {
 
 /** A URL for the same server, under which the same names are other locks. */
 export interface OtherUrl {
-    /** Continues "the lock is held". */
+    /** Describes this kind of lock in a message, in words that continue "the lock is held". */
     place: string
     /** For people: without secrets. */
     shown: string
-    /** For a query. */
+    /** The URL with which a command queries these locks. */
     url: string
 }
 
@@ -332,7 +332,7 @@ export declare function remoteListMarks(env: number, call: number, mutex: number
 /** Why a hold was lost that `remoteBelieved` has denied, if the runtime says so within 100 ms. The inbox still delivers the loss. */
 export declare function remoteLoss(env: number, request: number): Failure | null
 
-/** Gives a full server back the connections that only serve schedules. */
+/** For a server that is at its limit of connections: closes the connections that only serve schedules. */
 export declare function remoteMakeRoom(env: number, call: number, mutex: number): void
 
 /** As `remoteMakeRoom`, unless an open mutex of that server has called `remoteNoteOnce`. `call` receives "1" if a connection was closed. */
@@ -365,7 +365,7 @@ export declare function remoteQuery(env: number, call: number, mutex: number, id
 /** Stores the larger of `period` and the mark. `call` receives the previous mark, in decimal. */
 export declare function remoteRaiseMark(env: number, call: number, mutex: number, id: string, period: number): void
 
-/** `call` receives the mark, in decimal. Unlike `remoteRaiseMark` with a period of 0, this does not announce the try of a job. */
+/** `call` receives the mark, in decimal. `remoteRaiseMark` with a period of 0 reads it too, but a store may take that as a sign that a job is about to try its lock. */
 export declare function remoteReadMark(env: number, call: number, mutex: number, id: string): void
 
 /** `calls` is a JSON array of operations on the reservations of the mutex's server, each with a `number` that later receives its answer. */
@@ -377,7 +377,10 @@ export declare function remoteRoots(pem?: string | undefined | null): boolean
 /** As `remoteReservations`, for the records of runs. */
 export declare function remoteRuns(env: number, mutex: number, calls: string): void
 
-/** `call` receives the JSON `[marks, { locks, runs, reservations }]` of the ids with one of the `prefixes`, or nothing from a store with an index. */
+/**
+ * `call` receives the JSON `[marks, { locks, runs, reservations }]` of the ids with one of the `prefixes`.
+ * It receives nothing from a store whose listings use an index.
+ */
 export declare function remoteSurvey(env: number, call: number, mutex: number, prefixes: Array<string>, readsMarks: boolean): void
 
 /**
@@ -386,7 +389,7 @@ export declare function remoteSurvey(env: number, call: number, mutex: number, p
  */
 export declare function startOver(start: string, words: string, descriptors: Int32Array): void
 
-/** The SQL for the table that the lock at `url` needs, if any. `variables` has the values of those that the URL's target lists. */
+/** The SQL for the table that the lock at `url` needs, if any. `variables` has the values of the environment variables that the URL's target lists. */
 export declare function tableSchema(url: string, variables: string): string | null
 
 /** The names of the environment variables that `parseUrl` needs. */
