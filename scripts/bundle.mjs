@@ -74,8 +74,7 @@ function prepareModules (folder, stage) {
     for (const path of [ "index.js", ...sourcesIn(folder, "lib") ]) {
         // At the top level of a module, esbuild would rename classes, as in `_LockManager`, and turn each `const` into a `var`.
         const inFunction = `(() => {\n${readFileSync(join(folder, path), "utf8")}\n})()`
-        // This drops the comments. The bundle gets lines again.
-        write(join(stage, path), require("esbuild").transformSync(inFunction, { minifyWhitespace: true, sourcefile: path }).code)
+        write(join(stage, path), inFunction)
     }
     for (const path of UNBUNDLED)
         write(join(stage, path), `module.exports = unbundledModules["${path}"]`)
@@ -88,9 +87,12 @@ function prepareModules (folder, stage) {
 function build (stage, paths) {
     const contents = `module.exports = { ${paths.map((path) => `"${path}": () => require("./${path}")`).join(",\n")} }`
     const { outputFiles: [ { text } ], metafile } = require("esbuild").buildSync({
-        stdin: { contents, resolveDir: stage }, absWorkingDir: stage, bundle: true, platform: "node", treeShaking: false, write: false, metafile: true
+        stdin: { contents, resolveDir: stage }, absWorkingDir: stage, bundle: true, platform: "node", treeShaking: false, write: false, metafile: true,
+        // Every process pays for scanning the text, even if it takes no lock. Lines stay short, because Node.js prints the line of an uncaught error.
+        minifyWhitespace: true, lineLimit: 160
     })
-    return { text, modules: Object.keys(metafile.inputs).filter((path) => path !== "<stdin>") }
+    // Each module begins on a new line, where its path is easy to find.
+    return { text: text.replace(/(?<=;)(?=var require_\w+=__commonJS\()/g, "\n"), modules: Object.keys(metafile.inputs).filter((path) => path !== "<stdin>") }
 }
 
 /** Builds one bundle after the other from `stage`, and writes each into `folder`. */

@@ -21,6 +21,8 @@ bundle(bundled)
 
 const read = (path, form = bundled) => readFileSync(join(form, path), "utf8")
 const BUNDLES = readdirSync(join(bundled, "lib/bundles")).map((file) => `lib/bundles/${file}`)
+/** The text of a bundle without the line breaks that esbuild has added. */
+const unwrapped = (file) => read(file).replace(/\\?\n/g, "")
 
 /** Runs `code` in a new project that has the package in the folder `form` installed. Returns what it prints. */
 function run (form, code, binary = join(root, binaryName(platformId()))) {
@@ -51,7 +53,7 @@ test("a module that is loaded both from its file and from a bundle has no state 
     for (const file of files)
         for (const [ , name ] of read(file).matchAll(/\brequire\("(\.[^"]+\.js)"\)/g))
             files.add(posix.join(posix.dirname(file), name))
-    const withCode = BUNDLES.flatMap((file) => read(file).match(/(?<=^\/\/ )\S+(?=\n.*\n.*\n +\(\(\) => \{$)/gm))
+    const withCode = BUNDLES.flatMap((file) => unwrapped(file).match(/(?<=__commonJS\(\{")[^"]+(?="\([\w,]*\)\{\(\(\)=>\{)/g))
     assert.equal(new Set(withCode).size, withCode.length, "a module is in two bundles")
     // A further file belongs here, or among the entry points in scripts/bundle.mjs.
     assert.deepEqual(withCode.filter((file) => files.has(file) && read(file) === read(file, sources)).sort(), [
@@ -61,8 +63,8 @@ test("a module that is loaded both from its file and from a bundle has no state 
 })
 
 test("no class or function gets another name", () => {
-    const text = BUNDLES.map((file) => read(file)).join("")
-    const original = text.match(/(?<=^\/\/ )\S+\.js$/gm).map((file) => read(file, sources)).join("")
+    const text = BUNDLES.map(unwrapped).join("")
+    const original = text.match(/(?<=__commonJS\(\{")[^"]+\.js/g).map((file) => read(file, sources)).join("")
     const names = new Set(original.match(/\w+/g)).add("__require")
     assert.deepEqual(text.match(/(?<=\b(?:class|function\*?) )\w+/g).filter((name) => !names.has(name)), [])
 })
