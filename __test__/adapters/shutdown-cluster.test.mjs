@@ -7,17 +7,20 @@ import { text } from "node:stream/consumers"
 import { test } from "node:test"
 import { fileURLToPath } from "node:url"
 import { promisify } from "node:util"
+import { standardUrl } from "../examples/urls.mjs"
 import { startChild, waitFor } from "../support/children.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
+import { installed } from "../support/runtime.mjs"
+import { redis } from "../support/servers.mjs"
 import { onUnix } from "../support/systems.mjs"
 
 watchLeaks()
 
 const MAIN = new URL("../../examples/cluster/main.mjs", import.meta.url)
 
-async function startCluster (t, deadline = 600_000) {
-    const env = { IPC_MUTEX_URL: "mpm:", PORT: "0", SHUTDOWN_TIMEOUT: String(deadline) }
-    const primary = await startChild(t, MAIN, [], { env })
+async function startCluster (t, deadline = 600_000, { url = "mpm:", ...options } = {}) {
+    const env = { IPC_MUTEX_URL: url, PORT: "0", SHUTDOWN_TIMEOUT: String(deadline) }
+    const primary = await startChild(t, MAIN, [], { env, ...options })
     /** Resolves with the ids of the workers that have printed `words`, once there are `count`. */
     const said = (words, count) => waitFor(() => {
         const pids = primary.stdout.match(new RegExp(`^\\d+(?= ${words})`, "gm")) ?? []
@@ -69,4 +72,28 @@ test("the primary fails if its workers cannot start", onUnix, async (t) => {
     await once(taken.listen(0, "127.0.0.1"), "listening")
     const env = { ...process.env, NODE_TEST_CONTEXT: undefined, IPC_MUTEX_URL: "mpm:", PORT: String(taken.address().port) }
     await assert.rejects(promisify(execFile)(process.execPath, [ fileURLToPath(MAIN) ], { env }), { code: 1, stderr: /EADDRINUSE/ })
+})
+
+test("workers that restart in an outage are replaced until they start", onUnix, async (t) => {
+    const server = await redis(t), { primary, workers, said } = await startCluster(t, 600_000, { url: standardUrl(server) })
+    await server.stop()
+    for (const pid of workers)
+        process.kill(pid, "SIGKILL")
+    await said("has failed to start", 2)
+    assert.match(primary.stdout, /^(\d+ listens.*\n){2}\d+ has failed/)
+    await server.start()
+    await said("listens", 4)
+    assert.deepEqual(await primary.kill("SIGTERM"), { code: 0, signal: null })
+})
+
+const deno = installed("deno")
+
+test("on Deno, a worker finishes its locked work after SIGTERM to the primary", { skip: deno === undefined && "deno is not installed" }, async (t) => {
+    const options = { url: standardUrl(await redis(t)), execPath: deno, execArgv: [ "run", "--allow-all" ], serialization: "json" }
+    const { primary, said, beginNote } = await startCluster(t, 600_000, options), note = await beginNote()
+    process.kill(primary.pid, "SIGTERM")
+    await said("stops", 2)
+    const [ answer ] = await once(note.end("note"), "response")
+    assert.equal(await text(answer), "noted: a note\n")
+    await primary.success()
 })

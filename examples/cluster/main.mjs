@@ -11,9 +11,11 @@ import { createServer } from "node:http"
 import { text } from "node:stream/consumers"
 
 const WORKERS = 2
+const RESTART_DELAY = 1000 // milliseconds
 const WORKER_DEADLINE = Number(process.env.SHUTDOWN_TIMEOUT) || 25_000 // the default of onShutdown(), in milliseconds
 
 const locks = new LockManager(process.env.IPC_MUTEX_URL ?? "mpm:") // with mpm:, the primary keeps the workers' locks
+await locks.open() // rejects if the URL is wrong, or the server is down
 
 if (cluster.isPrimary)
     supervise()
@@ -21,17 +23,28 @@ else
     serve()
 
 function supervise () {
-    let isStopping = false
+    let hasServed = false, isStopping = false
     const listening = new WeakSet()
     cluster.on("listening", (worker, { port }) => {
         console.log(`${worker.process.pid} listens on port ${port}`)
         listening.add(worker)
+        hasServed = true
     })
     cluster.on("exit", (worker, code, signal) => {
-        if (!isStopping && listening.has(worker))
+        if (isStopping) {
+            if (code !== 0 && signal !== "SIGTERM")
+                process.exitCode = code ?? 1
+        }
+        else if (listening.has(worker))
             cluster.fork()
-        else if (code !== 0 && signal !== "SIGTERM") // it has failed to start or to stop
-            process.exitCode = code ?? 1
+        else if (hasServed) { // the cause, such as an outage of the lock server, can pass
+            console.log(`${worker.process.pid} has failed to start`)
+            setTimeout(() => isStopping || cluster.fork(), RESTART_DELAY)
+        }
+        else { // the service cannot start, so it shuts down
+            process.exitCode = code || 1
+            process.kill(process.pid, "SIGTERM")
+        }
     })
 
     onShutdown(async () => {
@@ -44,8 +57,15 @@ function supervise () {
         cluster.fork()
 }
 
+/** Docker signals only the primary. After Ctrl+C, the worker ignores this second signal. */
 function stop (worker) {
-    worker.process.kill("SIGTERM") // Docker signals only the primary. After Ctrl+C, the worker ignores this second signal
+    try {
+        process.kill(worker.process.pid, "SIGTERM") // on Deno, worker.process.kill() would cut the worker's running work
+    }
+    catch (error) {
+        if (error.code !== "ESRCH") // the worker has just ended
+            throw error
+    }
     return once(worker, "exit")
 }
 
