@@ -103,6 +103,20 @@ for (const [ framework, file ] of Object.entries(PROGRAMS)) {
         assert.equal(await stored("balance:slow"), "1")
     })
 
+    test(`${framework}: work after a response ends before the database closes`, options, async (t) => {
+        const { slow, client, stop, endsWith, stored } = await startService(t, file)
+        const deposit = await client(head("slow", "Expect: 100-continue\r\n").replace("payments", "deposits"))
+        await deposit.gets(/100 Continue/)
+        await stop("SIGTERM")
+        deposit.socket.write(BODY)
+        await deposit.gets(/202 Accepted/)
+        // The term ends in locks.shutdown(), which refuses new calls.
+        await waitFor(() => stored("finished-terms"), { ...LONG, what: "the end of the term" })
+        await slow.release()
+        await endsWith(0)
+        assert.equal(await stored("balance:slow"), "1")
+    })
+
     test(`${framework}: a request that hangs ends at the deadline`, options, async (t) => {
         const { waitingClient, stop, endsWith } = await startService(t, file, 100)
         await waitingClient()

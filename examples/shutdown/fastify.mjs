@@ -8,6 +8,12 @@ import { database, lead, locks, pay } from "./bank.mjs"
 
 const app = Fastify()
 app.post("/payments/:account", ({ params, body }) => pay(params.account, body.amount))
+app.post("/deposits/:account", async ({ params, body }, reply) => {
+    const paid = pay(params.account, body.amount) // before the answer, so that locks.shutdown() waits for the payment
+    reply.code(202).send()
+    await paid.catch(console.error)
+    return reply
+})
 app.addHook("onClose", () => database.quit()) // as the plugin of a database does
 
 const closeServer = serverCloser(app.server)
