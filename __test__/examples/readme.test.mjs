@@ -12,6 +12,7 @@ import { startChild } from "../support/children.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { servers } from "../support/servers.mjs"
 import { blocks, filesIn, page, pagesIn, root, whole } from "./blocks.mjs"
+import { statementsOf } from "./fences.mjs"
 import { runs } from "./prints.mjs"
 
 watchLeaks()
@@ -96,6 +97,13 @@ test(`${NODE_CRON} runs`, { skip: isTooNew({ code: page(NODE_CRON) }) }, async (
 test("the manual's unit test passes", async (t) => {
     const child = await startChild(t, join(folderWithFiles("docs/unit-tests.md"), "locks.test.mjs"))
     await child.success({ timeout: 120_000 })
+})
+
+test("the guide shows the function and the statements of the fencing recipe", () => {
+    const { code } = blocks("docs/guide.md", [ "javascript" ]).find((block) => block.code.includes("changeBalance"))
+    assert.ok(page("examples/recipes/fenced.mjs").replace(/\/\*\* @type \S+ \*\/ \((.*)\)/, "$1").endsWith(code))
+    for (const statement of [ "PostgreSQL", "MySQL" ].flatMap(statementsOf))
+        assert.ok(page("examples/recipes/accounts.mjs").includes(`"${statement.slice(0, -1)}"`), statement)
 })
 
 test("the guide teaches by programs", () => {

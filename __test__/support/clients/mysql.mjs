@@ -1,7 +1,7 @@
 // A plain MySQL client for the tests' own view of a server: a user without a password, and one statement per query.
 import { connect } from "node:net"
 
-const PROTOCOL_41 = 0x200, WITH_DATABASE = 0x8, SECURE = 0x8000, PLUGINS = 0x80000, UTF8MB4 = 45
+const FOUND_ROWS = 0x2, PROTOCOL_41 = 0x200, WITH_DATABASE = 0x8, SECURE = 0x8000, PLUGINS = 0x80000, UTF8MB4 = 45
 const OK = 0, NULL = 0xfb, END = 0xfe, SWITCH_PLUGIN = 0xfe, ERROR = 0xff
 
 /** Connects on the first query and again after a cut. */
@@ -11,7 +11,7 @@ export class MysqlClient {
     #packets
     #last = Promise.resolve()
 
-    /** @param {{ path: string, user: string, database: string }} login */
+    /** @param {{ path: string, user: string, database: string, foundRows?: boolean }} login with `foundRows`, ROW_COUNT() counts matched rows */
     constructor (login) {
         this.#login = login
     }
@@ -37,12 +37,12 @@ export class MysqlClient {
     }
 
     async #connect () {
-        const { path, user, database } = this.#login
+        const { path, user, database, foundRows } = this.#login
         this.#socket = connect(path).on("error", () => {})
         this.#packets = packets(this.#socket)
         await this.#read()
         const head = Buffer.alloc(32)
-        head.writeUInt32LE(PROTOCOL_41 | WITH_DATABASE | SECURE | PLUGINS)
+        head.writeUInt32LE(PROTOCOL_41 | WITH_DATABASE | SECURE | PLUGINS | (foundRows ? FOUND_ROWS : 0))
         head[8] = UTF8MB4
         this.#write(1, Buffer.concat([ head, Buffer.from(`${user}\0\0${database}\0caching_sha2_password\0`) ]))
         if ((await this.#read())[0] === SWITCH_PLUGIN) {

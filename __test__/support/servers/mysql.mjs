@@ -40,8 +40,8 @@ class MysqlServer extends Server {
     }
 
     /** Another session of the administrator, which the caller disconnects. */
-    session () {
-        return new MysqlAdmin({ path: this.socket, user: ADMIN, database: this.database })
+    session ({ foundRows } = {}) {
+        return new MysqlAdmin({ path: this.socket, user: ADMIN, database: this.database, foundRows })
     }
 
     #flags () {
