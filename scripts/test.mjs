@@ -14,6 +14,7 @@
 //                                               --packets or --since, of that run
 //   node scripts/test.mjs --without-servers     leaves out what starts a server
 //   node scripts/test.mjs --without-rust        leaves out the lint and the tests of the Rust code
+//   node scripts/test.mjs --without-other-node  leaves out the repeats on Node.js 18 and 26
 // __test__/support/selection.mjs assigns the files to the runs, and systems.mjs beside it says what macOS and Windows leave out.
 // A run installs its servers while the addon builds. It leaves out the files of a server that it cannot get, and says how to install it.
 // A failing step does not stop the others. At the end each failed test stands once more with its reason, and the last
@@ -25,7 +26,7 @@ import { parseArgs } from "node:util"
 import { spawn } from "node:child_process"
 import { describe, provide, requiresAll, wantedSoftware, whyLeftOut } from "../__test__/support/install.mjs"
 import { dropsPackets, serversOf, usesServers } from "../__test__/support/needs.mjs"
-import { EXTENDED_SERVERS, installsPackages, isQuick, isSplit, isStandard } from "../__test__/support/selection.mjs"
+import { EXTENDED_SERVERS, checksTooling, installsPackages, isQuick, isSplit, isStandard } from "../__test__/support/selection.mjs"
 import { SOFTWARE } from "../__test__/support/software.mjs"
 import { whyNot } from "../__test__/support/systems.mjs"
 import { cargoEnvironment, root } from "./cargo.mjs"
@@ -35,7 +36,7 @@ import { whyNotWith } from "./toolchain.mjs"
 const OPTIONS = {
     only: { type: "string", multiple: true }, list: { type: "boolean" }, quick: { type: "boolean" }, long: { type: "boolean" },
     extended: { type: "boolean" }, packets: { type: "boolean" }, "without-servers": { type: "boolean" }, "without-rust": { type: "boolean" },
-    main: { type: "boolean" }, since: { type: "string" }, repeat: { type: "string" }
+    "without-other-node": { type: "boolean" }, main: { type: "boolean" }, since: { type: "string" }, repeat: { type: "string" }
 }
 
 /** Returns what `read` makes of the command line. A mistake there ends the process with its message. */
@@ -132,7 +133,7 @@ const allPhases = [
 
 const phases = allPhases.map((lanes) => lanes.map((lane) => lane.filter(({ runs }) => runs.includes(thisRun))))
 
-const isOnEveryNode = (path) => !usesServers(path) && !installsPackages(path) || path === "__test__/conformance/redis.test.mjs"
+const isOnEveryNode = (path) => !usesServers(path) && !installsPackages(path) && !checksTooling(path) || path === "__test__/conformance/redis.test.mjs"
 
 function isInThisRun (path) {
     if (thisRun === "packets")
@@ -148,7 +149,7 @@ function environmentOf (path) {
     return { IPC_MUTEX_TEST_PART: isSplit(path) && !options.only ? part : undefined }
 }
 
-/** Runs the files that start no server, and the short suite of Redis, on a Node.js of software.mjs. Their child processes get it too. */
+/** Runs the files that `isOnEveryNode` on a Node.js of software.mjs. Their child processes get it too. */
 function runOn (software) {
     const program = SOFTWARE[software].find()?.[software]
     if (program === undefined)
@@ -165,7 +166,8 @@ const knownFiles = () => testFiles().filter((path) => coversAll || isInThisRun(p
 /** The names of steps and files, by the reason for which they did not run. */
 const leftOut = new Map()
 
-const whyNotHere = (name) => whyNot(name, { withoutServers: options["without-servers"], withoutRust: options["without-rust"] })
+const whyNotHere = (name) => whyNot(name,
+    { withoutServers: options["without-servers"], withoutRust: options["without-rust"], withoutOtherNode: options["without-other-node"] })
 
 /** Installs the servers of the steps that will run, and returns those that are still missing. */
 async function provideServers (steps) {

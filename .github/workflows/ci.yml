@@ -47,14 +47,14 @@ jobs:
               with:
                   micromamba-binary-path: /usr/local/bin/micromamba
                   init-shell: none
-            # The version of Node.js does not change the Rust tests, so one job runs them.
+            # The version of Node.js does not change the Rust tests, so one job runs them. That job also makes the repeats on Node.js 18 and 26.
             - if: matrix.node == 22
               run: .ci/run
             - if: matrix.node != 22
               run: |
                   npm ci --ignore-scripts
                   npm test -- --without-rust
-                  npm run test:extended -- --without-rust
+                  npm run test:extended -- --without-rust --without-other-node
 
     oldest-rust:
         name: build with the declared Rust version

@@ -40,7 +40,7 @@ jobs:
             - run: |
                   npm ci --ignore-scripts
                   npm test -- --without-rust
-                  npm run test:extended -- --without-rust
+                  npm run test:extended -- --without-rust --without-other-node
 
     build:
         uses: ./.github/workflows/build.yml

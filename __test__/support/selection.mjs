@@ -36,6 +36,16 @@ const QUICK_FILES = [
 /** These spend minutes in npm, so the extended run does not repeat them on other versions of Node.js. */
 const INSTALLING_FILES = /^__test__\/(package\/(git|install|packed|publish|registry)|frameworks\/nestjs-loops)\./
 
+/** These check texts, types, scripts of the release or tools of the tests. They run none of the package's locks, so one version of Node.js is enough. */
+const TOOLING_FILES = [
+    /^__test__\/(architecture|examples\/(recipe-types|strict)|package\/(macos|notices|releases|site|version))\./,
+    /^__test__\/benches\/(profile|requests|slices)\./,
+    /^__test__\/(support\/(history|ports)|torture\/(bookings|leftovers))\./
+]
+
+/** @param {string} path from the top folder */
+export const checksTooling = (path) => TOOLING_FILES.some((pattern) => pattern.test(path))
+
 /** @param {string} path from the top folder */
 export const installsPackages = (path) => INSTALLING_FILES.test(path)
 
