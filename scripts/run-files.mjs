@@ -23,6 +23,7 @@ const TEST_LIMIT = 300
 
 /**
  * Runs `paths` and prints one line for each that passes, the whole output of each that fails.
+ * The files can share work in the folder IPC_MUTEX_TEST_SHARED, which is new for each call.
  * @param {string[]} paths from the top folder
  * @param {(path: string) => NodeJS.ProcessEnv} [environmentOf] further variables for a file
  * @param {string} [node] the Node.js that runs them
@@ -39,7 +40,8 @@ export async function runFiles (paths, environmentOf = () => ({}), node = proces
         const path = queue.shift()
         const begun = Date.now()
         busy++
-        const counts = await runFile(path, join(folder, `${path.replace(/[/\\:]/g, "-")}.json`), { variables: environmentOf(path), node })
+        const variables = { IPC_MUTEX_TEST_SHARED: folder, ...environmentOf(path) }
+        const counts = await runFile(path, join(folder, `${path.replace(/[/\\:]/g, "-")}.json`), { variables, node })
         busy--
         durations.push({ path, ms: Date.now() - begun })
         for (const key of Object.keys(sum))
