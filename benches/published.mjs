@@ -9,7 +9,7 @@ export const NOISE = 0.05
  * @property {string} title
  * @property {string} peer the label of a contender
  * @property {string} [metric] its key; by default the first
- * @property {boolean} [token] false: the calls of ipc-mutex fetch no fencing token. No peer has one
+ * @property {boolean} [token] false: the calls of ipc-mutex fetch no fencing token. Of the peers, only simple-redis-mutex fetches one
  * @property {string} [floor] the id of the scenario that has the floor, if that is another
  * @property {boolean} [headline] the README has the row too. It must have the best and the worst row of the PostgreSQL table
  */
@@ -30,6 +30,7 @@ export const ROUTE = [
     ...free("ontable", "PostgreSQL table", "pg_advisory_lock", { headlines: [ "one" ] }),
     ...free("onpgtoken", "PostgreSQL advisory locks", "pg_advisory_lock"),
     ...busy("busyredis", "Redis", "redis-semaphore", { headlines: [ "wait" ] }),
+    ...busy("busyredis", "Redis", "simple-redis-mutex"),
     ...busy("busytable", "PostgreSQL table", "@verrou/core", { headlines: [ "wait" ] }),
     ...busy("busytable", "PostgreSQL table", "pg_advisory_lock", { headlines: [ "wait" ] }),
     ...busy("busypg", "PostgreSQL advisory locks, `token: false`", "pg_advisory_lock", { token: false })
