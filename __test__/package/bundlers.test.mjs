@@ -183,14 +183,16 @@ for (const manager of [ "npm", "pnpm" ])
     test(`the standalone folder of Next.js works alone, with ${manager}`, { skip: lacks("next") }, async (t) => {
         const built = project(manager), alone = `${built}-alone`
         cpSync(join(installed("next"), "../.."), join(built, "node_modules"), { recursive: true, verbatimSymlinks: true })
+        for (const part of [ "app", "locks.js" ])
+            cpSync(join(root, "examples/nextjs", part), join(built, part), { recursive: true })
         assert.doesNotMatch(run("unset REDIS_URL; NEXT_TELEMETRY_DISABLED=1 node_modules/.bin/next build", built), /warning/i)
         renameSync(join(built, ".next/standalone"), alone)
         rmSync(built, { recursive: true })
         const env = { HOSTNAME: "127.0.0.1", PORT: String(await takePort()), IPC_MUTEX_NATIVE: undefined, REDIS_URL: "spm:" }
         const server = await startChild(t, join(alone, "server.js"), [], { env })
         await waitFor(() => server.stdout.includes("Ready"), { timeout: 120_000, what: "Next.js to listen" })
-        const response = await fetch(`http://${env.HOSTNAME}:${env.PORT}/`)
-        assert.equal(await response.text(), "exclusive", server.stderr)
+        const response = await fetch(`http://${env.HOSTNAME}:${env.PORT}/cart`, { method: "POST" })
+        assert.equal(await response.text(), "saved", server.stderr)
     })
 
 test("a single executable without the binary names IPC_MUTEX_NATIVE, with which it runs", { skip: lacks("bun") }, () => {
