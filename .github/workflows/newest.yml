@@ -82,7 +82,7 @@ jobs:
             - run: npm ci --ignore-scripts
             - run: npm install --global bun deno
             - name: The examples under Bun and Deno
-              run: node scripts/test.mjs --only examples/runtimes
+              run: node scripts/test.mjs --only examples/runtimes --only adapters/shutdown-cluster
             - name: The conformance suite under Bun and Deno
               run: node scripts/test-runtimes.mjs
 

@@ -12,7 +12,8 @@ const server = await postgres(after, { database: "postgres", mayCreate: true })
 const { user, password, host, port } = server.address(), settings = { user, password, host, port, database: "postgres" }
 
 function poolOf (t) {
-    const pool = new pg.Pool(settings)
+    // `end()` resolves before the connections have closed, so the server's shutdown can still reach one.
+    const pool = new pg.Pool(settings).on("error", () => {})
     atEnd(t, () => pool.end())
     return pool
 }

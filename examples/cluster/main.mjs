@@ -71,7 +71,7 @@ function stop (worker) {
 
 function serve () {
     const server = createServer((request, response) => {
-        locks.withLock("notes", { timeout: 20_000 }, async () => {
+        locks.withLock("notes", { timeout: 15_000 }, async () => { // well below the deadline
             console.log(`${process.pid} takes a note`)
             return `noted: ${await text(request)}\n` // your work
         }).then((answer) => response.end(answer), () => response.writeHead(500).end())
