@@ -36,7 +36,11 @@ const requireOf = (file, from) => `require("${posix.relative(posix.dirname(from)
  * Takes the place of an entry point. An `import` of a CommonJS file finds the names of its exports in its text, so the stub keeps the lines
  * that have them. After `module.exports = require(…)`, Node.js would scan the whole bundle too, which the constant prevents.
  */
-const stub = (entry, bundleFile, source) => `"use strict"
+function stub (entry, bundleFile, source) {
+    const lines = /^module\.exports\b[^]*/m.exec(source)[0].replace(/\/\*[^]*?\*\//g, "")
+    // An undeclared name would count as a global, and a user's esbuild would rename the user's own class of that name.
+    const names = new Set(lines.match(/(?<![.\w])(?!module\b|Object\b)\w+/g))
+    return `"use strict"
 
 // Written by scripts/bundle.mjs. The code of this file is in the bundle.
 const modules = ${requireOf(bundleFile, entry)}
@@ -44,8 +48,10 @@ const modules = ${requireOf(bundleFile, entry)}
 module.exports = modules["${entry}"]()
 
 if (false) {
-${/^module\.exports\b[^]*/m.exec(source)[0]}}
+let ${[ ...names ].join(", ")}
+${lines}}
 `
+}
 
 /** Whether esbuild is installed. A clone lacks it after `npm install --omit=dev`. */
 export function canBundle () {
@@ -91,8 +97,11 @@ function build (stage, paths) {
         // Every process pays for scanning the text, even if it takes no lock. Lines stay short, because Node.js prints the line of an uncaught error.
         minifyWhitespace: true, lineLimit: 160
     })
+    // esbuild breaks long strings with a backslash. A user's Rollup would indent the second part, and so change the string.
+    const withWholeStrings = text.replace(/\\[^]/g, (escape) => escape === "\\\n" ? "" : escape)
     // Each module begins on a new line, where its path is easy to find.
-    return { text: text.replace(/(?<=;)(?=var require_\w+=__commonJS\()/g, "\n"), modules: Object.keys(metafile.inputs).filter((path) => path !== "<stdin>") }
+    const withModuleLines = withWholeStrings.replace(/(?<=;)(?=var require_\w+=__commonJS\()/g, "\n")
+    return { text: withModuleLines, modules: Object.keys(metafile.inputs).filter((path) => path !== "<stdin>") }
 }
 
 /** Builds one bundle after the other from `stage`, and writes each into `folder`. */

@@ -5,6 +5,10 @@ import { execFileSync } from "node:child_process"
 import { cpSync, mkdtempSync, readFileSync, readdirSync, realpathSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join, posix } from "node:path"
+import commonjs from "@rollup/plugin-commonjs"
+import { nodeResolve } from "@rollup/plugin-node-resolve"
+import { buildSync } from "esbuild"
+import { rollup } from "rollup"
 import { platformId } from "../../lib/addon/platform.js"
 import { bundle } from "../../scripts/bundle.mjs"
 import { root } from "../../scripts/cargo.mjs"
@@ -22,7 +26,7 @@ bundle(bundled)
 const read = (path, form = bundled) => readFileSync(join(form, path), "utf8")
 const BUNDLES = readdirSync(join(bundled, "lib/bundles")).map((file) => `lib/bundles/${file}`)
 /** The text of a bundle without the line breaks that esbuild has added. */
-const unwrapped = (file) => read(file).replace(/\\?\n/g, "")
+const unwrapped = (file) => read(file).replaceAll("\n", "")
 
 /** Runs `code` in a new project that has the package in the folder `form` installed. Returns what it prints. */
 function run (form, code, binary = join(root, binaryName(platformId()))) {
@@ -66,7 +70,7 @@ test("no class or function gets another name", () => {
     const text = BUNDLES.map(unwrapped).join("")
     const original = text.match(/(?<=__commonJS\(\{")[^"]+\.js/g).map((file) => read(file, sources)).join("")
     const names = new Set(original.match(/\w+/g)).add("__require")
-    assert.deepEqual(text.match(/(?<=\b(?:class|function\*?) )\w+/g).filter((name) => !names.has(name)), [])
+    assert.deepEqual(text.match(/(?<=\b(?:class |function[ *]))\w+/g).filter((name) => !names.has(name)), [])
 })
 
 test("classes, the names for import and the callers in messages are those of the sources", () => {
@@ -113,3 +117,25 @@ test("each require() says that the binary is missing", () => {
         try { require(name) } catch ({ message }) { console.log(message) }`, "missing.node")
     assert.equal(printed.match(/cannot load its native binary/g).length, 4)
 })
+
+const json = { name: "json", transform: (text, file) => file.endsWith(".json") ? `export default ${text}` : null }
+
+/** Each returns the text of a user's bundle that includes the package. */
+const BUNDLERS = {
+    esbuild: (input) => buildSync({ entryPoints: [ input ], bundle: true, platform: "node", write: false }).outputFiles[0].text,
+    async Rollup (input) {
+        const built = await rollup({ input, plugins: [ json, nodeResolve(), commonjs() ], onwarn () {} })
+        return (await built.generate({ format: "cjs" })).output[0].code
+    }
+}
+
+for (const [ name, build ] of Object.entries(BUNDLERS))
+    test(`${name} can include the bundles in a user's bundle, and keeps the names of the user's classes`, async () => {
+        const input = join(top, `${name}.cjs`)
+        writeFileSync(input, `const main = require("./bundled/index.js")
+            class Mutex {}
+            class LockManager {}
+            console.log(Mutex.name, LockManager.name);
+            (async () => { ${LATE_PARTS} })()`)
+        assert.equal(run(bundled, await build(input)), `Mutex LockManager\n${LATE_RESULTS}`)
+    })
