@@ -33,9 +33,17 @@ test("an insert id without a changed row is no grant", async (t) => {
     await manager(t, server).lock("taken")
     let forged = 0
     // An OK packet begins with 0, the count of rows, and the insert id.
-    proxy.rewrite = (payload) => payload.readUIntLE(0, 3) === 0 && ++forged && Buffer.concat([ Buffer.of(0, 0, 99), payload.subarray(3) ])
+    proxy.rewrite = (payload) => payload.readUInt16LE(0) === 0 && payload[2] <= 1 && ++forged && Buffer.concat([ Buffer.of(0, 0, 99), payload.subarray(3) ])
     assert.equal(await locks.tryLock("taken"), null)
     assert.ok(forged > 0)
+})
+
+test("no swap sets a constant insert id, which TiDB would report for a branch that is not taken", async (t) => {
+    const proxy = await relay(t), locks = manager(t, server, {}, proxy.port), starts = []
+    proxy.screen((request) => starts.push(...request.toString().match(/(?<=LAST_INSERT_ID\()\w+(\))?/g) ?? []))
+    await cycle(locks)
+    assert.ok(starts.length > 0)
+    assert.deepEqual(starts.filter((argument) => /^\d+\)/.test(argument)), [])
 })
 
 test("error 1105 is an outage if it reports a failover, and otherwise a refusal", async (t) => {

@@ -149,3 +149,24 @@ test("many locks whose every write loses its answer are granted without a second
     const records = (await admin.records()).filter(({ id }) => names.includes(id))
     assert.deepEqual(records.map(({ body }) => JSON.parse(body).held[0].token), names.map(() => undefined))
 })
+
+// With slow commits, a second barrier would outlast the try's `connect_timeout`.
+for (const [ company, others ] of Object.entries({ "alone": [], "beside a later try": [ "later" ] }))
+    test(`a try whose answer is lost costs one barrier, ${company}`, async (t) => {
+        const proxy = await startProxy(server), name = `cut-${others.length}`
+        atEnd(t, () => proxy.close())
+        const locks = manager(t, server, {}, proxy.port)
+        await cycle(locks)
+        proxy.screen((request) => request.includes(Buffer.from(name).toString("hex")) && proxy.dropReplies())
+        const tries = [ locks.tryLock(name) ]
+        await waitFor(async () => (await admin.records()).some(({ id }) => id === name), { ...LONG, what: "the commit" })
+        tries.push(...others.map((other) => locks.tryLock(other)))
+        // This lets the later try line up before the repetition of the first. The other order must cost no more.
+        await admin.query("SELECT 1")
+        let sent = 0
+        const passing = proxy.pass()
+        proxy.screen((request) => { sent += request.includes("'sync'") })
+        await passing
+        assert.ok((await Promise.all(tries)).every((lock) => lock !== null))
+        assert.equal(sent, 1)
+    })

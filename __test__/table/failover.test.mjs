@@ -62,6 +62,33 @@ test("a waiter that can read the release gets no lock before its own commit has 
     await Promise.all([ granted, released ])
 })
 
+const exclusive = (locks, name) => locks.lock(name)
+const permit = (locks, name) => locks.semaphore(name, { permits: 1 }).lock()
+const CALLS = { lock: [ exclusive, exclusive ], share: [ exclusive, (locks, name) => locks.lock(name, { shared: true }) ], permit: [ permit, permit ] }
+
+// A release promotes a waiter that was passed over and has come back.
+for (const [ kind, [ hold, wait ] ] of Object.entries(CALLS))
+    test(`a waiter that another process has promoted gets no ${kind} before a commit of its own has reached the standby`, async (t) => {
+        const name = `promoted-${kind}`, row = `key LIKE 'lock/%${name}'`, { admin } = primary
+        const lock = await hold(manager(t, primary, { ttl: 3000 }), name)
+        let isGranted = false
+        const granted = wait(manager(t, primary, { ttl: 3000, application_name: name }), name).then(() => { isGranted = true })
+        const waiter = await waitFor(async () => JSON.parse(await admin.query(`SELECT body FROM ipc_mutex.records WHERE ${row}`)).queue[0], { what: "the waiter's entry" })
+        await standby.stop()
+        try {
+            // This commit is visible without the standby, like one whose wait was cancelled.
+            const body = JSON.stringify({ v: 1, held: [ { ...waiter, turn: undefined } ], queue: [] })
+            await admin.query(`SET LOCAL synchronous_commit = off; UPDATE ipc_mutex.records SET version = version + 1, body = '${body}' WHERE ${row}`)
+            const stalled = `SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND application_name = '${name}' AND query LIKE '%${name}%'`
+            await waitFor(async () => isGranted || (await admin.query(stalled)).length > 0, { timeout: 60_000, what: "the waiter's commit" })
+            assert.equal(isGranted, false)
+        }
+        finally {
+            await standby.start()
+            await Promise.all([ granted, lock.release().catch(() => {}) ])
+        }
+    })
+
 test("a hold survives a failover to the next host", async (t) => {
     const [ locks, other ] = await many(2, () => manager(t, primary, {}, { port: [ standby.port, primary.port ] }))
     const lock = await locks.lock("kept")

@@ -6,6 +6,7 @@ mod cancel;
 mod client;
 mod leases;
 mod marks;
+mod outages;
 mod permits;
 mod queries;
 mod queue;
