@@ -37,6 +37,13 @@ const COMMIT: &str = "BEGIN; COMMIT;";
 /// Makes the commit wait for the disk and any synchronous standby. Also lets warnings through, because only a warning tells that the wait for the
 /// standby was cancelled.
 pub const DURABLE: &str = "SET LOCAL synchronous_commit = on; SET LOCAL client_min_messages = warning;";
+/// Starts a swap, whose commit waits for nothing unless it has [`WRITTEN`] a row. A swap that loses after it has waited for a row still locks that row,
+/// so a durable commit would block the row until the disk and any synchronous standby have answered. Lets warnings through as [`DURABLE`] does.
+const UNTIL_WRITTEN: &str = "SET LOCAL synchronous_commit = off; SET LOCAL client_min_messages = warning;";
+/// Ends a swap. Computing the answer for a written row makes the commit durable, so no write can be reported without that.
+/// The `CASE` skips CockroachDB, whose commits are always durable.
+const WRITTEN: &str = "RETURNING key, version, CASE WHEN pg_catalog.version() LIKE 'CockroachDB%' THEN written_at \
+     WHEN pg_catalog.set_config('synchronous_commit', 'on', true) = 'on' THEN written_at END AS written_at";
 /// Settings for statements about many rows. Sorts are off, so that an `ORDER BY` selects its index. JIT is off, because the planner's estimate can be high
 /// enough for a compilation, which takes longer than the statement. The `CASE` skips both on CockroachDB, which rejects them. The `SELECT` answers no row.
 const BY_INDEX: &str = "SELECT 1 WHERE CASE WHEN pg_catalog.version() LIKE 'CockroachDB%' THEN false \
@@ -114,20 +121,19 @@ impl Statements {
         }
     }
 
-    fn durably(&self, statement: &str) -> String {
-        format!("{} {DURABLE} {statement}; {COMMIT}", self.begin)
-    }
-
     /// Answers key, version and time of each swap that took place. If those rows could be too large, the answer is [`packed`].
+    /// The commit is durable if a swap took place. Only this function adds [`UNTIL_WRITTEN`] and [`WRITTEN`], so no statement has one without the other.
     pub fn swap(&self, writes: &[Write]) -> String {
-        let swap = match writes {
-            [write] if write.pieces.is_empty() => self.swap_one(write),
-            _ => format!("{NO_JIT} {}", self.swap_batch(writes)),
+        let (settings, statement) = match writes {
+            [write] if write.pieces.is_empty() => ("", self.swap_one(write)),
+            _ => (NO_JIT, self.swap_batch(writes)),
         };
-        self.durably(&format!(
-            "SET LOCAL lock_timeout = {}; {swap}",
-            self.row_wait.as_millis()
-        ))
+        let mut swap = format!("{statement} {WRITTEN}");
+        if writes.iter().map(|write| write.key.len() + ROW_BYTES).sum::<usize>() > ROWS_BYTES {
+            swap = packed(&swap, &array(writes.iter().map(|write| Some(write.key))));
+        }
+        let (begin, row_wait) = (&self.begin, self.row_wait.as_millis());
+        format!("{begin} {UNTIL_WRITTEN} SET LOCAL lock_timeout = {row_wait}; {settings} {swap}; {COMMIT}")
     }
 
     /// Has the effect of [`Self::swap_batch`]. The server parses and plans each statement anew, which is cheaper without the arrays.
@@ -140,20 +146,19 @@ impl Statements {
         match write.expect {
             Some(version) => format!(
                 "UPDATE {table} SET version = GREATEST(version + 1, {MICROSECONDS}), written_at = {MILLISECONDS}, \
-                 body = {body}, deleted_at = {deleted_at} WHERE {LIVE} AND key = {key} AND version = {version} AND body IS NOT NULL \
-                 RETURNING key, version, written_at"
+                 body = {body}, deleted_at = {deleted_at} WHERE {LIVE} AND key = {key} AND version = {version} AND body IS NOT NULL"
             ),
             None => format!(
                 "INSERT INTO {table} AS r (key, id, version, written_at, body, deleted_at) \
                  SELECT {key}, {id}, {MICROSECONDS}, {MILLISECONDS}, {body}, {deleted_at} \
                  WHERE (SELECT t.body IS NULL FROM {table} t WHERE t.{LIVE} AND t.key = {key}) IS NOT FALSE \
-                 {OVERWRITE} WHERE r.body IS NULL RETURNING key, version, written_at"
+                 {OVERWRITE} WHERE r.body IS NULL"
             ),
         }
     }
 
     /// One statement for all `writes`. It locks the rows in the order of `writes`, which all processes share, so batches cannot deadlock.
-    /// The `WHERE` of its `SELECT` compares an expected version under the row's lock. That clause also spares most failing swaps a row lock and a disk flush.
+    /// The `WHERE` of its `SELECT` compares an expected version under the row's lock. That clause also spares most failing swaps a row lock.
     fn swap_batch(&self, writes: &[Write]) -> String {
         let table = &self.table;
         let keys = array(writes.iter().map(|write| Some(write.key)));
@@ -162,19 +167,14 @@ impl Statements {
         let bodies = array(writes.iter().map(|write| write.body.as_ref()));
         let compared = array(writes.iter().filter_map(|write| write.expect.map(|_| Some(write.key))));
         let (body, fits) = self.splices(writes);
-        let mut swap = format!(
+        format!(
             "INSERT INTO {table} AS r (key, id, version, written_at, body, deleted_at) \
              SELECT w.key, w.id, {MICROSECONDS}, {MILLISECONDS}, {body}, CASE WHEN w.body IS NULL THEN {MILLISECONDS} END \
              FROM unnest({keys}::text[], {ids}::text[], {versions}::bigint[], {bodies}::text[]) w(key, id, expect, body) \
              WHERE CASE WHEN w.expect IS NULL THEN (SELECT t.body IS NULL FROM {table} t WHERE t.{LIVE} AND t.key = w.key) IS NOT FALSE \
              ELSE (SELECT t.body IS NOT NULL{fits} FROM {table} t WHERE t.{LIVE} AND t.key = w.key AND t.version = w.expect FOR NO KEY UPDATE) END \
-             {OVERWRITE} WHERE r.body IS NULL OR r.key = ANY({compared}::text[]) \
-             RETURNING key, version, written_at"
-        );
-        if writes.iter().map(|write| write.key.len() + ROW_BYTES).sum::<usize>() > ROWS_BYTES {
-            swap = packed(&swap, &keys);
-        }
-        swap
+             {OVERWRITE} WHERE r.body IS NULL OR r.key = ANY({compared}::text[])"
+        )
     }
 
     /// For [`Self::swap_batch`]: the SQL for the new body, and a condition for writes with pieces. The stored body must have the expected length,

@@ -1,0 +1,128 @@
+// Each kind of write waits for the synchronous standby, and a swap that loses does not.
+// time limit: 600 s
+import { after, test } from "node:test"
+import assert from "node:assert/strict"
+import { records } from "../reservations/sweeping.mjs"
+import { PgClient } from "../support/clients/pg.mjs"
+import { atEnd } from "../support/ending.mjs"
+import { watchLeaks } from "../support/leaks.mjs"
+import { startProxy } from "../support/proxy.mjs"
+import { postgres } from "../support/servers.mjs"
+import { waitFor } from "../support/waiting.mjs"
+import { followThroughProxy } from "./standby.mjs"
+import { manager, many } from "./world.mjs"
+
+watchLeaks()
+const config = [ "track_activity_query_size = 65536" ], LONG = { timeout: 120_000 }
+const [ primary, standby ] = await many(2, () => postgres(after, { replicated: true, database: "postgres", mayCreate: true, config }))
+const { admin } = primary
+await admin.query("ALTER ROLE tester SET synchronous_commit = off")
+const replication = await followThroughProxy(primary, standby)
+after(() => replication.close())
+
+/** The part of a message that writes. */
+const swapOf = (message) => message.includes("RETURNING key") ? message.split("RETURNING key")[0] : ""
+const stalled = async () => (await admin.query("SELECT query FROM pg_stat_activity WHERE wait_event = 'SyncRep'")).map(([ query ]) => swapOf(query))
+
+/** A proxy for one client. `waits()` cuts off the standby when a swap matches all `patterns`, and requires that swap to wait. */
+async function watched (t) {
+    const proxy = await startProxy(primary)
+    atEnd(t, () => proxy.close())
+    async function waits (patterns, act) {
+        const matches = (swap) => patterns.every((pattern) => pattern.test(swap))
+        proxy.screen((request) => matches(swapOf(request.toString())) && replication.freeze())
+        let isDone = false
+        const acting = act()?.finally(() => { isDone = true })
+        try {
+            await waitFor(async () => (await stalled()).some(matches), { ...LONG, what: `the commit of ${patterns}`, hopeless: () => isDone && "the call has ended" })
+            assert.equal(isDone, false)
+        }
+        finally {
+            proxy.screen(undefined)
+            await replication.pass()
+        }
+        return await acting
+    }
+    return { proxy, waits }
+}
+
+/** Reads and swaps records without the rules of locks or reservations. */
+const rawClient = (t, { port }) => records(t, primary.url("", { ttl: 3000, connect_timeout: 60 }, { port }).replace(/^[^:]+/, "postgres+table"))
+
+const CREATE = /SELECT E'\w+\//, UPDATE = /UPDATE \S+ SET .* body = E'/, DELETE = /UPDATE \S+ SET .* body = NULL/
+const SHAPES = {
+    "singly": { count: 1, patterns: [ CREATE, UPDATE, DELETE ] },
+    "in a batch": { count: 4, patterns: Array(3).fill(/; +INSERT .* unnest\(/) },
+    "packed": { count: 150, patterns: Array(3).fill(/WITH swapped/) }
+}
+
+for (const [ shape, { count, patterns } ] of Object.entries(SHAPES))
+    test(`reservations wait when they are created, updated and deleted ${shape}`, async (t) => {
+        const { proxy, waits } = await watched(t), { perform } = await rawClient(t, proxy)
+        let versions = []
+        for (const [ step, body ] of [ "created", "updated", undefined ].entries()) {
+            const answers = await waits([ patterns[step] ], () => many(count, (at) => perform({ id: `seat-${count}-${at}`, expect: versions[at], body })))
+            assert.ok(answers.every(({ swapped }) => swapped))
+            versions = answers.map(({ records: [ record ] }) => record?.version)
+        }
+    })
+
+test("a mark waits when it is created, raised and cleared", async (t) => {
+    const { proxy, waits } = await watched(t), { model } = await rawClient(t, proxy)
+    await waits([ /mark\//, CREATE ], () => model.raiseMark("job", 1000))
+    await waits([ /mark\//, UPDATE ], () => model.raiseMark("job", 2000))
+    await waits([ /mark\//, DELETE ], () => model.clearMark("job"))
+})
+
+test("a lock waits when its record is created, updated and deleted", async (t) => {
+    const { proxy, waits } = await watched(t), locks = manager(t, primary, { ttl: 3000 }, { port: proxy.port })
+    const share = () => locks.lock("report", { shared: true })
+    const first = await waits([ /lock\//, CREATE ], share), second = await waits([ /lock\//, UPDATE ], share)
+    await waits([ /lock\//, UPDATE ], () => first.release())
+    await waits([ /lock\//, DELETE ], () => second.release())
+})
+
+test("a spliced record waits", async (t) => {
+    const { proxy, waits } = await watched(t), pool = manager(t, primary, { ttl: 3000 }, { port: proxy.port }).semaphore("pool", { permits: 200 })
+    const holds = await many(200, () => pool.lock())
+    // The first write after a grant adds the token to each new holder.
+    await holds.pop().release()
+    await waits([ /substr\(/ ], () => holds.pop().release())
+})
+
+// A waiter keeps a heartbeat however long its renewals stall, and a holder may not.
+test("a heartbeat waits when it is created, renewed and deleted", async (t) => {
+    const { proxy, waits } = await watched(t), locks = manager(t, primary, { ttl: 6 }, { port: proxy.port }), cancel = new AbortController()
+    await manager(t, primary, { ttl: 3000 }).lock("busy")
+    let waiting
+    await waits([ /beat\//, CREATE ], () => { waiting = assert.rejects(locks.lock("busy", { signal: cancel.signal })) })
+    await waits([ /beat\//, UPDATE ], () => {})
+    // After a renewal that has timed out, the deletion shares a batch with the barrier.
+    await waits([ /beat\//, /body = NULL|\{NULL,NULL\}'::text\[\]\) w/ ], () => cancel.abort())
+    await waiting
+})
+
+for (const [ shape, count ] of Object.entries({ "singly": 1, "in a batch": 4 }))
+    test(`a swap that loses behind another write does not wait, ${shape}`, async (t) => {
+        const { proxy } = await watched(t), { perform } = await rawClient(t, proxy)
+        const rival = new PgClient({ host: "127.0.0.1", port: primary.port }, { user: primary.user, database: "postgres" })
+        const stored = (await many(count, (at) => perform({ id: `raced-${count}-${at}`, body: "old" }))).map(({ records: [ record ] }) => record)
+        await rival.query(`BEGIN; UPDATE ipc_mutex.records SET version = version + 1, body = 'rival' WHERE key LIKE 'reservation/raced-${count}-%'`)
+        // On a slow machine, the swap stops waiting for the row before this test sees it wait.
+        let hasGivenUp = false, answers
+        proxy.screen((request) => { hasGivenUp ||= request.includes("SKIP LOCKED") })
+        replication.freeze()
+        const losing = Promise.all(stored.map(({ id, version }) => perform({ id, expect: version, body: "new" }))).then((all) => { answers = all })
+        try {
+            const blocked = "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'transactionid'"
+            await waitFor(async () => hasGivenUp || (await admin.query(blocked)).length > 0, { ...LONG, what: "the wait for the row" })
+            await rival.query("COMMIT")
+            await waitFor(async () => answers ?? (await stalled()).some((swap) => swap.includes("raced")), { ...LONG, what: "the end of the swap" })
+            assert.deepEqual(answers?.map(({ swapped, records: [ { body } ] }) => [ swapped, body ]), stored.map(() => [ false, "rival" ]))
+        }
+        finally {
+            rival.disconnect()
+            await replication.pass()
+            await losing
+        }
+    })
