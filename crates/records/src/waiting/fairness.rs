@@ -1,0 +1,112 @@
+//! Decides whether the loser of a conflict swaps again at once, so that its call enters the queue in order. No I/O and no clock.
+//!
+//! A caller has no place in the queue until its swap wins, so later calls overtake it during a backoff.
+//! A backoff helps only against a crowd of racers, and such a crowd keeps the lock from changing hands.
+//! So the backoff starts anew whenever a conflict shows that the lock has changed hands.
+
+use crate::format::{Entry, LockRecord};
+use ipc_mutex_core::mode::Mode;
+use std::collections::HashSet;
+
+/// How many grants a process needs after one of its waiters has given up, before it skips a backoff again.
+/// If callers time out, the queue is too long, and each entry that joins and leaves in vain costs two writes.
+const GRANTS_AFTER_GIVING_UP: u32 = 8;
+
+pub struct Fairness {
+    /// Whether the store is an SQL table. Elsewhere, requests cost too much to spend more of them on the order.
+    is_table: bool,
+    /// The rest of [`GRANTS_AFTER_GIVING_UP`].
+    missing_grants: u32,
+}
+
+impl Fairness {
+    pub fn new(is_table: bool) -> Self {
+        Self {
+            is_table,
+            missing_grants: 0,
+        }
+    }
+
+    /// Notes that `process` has replaced the record `before` with `after`.
+    pub fn wrote(&mut self, before: &LockRecord, after: &LockRecord, process: &str) {
+        if has_other_request(before.queue.iter(), after.present(), process) {
+            self.missing_grants = GRANTS_AFTER_GIVING_UP;
+        } else if self.missing_grants > 0 && has_other_request(after.held.iter(), before.held.iter(), process) {
+            self.missing_grants -= 1;
+        }
+    }
+
+    /// Whether the backoff starts anew after a swap from `base` to `planned` has conflicted, and has `found` another record.
+    /// Readers and the holders of permits race for a record even while it changes hands, so they keep their backoff.
+    pub fn skips_backoff(&self, base: &LockRecord, planned: &LockRecord, found: &LockRecord) -> bool {
+        let holder = |record: &LockRecord| record.held.first().map(|entry| entry.token);
+        let mut entries = [base, planned, found].into_iter().flat_map(LockRecord::present);
+        self.is_table
+            && self.missing_grants == 0
+            && holder(base) != holder(found)
+            && entries.all(|entry| entry.mode() == Mode::Exclusive)
+    }
+}
+
+/// Whether `entries` have a request of `process` that `others` lack.
+fn has_other_request<'a>(
+    entries: impl Iterator<Item = &'a Entry>,
+    others: impl Iterator<Item = &'a Entry>,
+    process: &str,
+) -> bool {
+    let own = |entry: &Entry| (entry.process == process).then_some(entry.request);
+    let known = HashSet::<_>::from_iter(others.filter_map(own));
+    entries.filter_map(own).any(|request| !known.contains(&request))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::Record;
+    use serde_json::{Value, json};
+
+    /// An entry of `process` for an exclusive lock.
+    fn entry(process: &str, request: u64) -> Value {
+        json!({ "p": process, "o": request, "n": request, "ttl": 1, "token": request })
+    }
+
+    fn record(held: &[Value], queue: &[Value]) -> LockRecord {
+        LockRecord::decode(Some(&Record {
+            version: 1.into(),
+            written_at: 0,
+            body: json!({ "v": 1, "held": held, "queue": queue }).to_string().into(),
+        }))
+    }
+
+    /// Whether the backoff starts anew if a swap that adds `waiter` finds the lock released.
+    fn skips_with(fairness: &Fairness, waiter: Value) -> bool {
+        let holder = [entry("other", 1)];
+        fairness.skips_backoff(&record(&holder, &[]), &record(&holder, &[waiter]), &record(&[], &[]))
+    }
+
+    #[test]
+    fn only_an_exclusive_lock_in_a_table_skips_the_backoff() {
+        let (table, mut reader) = (Fairness::new(true), entry("me", 2));
+        assert!(skips_with(&table, entry("me", 2)));
+        assert!(!skips_with(&Fairness::new(false), entry("me", 2)));
+        reader["mode"] = "shared".into();
+        assert!(!skips_with(&table, reader.clone()));
+        (reader["weight"], reader["permits"]) = (1.into(), 1.into());
+        assert!(!skips_with(&table, reader));
+    }
+
+    #[test]
+    fn a_process_whose_waiter_has_given_up_needs_eight_grants() {
+        let (mut fairness, empty) = (Fairness::new(true), record(&[], &[]));
+        // The next waiter of the process joins in the write by which the first one leaves.
+        let [first, next] = [2, 3].map(|request| record(&[], &[entry("me", request)]));
+        fairness.wrote(&first, &next, "me");
+        for _ in 0..8 {
+            assert!(!skips_with(&fairness, entry("me", 4)));
+            let held = record(&[entry("me", 3)], &[]);
+            fairness.wrote(&next, &held, "me");
+            fairness.wrote(&held, &empty, "me");
+        }
+        assert!(skips_with(&fairness, entry("me", 4)));
+    }
+}
