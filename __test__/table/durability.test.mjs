@@ -34,7 +34,8 @@ async function watched (t) {
         let isDone = false
         const acting = act()?.finally(() => { isDone = true })
         try {
-            await waitFor(async () => (await stalled()).some(matches), { ...LONG, what: `the commit of ${patterns}`, hopeless: () => isDone && "the call has ended" })
+            const hopeless = () => isDone && "the call has ended"
+            await waitFor(async () => (await stalled()).some(matches), { ...LONG, what: `the commit of ${patterns}`, hopeless })
             assert.equal(isDone, false)
         }
         finally {

@@ -73,7 +73,8 @@ for (const [ kind, [ hold, wait ] ] of Object.entries(CALLS))
         const lock = await hold(manager(t, primary, { ttl: 3000 }), name)
         let isGranted = false
         const granted = wait(manager(t, primary, { ttl: 3000, application_name: name }), name).then(() => { isGranted = true })
-        const waiter = await waitFor(async () => JSON.parse(await admin.query(`SELECT body FROM ipc_mutex.records WHERE ${row}`)).queue[0], { what: "the waiter's entry" })
+        const record = async () => JSON.parse((await admin.query(`SELECT body FROM ipc_mutex.records WHERE ${row}`))[0][0])
+        const waiter = await waitFor(async () => (await record()).queue[0], { what: "the waiter's entry" })
         await standby.stop()
         try {
             // This commit is visible without the standby, like one whose wait was cancelled.
