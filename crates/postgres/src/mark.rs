@@ -303,7 +303,7 @@ impl<D: Database> Table<D> {
                 ),
                 Some(Condition::TableMissing),
             )
-        } else if fault::has_state(&error, &SqlState::INSUFFICIENT_PRIVILEGE) {
+        } else if fault::needs_grant(&error) {
             (
                 Kind::Auth,
                 format!("jobs need the use of the schema, and: {}", schema.grants_in_one_line()),

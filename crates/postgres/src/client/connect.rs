@@ -34,7 +34,7 @@ const INTRODUCTION: &str = "SET LOCAL statement_timeout = 0; SET LOCAL ROLE NONE
      (EXTRACT(epoch FROM a.backend_start) * 1000000)::bigint, pg_catalog.current_setting('server_version_num'), \
      (EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time()) * 1000000)::bigint, pg_catalog.current_setting('log_lock_waits'), \
      pg_catalog.current_setting('exit_on_error'), pg_catalog.current_setting('transaction_read_only'), \
-     pg_catalog.current_setting('synchronous_standby_names', true) \
+     pg_catalog.current_setting('synchronous_standby_names', true), a.backend_type \
      FROM pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid()) a";
 
 /// What tells a session from all others of its server, also from a later one with the same process id.
@@ -105,6 +105,8 @@ pub struct Introduction {
     pub(super) exits_on_error: bool,
     is_replica: bool,
     is_read_only: bool,
+    /// PGlite is PostgreSQL in single-user mode, which serves no network otherwise. `version()` names it too, but a server may deny that function.
+    is_pglite: bool,
 }
 
 /// The first session that `open` gets from one of the hosts.
@@ -196,6 +198,9 @@ async fn meet(
     if introduction.is_read_only && Options::of(&login.options).needs_read_write {
         return Err(fault::read_only(login, &link.peer));
     }
+    if introduction.is_pglite {
+        warn_of_pglite(login, &link.peer);
+    }
     if told == Some(introduction.id.pid) {
         link.lockstep.set(false);
         return Ok(introduction);
@@ -207,6 +212,13 @@ async fn meet(
     // Not negative, so that `pg_locks` shows the same number.
     introduction.id.marker = Some(random_word() as i32 & i32::MAX);
     Ok(introduction)
+}
+
+/// PGlite serves all connections in one session, and a session is granted its own locks again. It is not refused, because one process works.
+fn warn_of_pglite(login: &Login, peer: &str) {
+    let message =
+        format!("PGlite at {peer} has one session, so advisory locks exclude no other process: use {{ table: true }}");
+    login.context.warn("PGLITE", message);
 }
 
 pub(super) fn no_session(peer: &str) -> Error {
@@ -259,6 +271,7 @@ fn read(message: &SimpleQueryMessage, sent: Moment) -> Option<Introduction> {
         exits_on_error: text(6) == Some("on"),
         is_replica: text(1)? == "t",
         is_read_only: text(7) == Some("on"),
+        is_pglite: text(9) == Some("standalone backend"),
         server: Instance {
             version: text(3)?.parse().ok()?,
             started: text(4)?.parse().ok()?,

@@ -13,6 +13,9 @@ use tokio_postgres::error::SqlState;
 /// What the error of `session::sql::guard` quotes.
 pub const SHARED_SESSION: &str = "ipc-mutex: a shared session";
 
+/// A refusal by row-level security has the SQLSTATE of a missing privilege. Only these words of the server's message tell them apart.
+const ROW_SECURITY: &str = "row-level security";
+
 /// How a statement failed.
 #[derive(Debug, Clone)]
 pub enum Fault {
@@ -74,6 +77,9 @@ pub fn describe(login: &Login, peer: &str, failure: &Failure) -> Error {
     if let Some(error) = failure.as_db_error() {
         let kind = kind_of(error.code().code(), error.message());
         let what = match kind {
+            Kind::Auth if error.message().contains(ROW_SECURITY) => {
+                format!("PostgreSQL at {peer} refuses access by {ROW_SECURITY}: give the role a policy for all rows")
+            }
             Kind::Auth => format!("PostgreSQL at {peer} refuses access"),
             Kind::Connect => format!("PostgreSQL at {peer} is not available"),
             _ => format!("PostgreSQL at {peer} reports: {}", login.masked(error.message())),
@@ -117,6 +123,11 @@ pub fn describe(login: &Login, peer: &str, failure: &Failure) -> Error {
 /// Whether [`describe`] made `error` of a failure with this code.
 pub fn has_state(error: &Error, state: &SqlState) -> bool {
     error.sql_state.is_some_and(|code| code == state.code().as_bytes())
+}
+
+/// Whether [`describe`] made `error` of a refusal that a `GRANT` would end.
+pub fn needs_grant(error: &Error) -> bool {
+    has_state(error, &SqlState::INSUFFICIENT_PRIVILEGE) && !error.message.contains(ROW_SECURITY)
 }
 
 /// Nothing has come from the server for so long.
