@@ -39,13 +39,37 @@ pub async fn acquire(locks: &Locks, request: &Rc<LockRequest>) -> Result<Grant, 
         // The grant comes from a former primary: its successor is asked at once.
         return Err(AcquireError::Withheld(Duration::ZERO));
     }
-    if left.is_zero() {
-        request.explain(None);
-        locks.client.share_route(&node, &key);
-        return Ok(grant);
+    if !left.is_zero() {
+        if grant.token.is_some() {
+            let (owner, request) = (request.owner.clone(), Rc::downgrade(request));
+            locks.withheld.borrow_mut().insert(owner, request);
+        }
+        request.explain(Some(in_grace(&node)));
+        return Err(AcquireError::Withheld(left));
     }
-    request.explain(Some(in_grace(&node)));
-    Err(AcquireError::Withheld(left))
+    if locks.withheld.borrow().contains_key(&request.owner) {
+        Box::pin(remint(locks, request, &key)).await?;
+        return Err(AcquireError::Withheld(Duration::ZERO));
+    }
+    request.explain(None);
+    locks.client.share_route(&node, &key);
+    Ok(grant)
+}
+
+/// Replaces the token of a grant that was withheld. The former primary may have granted the lock after that token was drawn, with larger tokens.
+async fn remint(locks: &Locks, request: &LockRequest, key: &str) -> Result<(), AcquireError> {
+    let reply = locks.client.call(key, |_| locks.calls.remint(request)).await;
+    reply.map_err(|fault| refusal(request, fault))?;
+    locks.withheld.borrow_mut().remove(&request.owner);
+    Ok(())
+}
+
+/// A request with a place at the server outlasts a shortage there.
+fn refusal(request: &LockRequest, fault: Fault) -> AcquireError {
+    match fault.retry {
+        Retry::IfQueued if request.was_queued() => AcquireError::Unavailable(fault.error),
+        _ => fault.into(),
+    }
 }
 
 fn in_grace(node: &Node) -> Error {
@@ -74,10 +98,7 @@ async fn take_at_once(locks: &Locks, request: &Rc<LockRequest>, key: &str) -> Re
 async fn wait_for(locks: &Locks, request: &Rc<LockRequest>, key: &str) -> Result<(Grant, Rc<Node>), AcquireError> {
     // The waiter is registered before the first call, because the message of its grant may arrive before the answer that says to wait.
     let waiter = locks.waiting.enter(&request.owner);
-    let refusal = |fault: Fault| match fault.retry {
-        Retry::IfQueued if request.was_queued() => AcquireError::Unavailable(fault.error),
-        _ => fault.into(),
-    };
+    let refusal = |fault| refusal(request, fault);
     loop {
         waiter.change(Wait::asks);
         let (Reply { sent, node, live, .. }, asked, standing) = ask(locks, request, key).await.map_err(refusal)?;

@@ -255,6 +255,11 @@ impl Calls {
         scripts::SHORTEN.call(&ask.id, self.is_cluster, &[&ask.owner.0, &self.text(span)])
     }
 
+    /// Gives a hold a new token, which the owner's next request for the lock finds.
+    pub fn remint(&self, ask: &LockRequest) -> Call {
+        scripts::REMINT.call(&ask.id, self.is_cluster, &[&ask.owner.0])
+    }
+
     /// Renews an exclusive hold for the `ttl` if it is there, else does nothing.
     pub fn renew_simply(&self, ask: &LockRequest) -> Call {
         scripts::EXPRESS_RENEW.call(&ask.id, self.is_cluster, &[&held_by(ask), &self.ttl])

@@ -1,0 +1,82 @@
+// A former primary may grant locks after its successor's promotion. The grace period and the tokens allow for that.
+import assert from "node:assert/strict"
+import { test } from "node:test"
+import { LockManager } from "../../index.mjs"
+import { atEnd } from "../support/ending.mjs"
+import { watchLeaks } from "../support/leaks.mjs"
+import { redis, redisCluster } from "../support/servers.mjs"
+import { retryAfterStall } from "../support/stalls.mjs"
+import { waitFor } from "../support/waiting.mjs"
+import { PATIENT, backdate } from "./topology.mjs"
+
+watchLeaks()
+
+let processes = 0
+
+/** A manager with connections of its own, like another process. Its `ttl` is 3 s, and its `grace` the default. */
+function manager (t, server, params) {
+    const locks = new LockManager(server.url("", { ttl: 3, connect_timeout: 60 + ++processes, ...params }))
+    atEnd(t, () => locks.close().catch(() => {}))
+    return locks
+}
+
+/** A stalled machine may lose a hold with so short a `ttl`. */
+const granted = (locks, name, signal) => waitFor(() => locks.withLock(name, { signal }, () => true), { timeout: 120_000, hopeless: () => signal?.aborted })
+
+/** Resolves with the key of the contender that gets its lock first. Each value is `[ manager, name ]`. */
+async function firstGranted (contenders) {
+    const over = new AbortController()
+    const calls = Object.entries(contenders).map(([ key, [ locks, name ] ]) => granted(locks, name, over.signal).then(() => key))
+    return await Promise.race(calls).finally(() => {
+        over.abort()
+        return Promise.allSettled(calls)
+    })
+}
+
+test("a grant that was withheld has a larger token than the former primary's last grant", async (t) => {
+    const [ former, next ] = await Promise.all([ redis(t), redis(t) ])
+    await next.promote(0)
+    const locks = manager(t, next, { grace: 600 }), token = (lock) => lock.token
+    const calls = {
+        exclusive: locks.withLock("exclusive", token),
+        shared: locks.withLock("shared", { shared: true }, token),
+        permit: locks.semaphore("permit", { permits: 2 }).withLock(token),
+        try: locks.tryLock("try").then(token),
+        steal: locks.withLock("steal", { steal: true }, token)
+    }
+    await waitFor(async () => (await next.admin.command("KEYS", "*/lock.IPC-Mutex-rpm")).length === Object.keys(calls).length, { what: "the withheld grants" })
+    const last = await manager(t, former, PATIENT).withLock("any", token)
+    await backdate(next, 600_000)
+    for (const [ kind, call ] of Object.entries(calls))
+        assert.ok(await call > last, kind)
+})
+
+test("in a cluster, a promoted node adds 9 s to the default grace, also if another shard redirects to it", async (t) => {
+    const server = await redisCluster(t), [ first, second ] = server.nodes
+    const id = await server.idOn(second), running = manager(t, server)
+    await granted(running, id)
+    await server.reshard(id, first)
+    const before = performance.now()
+    await server.failover("killed", id)
+    await granted(running, id)
+    // A slow machine only adds to this.
+    assert.ok(performance.now() - before >= 12_000)
+})
+
+for (const [ how, learn ] of Object.entries({
+    "a redirection": () => {},
+    // `query()` reads the table of slots before any call for a lock.
+    "the table of slots": (locks) => locks.query()
+}))
+    test(`in a cluster, a process that learns of a planned failover from ${how} waits for no overlap`, async (t) => {
+        const server = await redisCluster(t, { primaries: 2, replicas: 1 }), running = manager(t, server)
+        const [ id, other ] = await Promise.all([ "own", "other" ].map((prefix) => server.idOn(server.nodes[0], prefix)))
+        await retryAfterStall(t, async () => {
+            await server.settle()
+            await granted(running, id)
+            await server.failover("planned", id)
+            await learn(running)
+            const later = manager(t, server, { grace: 11 })
+            assert.equal(await firstGranted({ running: [ running, id ], "ttl + 8": [ later, other ] }), "running")
+        })
+    })
