@@ -12,6 +12,8 @@
 // All servers of a network run on one host, and listen on its 127.0.0.1. A client's host has no such address, and routes it over the
 // bridge. So URLs, certificates and the addresses that servers announce stay valid, and only the two kernels' TCP is between the ends.
 // The test process reaches the same URLs through inward-relay.mjs, which no fault touches.
+//
+// A partition between servers needs a host for each: `addServerHosts()` makes those, and their servers also listen on the host's `address`.
 import { fork } from "node:child_process"
 import { once } from "node:events"
 import { createServer } from "node:net"
@@ -166,7 +168,7 @@ class ServerHost extends Host {
 }
 
 class Network {
-    /** The host of all servers. Its faults hit every client. */
+    /** The host behind the 127.0.0.1 of all clients. Its faults hit every client. */
     serverHost
     #bridge
     #namespaces = []
@@ -177,10 +179,8 @@ class Network {
         try {
             this.#bridge = await this.#namespace()
             await this.#bridge.ip("link add bridge0 type bridge", "link set bridge0 up")
-            await this.#bridge.nft("add table bridge faults")
-            this.serverHost = new ServerHost(this.#bridge, await this.#namespace(), ++this.#count)
-            this.#hosts.push(this.serverHost)
-            await this.serverHost.plugIn()
+            await this.#bridge.nft("add table bridge faults", "add chain bridge faults partition { type filter hook forward priority 0; }")
+            this.serverHost = await this.#plugIn(ServerHost)
             return this
         }
         catch (error) {
@@ -191,27 +191,49 @@ class Network {
 
     /** Adds a host for clients. */
     async addHost () {
-        const number = ++this.#count
-        if (number > MOST_HOSTS)
-            throw new Error(`a network has room for ${MOST_HOSTS} hosts`)
-        const host = new Host(this.#bridge, await this.#namespace(), number)
-        await host.plugIn()
+        const host = await this.#plugIn(Host)
         await host.namespace.ip("address delete 127.0.0.1/8 dev lo", `route add 127.0.0.1 via ${this.serverHost.address} src ${host.address}`)
-        this.#hosts.push(host)
         return host
     }
 
-    /** Calls `heal()` of every host. */
+    /** Adds hosts for servers that clients and other servers reach at the host's `address`. */
+    async addServerHosts (count) {
+        const hosts = []
+        while (hosts.length < count)
+            hosts.push(await this.#plugIn(ServerHost))
+        return hosts
+    }
+
+    /** Drops every packet between `hosts` and all other hosts, in both directions and from the same moment on. */
+    async cutOff (hosts) {
+        const side = `{ ${hosts.map(({ address }) => address).join(", ")} }`
+        await this.#bridge.nft(`add rule bridge faults partition ip saddr ${side} ip daddr != ${side} drop`,
+            `add rule bridge faults partition ip saddr != ${side} ip daddr ${side} drop`)
+    }
+
+    /** Undoes `cutOff()`, and calls `heal()` of every host. */
     async heal (options) {
+        await this.#bridge.nft("flush chain bridge faults partition")
         for (const host of this.#hosts)
             await host.heal(options)
     }
 
     /** Ends the hosts and their children. Close the servers first. */
     async close () {
-        await Promise.all(this.#hosts.splice(0).map((host) => host.endChildren()))
-        await this.serverHost?.endRelay()
+        const hosts = this.#hosts.splice(0)
+        await Promise.all(hosts.map((host) => host.endChildren()))
+        await Promise.all(hosts.map((host) => host.endRelay?.()))
         await Promise.all(this.#namespaces.splice(0).map((namespace) => namespace.close()))
+    }
+
+    async #plugIn (Kind) {
+        const number = ++this.#count
+        if (number > MOST_HOSTS)
+            throw new Error(`a network has room for ${MOST_HOSTS} hosts`)
+        const host = new Kind(this.#bridge, await this.#namespace(), number)
+        this.#hosts.push(host)
+        await host.plugIn()
+        return host
     }
 
     async #namespace () {

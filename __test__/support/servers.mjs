@@ -13,6 +13,7 @@
 // Options of all: `password` (a text, or true for a random one), `user`, `tls` (true, or "expired", "wrong-name" or "version-1" for a
 // server that shows such a certificate), `clientCert: true` (with tls: the server wants one), `config` (see below), `disk` (a disk of
 // its own of so many megabytes, for root, to be used up by `fillDisk()`), `host` (the `serverHost` of a network of hosts.mjs).
+// etcd, Consul and MongoDB also take `hosts`: one of `addServerHosts()` for each node.
 //
 // - Redis: `persistent: true`: a restart keeps the data (append-only file), else it loses it. `config`: lines of redis.conf.
 // - Redis behind Sentinels: also `replicas` (1), `sentinels` (3), `sentinelUser`, `sentinelPassword`. Redis Cluster: also `primaries` (3), `replicas`

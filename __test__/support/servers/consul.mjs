@@ -44,15 +44,15 @@ class ConsulServer extends Server {
             this.password = randomUUID() // Consul takes no other tokens
         const ports = []
         for (let each = 0; each < count; each++)
-            ports.push({ http: await this.takePort(), server: await this.takePort(), serf: await this.takePort() })
+            ports.push({ http: await this.takePort(each), server: await this.takePort(each), serf: await this.takePort(each) })
         this.port = ports[0].http
         if (count > 1)
             this.clientPorts = ports.map(({ http }) => http)
         const master = randomUUID()
         const settings = {
-            server: true, bind_addr: "127.0.0.1", client_addr: "127.0.0.1",
+            server: true,
             ...(count === 1 ? { bootstrap: true } : {
-                bootstrap_expect: count, retry_join: ports.map(({ serf }) => `127.0.0.1:${serf}`), retry_interval: "1s"
+                bootstrap_expect: count, retry_join: ports.map(({ serf }, at) => `${this.addressOf(at)}:${serf}`), retry_interval: "1s"
             }),
             performance: { raft_multiplier: 1 }, disable_update_check: true, disable_host_node_id: true, log_level: "warn",
             leave_on_terminate: false, skip_leave_on_interrupt: true
@@ -67,15 +67,16 @@ class ConsulServer extends Server {
         this.nodes = []
         for (const [ at, { http, server, serf } ] of ports.entries()) {
             const [ file, socket ] = [ join(this.folder, `consul${at}.json`), join(this.folder, `s${at}`) ]
+            const host = this.addressOf(at)
             const own = {
-                node_name: at === 0 ? NODE : `${NODE}${at}`, data_dir: join(this.folder, `data${at}`),
-                addresses: { http: tls ? `unix://${socket}` : `127.0.0.1 unix://${socket}` },
+                node_name: at === 0 ? NODE : `${NODE}${at}`, data_dir: join(this.folder, `data${at}`), bind_addr: host, client_addr: host,
+                addresses: { http: tls ? `unix://${socket}` : `${host} unix://${socket}` },
                 ports: { http: tls ? 1 : http, https: tls ? http : -1, server, serf_lan: serf, ...closedPorts(versions.get(consul)) }
             }
             await writeFile(file, JSON.stringify({ ...settings, ...own, ...config }))
             const daemon = new Daemon({ command: consul, args: [ "agent", "-config-file", file ], folder: this.folder, log: join(this.folder, `log${at}`) })
             this.daemons.push(daemon)
-            this.nodes.push(new ConsulNode(daemon, { http, server }, new ConsulAdmin({ socketPath: socket }, acl ? master : undefined)))
+            this.nodes.push(new ConsulNode(daemon, { host, http, server, serf }, new ConsulAdmin({ socketPath: socket }, acl ? master : undefined)))
         }
         this.admin = this.nodes[0].admin
     }
@@ -115,10 +116,11 @@ class ConsulNode {
     #daemon
     #address
 
-    constructor (daemon, { http, server }, admin) {
+    constructor (daemon, { host, http, server, serf }, admin) {
         this.#daemon = daemon
         this.port = http
-        this.#address = `127.0.0.1:${server}`
+        this.gossipAddress = `${host}:${serf}`
+        this.#address = `${host}:${server}`
         this.admin = admin
     }
 

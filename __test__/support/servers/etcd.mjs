@@ -22,13 +22,13 @@ class EtcdServer extends Server {
         const peers = []
         this.clientPorts = []
         for (let each = 0; each < count; each++) {
-            this.clientPorts.push(await this.takePort())
-            peers.push(await this.takePort())
+            this.clientPorts.push(await this.takePort(each))
+            peers.push(await this.takePort(each))
         }
         this.port = this.clientPorts[0]
         this.ways = isDivisible ? await Promise.all(peers.map(async (port) => new PeerWay(await this.takePort(), port).open())) : []
         const advertised = peers.map((port, at) => this.ways[at]?.port ?? port)
-        const cluster = advertised.map((port, at) => `n${at}=http://127.0.0.1:${port}`).join(",")
+        const cluster = advertised.map((port, at) => `n${at}=http://${this.addressOf(at)}:${port}`).join(",")
         const scheme = tls ? "https" : "http"
         const security = []
         if (tls) {
@@ -40,8 +40,9 @@ class EtcdServer extends Server {
         this.daemons = this.clientPorts.map((port, at) => new Daemon({
             command: etcd, folder: this.folder, log: join(this.folder, `log${at}`),
             args: [ "--name", `n${at}`, "--data-dir", join(this.folder, `data${at}`), "--logger", "zap", "--log-outputs", "stderr",
-                "--listen-client-urls", `${scheme}://127.0.0.1:${port}`, "--advertise-client-urls", `${scheme}://127.0.0.1:${port}`,
-                "--listen-peer-urls", `http://127.0.0.1:${peers[at]}`, "--initial-advertise-peer-urls", `http://127.0.0.1:${advertised[at]}`,
+                "--listen-client-urls", [ ...new Set([ "127.0.0.1", this.addressOf(at) ]) ].map((host) => `${scheme}://${host}:${port}`).join(),
+                "--advertise-client-urls", `${scheme}://${this.addressOf(at)}:${port}`,
+                "--listen-peer-urls", `http://${this.addressOf(at)}:${peers[at]}`, "--initial-advertise-peer-urls", `http://${this.addressOf(at)}:${advertised[at]}`,
                 "--initial-cluster", cluster, "--initial-cluster-token", this.folder, "--initial-cluster-state", "new",
                 "--bcrypt-cost", "4", // by default, each login takes a processor sixty times as long
                 ...security, ...config ],

@@ -8,10 +8,10 @@ export class MongoNode extends Daemon {
     #client
 
     /** `how` is that of a `Daemon`, and `access` has `tls` and `key` for the tests' own client. */
-    constructor (port, how, access) {
-        super({ ...how, args: [ "--bind_ip=127.0.0.1", `--port=${port}`, `--unixSocketPrefix=${how.folder}`, ...how.args ], patience: 60_000 })
+    constructor ({ host, port }, how, access) {
+        super({ ...how, args: [ `--bind_ip=${host}`, `--port=${port}`, `--unixSocketPrefix=${how.folder}`, ...how.args ], patience: 60_000 })
         this.port = port
-        this.address = `127.0.0.1:${port}`
+        this.address = `${host}:${port}`
         // No fault of the network touches a Unix socket, and it does not count among the connections of clients.
         this.#client = new MongoClient({ path: join(how.folder, `mongodb-${port}.sock`), ...access })
     }

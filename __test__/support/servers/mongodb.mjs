@@ -40,7 +40,7 @@ class MongoServer extends Server {
             const number = this.daemons.length, folder = join(this.folder, String(number)), account = host && { uid: 0, gid: FIRST_GROUP + number }
             await mkdir(folder)
             const how = { command, args: [ ...FLAGS, ...flags, ...own ], folder, log: join(folder, "log"), account }
-            this.daemons.push(new MongoNode(await this.takePort(), how, access))
+            this.daemons.push(new MongoNode({ host: this.addressOf(number), port: await this.takePort(number) }, how, access))
             return this.daemons.at(-1)
         }
         const role = [ ...this.#isSet ? [ `--replSet=${SET}`, "--oplogSize=64" ] : [], ...mongos ? [ "--configsvr" ] : [] ]
@@ -121,11 +121,11 @@ class MongoServer extends Server {
         }, "a primary")
     }
 
-    /** As `primary()`, but calls an election if there is none. */
-    elect () {
+    /** As `primary()`, but calls an election if there is none. `among` limits it to one side of a partition. */
+    elect (among) {
         let turn = 0
         return eventually(async () => {
-            const nodes = this.#reachable, hellos = await Promise.all(nodes.map((node) => node.hello()))
+            const nodes = among ?? this.#reachable, hellos = await Promise.all(nodes.map((node) => node.hello()))
             // The winner names itself before it takes writes.
             if (!hellos.some(({ primary }, at) => primary === nodes[at].address))
                 await nodes[turn++ % nodes.length].command({ replSetStepUp: 1 })

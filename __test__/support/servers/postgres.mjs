@@ -74,6 +74,7 @@ class PostgresServer extends Server {
         await writeFile(join(this.data, "pg_hba.conf"), [
             `local all ${ADMIN} trust`,
             `local replication ${ADMIN} trust`,
+            ...options.replicated && options.host ? [ `host replication ${ADMIN} samenet trust` ] : [],
             `host all ${ADMIN} all reject`,
             `${kind} all all ${options.host ? "samenet" : "127.0.0.1/32"} ${METHODS[auth]}${options.clientCert ? " clientcert=verify-ca" : ""}`
         ].join("\n") + "\n")

@@ -65,8 +65,8 @@ export class Server {
                 if (this.options.disk)
                     execFileSync("mount", [ "-t", "tmpfs", "-o", `size=${this.options.disk}m,mode=755`, "tmpfs", this.folder ])
                 await this.prepare()
-                for (const daemon of this.daemons)
-                    daemon.namespace = this.options.host?.namespace
+                for (const [ at, daemon ] of this.daemons.entries())
+                    daemon.namespace = this.#hostOf(at)?.namespace
                 await this.start()
                 await this.populate?.()
                 return this
@@ -81,10 +81,20 @@ export class Server {
             }
     }
 
-    async takePort () {
+    #hostOf (node) {
+        return this.options.hosts?.[node] ?? this.options.host
+    }
+
+    /** The address at which the other nodes reach node number `node`. */
+    addressOf (node) {
+        return this.options.hosts?.[node].address ?? "127.0.0.1"
+    }
+
+    /** Takes a port for node number `node`. */
+    async takePort (node = 0) {
         const port = await takePort()
         this.#ports.push(port)
-        await this.options.host?.expose(port)
+        await this.#hostOf(node)?.expose(port)
         return port
     }
 
@@ -176,7 +186,8 @@ export class Server {
         await rm(this.folder, { recursive: true, force: true, maxRetries: 5 })
         unguard(this.folder)
         for (const port of this.#ports.splice(0)) {
-            await this.options.host?.conceal(port)
+            for (const host of this.options.hosts ?? [ this.options.host ])
+                await host?.conceal(port)
             returnPort(port)
         }
     }
