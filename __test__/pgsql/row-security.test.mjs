@@ -22,7 +22,8 @@ const USES = [
 ]
 
 for (const [ what, table, use ] of USES) {
-    const secure = () => admin.query(`GRANT ALL ON ${table} TO PUBLIC; ALTER TABLE ${table} ENABLE ROW LEVEL SECURITY; DROP POLICY IF EXISTS every_row ON ${table}`)
+    const secure = () => admin.query(`GRANT ALL ON ${table} TO PUBLIC; ALTER TABLE ${table} ENABLE ROW LEVEL SECURITY;
+        DROP POLICY IF EXISTS every_row ON ${table}`)
 
     test(`${what} names row-level security, and advises no GRANT`, async (t) => {
         await secure()
