@@ -208,7 +208,8 @@ function filesBelow (folder, ending) {
 
 /** The folders with the longest files first: what runs at the end, with no other file left to run beside it, should be short. */
 function testFiles () {
-    const folders = [ "failover", "servers", "etcd", "torture", "consul", "pgsql", "jobs", "conformance", "mongodb", "table", "frameworks", "leaders", "examples", "" ]
+    const folders = [ "failover", "servers", "etcd", "torture", "consul", "pgsql", "jobs", "conformance", "mongodb", "table", "frameworks", "leaders",
+        "examples", "" ]
     const rank = (path) => folders.findIndex((folder) => path.startsWith(`__test__/${folder}`))
     return filesBelow("__test__", ".test.mjs").sort((a, b) => rank(a) - rank(b))
 }

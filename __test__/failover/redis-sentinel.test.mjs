@@ -39,8 +39,8 @@ async function startSentinels (t, hosts, [ primary, ...replicas ]) {
 }
 
 /**
- * The near side has the primary, `kept` replicas and one Sentinel. The Sentinels run on the hosts of Redis, unless the far side has only one of those.
- * Redis then could not fail over at all.
+ * The near side has the primary, `kept` replicas and one Sentinel. The far side has two Sentinels, on its Redis hosts as far as those go.
+ * With one Sentinel on each Redis host, a primary that keeps a replica would not be replaced at all.
  */
 const topology = ({ replicas, kept, minReplicas, writable }) => async (t, net, stretch) => {
     const hosts = await net.addServerHosts(1 + replicas), nodes = await startNodes(t, hosts, minReplicas)
