@@ -5,9 +5,10 @@ import { LockManager } from "../../index.mjs"
 import { atEnd } from "../support/ending.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { redis, redisCluster } from "../support/servers.mjs"
+import { replication } from "../support/servers/redis-topology.mjs"
 import { retryAfterStall } from "../support/stalls.mjs"
 import { waitFor } from "../support/waiting.mjs"
-import { PATIENT, backdate } from "./topology.mjs"
+import { PATIENT, backdate, markerOf } from "./topology.mjs"
 
 watchLeaks()
 
@@ -78,5 +79,30 @@ for (const [ how, learn ] of Object.entries({
             await learn(running)
             const later = manager(t, server, { grace: 11 })
             assert.equal(await firstGranted({ running: [ running, id ], "ttl + 8": [ later, other ] }), "running")
+        })
+    })
+
+for (const [ history, shard ] of Object.entries({ "has used the shard": 1, "has used only another shard": 0 }))
+    test(`in a cluster, a process that ${history} waits for no overlap if it asks long after a planned failover`, async (t) => {
+        const server = await redisCluster(t, { primaries: 2, replicas: 1 })
+        const used = await server.idOn(server.nodes[shard], "used")
+        const [ id, other ] = await Promise.all([ "own", "other" ].map((prefix) => server.idOn(server.nodes[1], prefix)))
+        await retryAfterStall(t, async () => {
+            // The table of slots omits a replica until the nodes have heard that it has received a write.
+            await granted(manager(t, server), id)
+            await waitFor(async () => {
+                await server.settle()
+                return (await server.nodes[0].admin.command("CLUSTER", "SLOTS")).find(([ first ]) => first > 0).length === 4
+            }, { timeout: 120_000, what: "the replica in the table" })
+            const running = manager(t, server)
+            await granted(running, used)
+            const { next } = await server.failover("planned", id)
+            await server.settle()
+            // This call leaves the marker of the new tenure, which is then older than the `ttl`.
+            const later = manager(t, server, { grace: 6 }), { master_replid: tenure } = await replication(next)
+            await later.isLocked(other)
+            await waitFor(async () => (await markerOf(next)).id === tenure, { what: "the new tenure's marker" })
+            await backdate(next, 3500)
+            assert.equal(await firstGranted({ running: [ running, id ], "ttl + 3": [ later, other ] }), "running")
         })
     })

@@ -3,12 +3,14 @@
 //! A primary that is cut off renews leases until it finds the other primaries silent, and that can be after the promotion.
 //! So the default grace period of a promoted node is longer by [`CLUSTER_OVERLAP`].
 //!
-//! A former primary that has stepped down accepts no more writes. A process that sees this, as in a planned failover, counts from then.
-//! The successor's `master_replid2` names the tenure before its own, so news of any other node does not count.
+//! A process that knows the former primary asks that node whether it has stepped down. The table of slots cannot tell, because it also omits a node that is cut off.
 
+use super::fault::Peer;
+use super::link::Link;
+use ipc_mutex_backend::Context;
 use ipc_mutex_core::clock;
 use ipc_mutex_core::time::Moment;
-use std::cell::RefCell;
+use redis::InfoDict;
 use std::time::Duration;
 
 /// The longest overlap at the default `cluster-node-timeout` of 15 s.
@@ -16,20 +18,34 @@ use std::time::Duration;
 /// Its timer adds 0.2 s, and Valkey 9's pause between two attempts to connect adds 0.75 s.
 pub const CLUSTER_OVERLAP: Duration = Duration::from_secs(9);
 
-/// The last tenure that has given slots up to one node: its replication id, and when this process first saw that.
-#[derive(Default)]
-pub struct Predecessor(RefCell<Option<(String, Moment)>>);
+/// The node that had a primary's slots before, as far as this process knows. Another node may have been their primary in between.
+pub struct Predecessor {
+    /// At its announced address, because the URL's address may lead to any node.
+    pub peer: Peer,
+    /// Its replication id as a primary, if this process has used it.
+    pub replication_id: Option<String>,
+    /// Whether the successor was its only replica, so that the shard had no third node.
+    pub had_one_replica: bool,
+}
 
 impl Predecessor {
-    pub fn note_stop(&self, replication_id: String) {
-        if self.stopped(&replication_id).is_none() {
-            self.0.replace(Some((replication_id, clock::now())));
+    /// A moment after which the last primary before the `successor` has accepted no write, or `None` if that is unknown.
+    /// `successor` is the answer to `INFO replication`, whose `master_replid2` names that primary's tenure.
+    pub async fn stopped(&self, successor: &InfoDict, context: &Context) -> Option<Moment> {
+        let ids = |node: &InfoDict| ["master_replid", "master_replid2"].map(|field| node.get::<String>(field));
+        let [_, last_tenure] = ids(successor);
+        if !self.had_one_replica && self.replication_id.as_ref() != Some(&last_tenure?) {
+            return None;
         }
+        let link = Link::new(&self.peer, context, None);
+        let own = link.info(&*link.live().await.ok()?, "replication").await.ok()?;
+        // A node gets both ids of its successor only by a partial resync, which the successor refuses if it lacks a write of that node.
+        // That is the case of a planned failover. The node has then stopped before the promotion, however long ago that was.
+        let has_lost_no_write = ids(&own) == ids(successor);
+        is_replica(&own).then(|| if has_lost_no_write { Moment(0) } else { clock::now() })
     }
+}
 
-    /// A moment after which the tenure `replication_id` has accepted no write, if one is known.
-    pub fn stopped(&self, replication_id: &str) -> Option<Moment> {
-        let noted = self.0.borrow();
-        noted.as_ref().filter(|(id, _)| id == replication_id).map(|(_, at)| *at)
-    }
+pub fn is_replica(replication: &InfoDict) -> bool {
+    replication.get::<String>("role").is_some_and(|role| role != "master")
 }
