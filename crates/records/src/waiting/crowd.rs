@@ -36,6 +36,8 @@ const QUEUED: f64 = 1.3;
 pub struct Demand {
     pub holds: usize,
     pub releases: usize,
+    /// Whether one of the releases is that of a caller who never got the lock, as after a timeout.
+    pub has_given_up: bool,
     /// The number of waiters, including those of the backlog.
     pub waiters: usize,
     /// Whether some waiters stay outside the record.

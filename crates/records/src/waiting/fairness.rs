@@ -4,19 +4,19 @@
 //! A backoff helps only against a crowd of racers, and such a crowd keeps the lock from changing hands.
 //! So the backoff starts anew whenever a conflict shows that the lock has changed hands.
 
-use crate::format::{Entry, LockRecord};
+use super::crowd::Demand;
+use crate::format::LockRecord;
 use ipc_mutex_core::mode::Mode;
-use std::collections::HashSet;
 
 /// How many grants a process needs after one of its waiters has given up, before it skips a backoff again.
 /// If callers time out, the queue is too long, and each entry that joins and leaves in vain costs two writes.
-const GRANTS_AFTER_GIVING_UP: u32 = 8;
+const GRANTS_AFTER_GIVING_UP: usize = 8;
 
 pub struct Fairness {
     /// Whether the store is an SQL table. Elsewhere, requests cost too much to spend more of them on the order.
     is_table: bool,
     /// The rest of [`GRANTS_AFTER_GIVING_UP`].
-    missing_grants: u32,
+    missing_grants: usize,
 }
 
 impl Fairness {
@@ -27,13 +27,12 @@ impl Fairness {
         }
     }
 
-    /// Notes that `process` has replaced the record `before` with `after`.
-    pub fn wrote(&mut self, before: &LockRecord, after: &LockRecord, process: &str) {
-        if has_other_request(before.queue.iter(), after.present(), process) {
-            self.missing_grants = GRANTS_AFTER_GIVING_UP;
-        } else if self.missing_grants > 0 && has_other_request(after.held.iter(), before.held.iter(), process) {
-            self.missing_grants -= 1;
-        }
+    /// Notes a swap that has served `demand`.
+    pub fn wrote(&mut self, demand: Demand) {
+        self.missing_grants = match demand.has_given_up {
+            true => GRANTS_AFTER_GIVING_UP,
+            false => self.missing_grants.saturating_sub(demand.releases),
+        };
     }
 
     /// Whether the backoff starts anew after a swap from `base` to `planned` has conflicted, and has `found` another record.
@@ -46,17 +45,6 @@ impl Fairness {
             && holder(base) != holder(found)
             && entries.all(|entry| entry.mode() == Mode::Exclusive)
     }
-}
-
-/// Whether `entries` have a request of `process` that `others` lack.
-fn has_other_request<'a>(
-    entries: impl Iterator<Item = &'a Entry>,
-    others: impl Iterator<Item = &'a Entry>,
-    process: &str,
-) -> bool {
-    let own = |entry: &Entry| (entry.process == process).then_some(entry.request);
-    let known = HashSet::<_>::from_iter(others.filter_map(own));
-    entries.filter_map(own).any(|request| !known.contains(&request))
 }
 
 #[cfg(test)]
@@ -97,15 +85,19 @@ mod tests {
 
     #[test]
     fn a_process_whose_waiter_has_given_up_needs_eight_grants() {
-        let (mut fairness, empty) = (Fairness::new(true), record(&[], &[]));
-        // The next waiter of the process joins in the write by which the first one leaves.
-        let [first, next] = [2, 3].map(|request| record(&[], &[entry("me", request)]));
-        fairness.wrote(&first, &next, "me");
-        for _ in 0..8 {
+        let mut fairness = Fairness::new(true);
+        let release = Demand {
+            releases: 1,
+            ..Demand::default()
+        };
+        fairness.wrote(Demand {
+            has_given_up: true,
+            ..release
+        });
+        for _ in 0..GRANTS_AFTER_GIVING_UP {
             assert!(!skips_with(&fairness, entry("me", 4)));
-            let held = record(&[entry("me", 3)], &[]);
-            fairness.wrote(&next, &held, "me");
-            fairness.wrote(&held, &empty, "me");
+            fairness.wrote(Demand::default());
+            fairness.wrote(release);
         }
         assert!(skips_with(&fairness, entry("me", 4)));
     }
