@@ -69,6 +69,10 @@ export const SECTIONS = [
         { id: "network/pgsqlbusy", title: "PostgreSQL advisory locks, 20 callers on one name, `async () => {}`", peer: "pg_advisory_lock", token: false },
         { id: "records/tablefree", title: "PostgreSQL table, one at a time", peer: "@verrou/core" },
         { id: "records/mysqlfree", title: "MariaDB, one at a time", peer: "@verrou/core" }
+    ] },
+    { title: "A synchronous standby 2 ms away", rows: [
+        { id: "records/replicatedbusy", title: "PostgreSQL table, 4 processes on one name", peer: "@verrou/core" },
+        { id: "records/replicatedbusy", title: "PostgreSQL table, 4 processes, p99 of the wait", peer: "@verrou/core", metric: "wait" }
     ] }
 ]
 

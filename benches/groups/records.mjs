@@ -1,10 +1,11 @@
 // Locks that are records, behind a relay that delays each direction. PostgreSQL is also behind PgBouncer.
-import { startPgBouncer } from "../../__test__/support/servers.mjs"
+import { startPgBouncer, startPostgres } from "../../__test__/support/servers.mjs"
 import { startMysql } from "../../__test__/support/servers/mysql.mjs"
+import { followThroughProxy } from "../../__test__/table/standby.mjs"
 import { withAgents } from "../harness/agents.mjs"
 import { calls } from "../harness/alone.mjs"
 import { now, sleep } from "../harness/clock.mjs"
-import { fromAll, turns } from "../harness/contended.mjs"
+import { fromAll, queue, turns } from "../harness/contended.mjs"
 import { occupancy } from "../harness/exclusion.mjs"
 import { IN_ORDER, RATE } from "../harness/metrics.mjs"
 import { distant, onDemand } from "../harness/servers.mjs"
@@ -29,6 +30,19 @@ const PLACES = {
             const address = ({ port }) => `${user}@${host}:${port}/${database}`, connection = { host, port: relay.port, user, database }
             const urls = { url: `postgres+table://${address(relay)}`, directUrl: `postgres://${address(direct)}` }
             return { relay, target: { ...urls, dialect: "pg", connection, pids: server.pids } }
+        }
+    },
+    // Only the standby is behind the relay.
+    replicated: {
+        title: "PostgreSQL table with a synchronous standby",
+        async reach (_, opened) {
+            const start = () => startPostgres({ replicated: true, database: "postgres", mayCreate: true })
+            const [ primary, standby ] = await Promise.all([ start(), start() ]), { host, port, user, database, pids } = primary
+            opened.push(primary, standby)
+            await followThroughProxy(primary, standby, (server) => distant(server, opened))
+            await primary.admin.query(`GRANT CREATE ON SCHEMA public TO ${user}`)
+            const url = `postgres+table://${user}@${host}:${port}/${database}`
+            return { target: { url, dialect: "pg", connection: { host, port, user, database }, pids } }
         }
     },
     mysql: {
@@ -83,6 +97,10 @@ const WORK = {
     turns: {
         title: "8 processes take turns of 50 ms", rounds: 3, contenders: [ ours, verrou ],
         metrics: [ metric("gap", "hand-over", "ns"), IN_ORDER ], load: turns({ processes: 8, work: 50 })
+    },
+    busy: {
+        title: "4 processes on one name", rounds: 3, contenders: [ ours, verrou ],
+        metrics: [ RATE, metric("wait", "p99 of the wait", "ns"), IN_ORDER ], load: queue(4)
     },
     web: {
         title: "50 clients, a lock per record", contenders: [ ours, contender("floor", "direct advisory locks", "advisory") ], metrics: [ RATE ],
@@ -164,6 +182,7 @@ export const group = {
     start: onDemand,
     scenarios: [
         ...Object.keys(WORK).map((name) => scenario("table", name)), scenario("mysql", "free"), scenario("mysql", "turns"),
+        scenario("replicated", "busy"),
         { ...scenario("logged", "permits"), metrics: [ RATE, TRAFFIC, metric("log", "log per call", "bytes") ] }
     ]
 }

@@ -2,7 +2,7 @@
 import { now } from "./clock.mjs"
 import { checkHolds, occupancy } from "./exclusion.mjs"
 import { freshId } from "./handover.mjs"
-import { jain, mean, median } from "./statistics.mjs"
+import { jain, mean, median, percentile } from "./statistics.mjs"
 
 /** Runs a workload in all agents at once, and joins their results. */
 export const fromAll = async (agents, method, argument) => (await Promise.all(agents.map((agent) => agent.call(method, argument)))).flat()
@@ -71,6 +71,22 @@ export const turns = ({ processes, work }) => ({
         }
         await fromAll(agents, "turns", { work: 1, until: now() + 100e6 })
         return averaged(() => run(8 * processes * work))
+    }
+})
+
+/** Processes keep one name busy with holds of 1 ms. A wait that outlasts its slice ends early, because the other processes stop. */
+export const queue = (processes) => ({
+    processes, slices: 3,
+    async start (agents) {
+        const SECONDS = 1.5, waits = []
+        await fromAll(agents, "turns", { work: 1, until: now() + 200e6 })
+        const { slice, values } = averaged(async () => {
+            const until = now() + SECONDS * 1e9, holds = await fromAll(agents, "turns", { work: 1, until })
+            const { count, inOrder } = order(holds, until, 0)
+            waits.push(...holds.map(({ asked, entered }) => entered - asked))
+            return { count, inOrder, perSecond: holds.filter(({ entered }) => entered < until).length / SECONDS }
+        })
+        return { slice, values: () => ({ ...values(), wait: percentile(waits, 0.99) }) }
     }
 })
 
