@@ -50,6 +50,7 @@ export const sidebar = [
     ] },
     { text: "Internals", collapsed: true, items: [
         page("Overview", "/docs/internals/"),
+        page("Rules for every change", "/docs/internals/rules"),
         page("Architecture", "/docs/internals/architecture"),
         page("Protocols", "/docs/internals/protocols"),
         page("The record engine", "/docs/internals/records"),
