@@ -102,6 +102,10 @@ export function testOutages (start) {
         const waiting = far[0].lock()
         await pending(near, 1)
         for (let outage = 1; outage <= 2; outage++) {
+            // A second connection can still be opening, and its first answer would count as the end of the next outage.
+            // So no more answers pass, and a round trip lets the addon's thread read those that have passed.
+            proxy.freeze()
+            await near.query()
             await proxy.refuse()
             proxy.reset()
             await waitFor(() => heard.every((events) => events.length === 2 * outage - 1), { what: () => `disconnect: ${heard}` })
