@@ -11,6 +11,8 @@ import { root } from "../../scripts/cargo.mjs"
 import { isAccepted, refused } from "../../scripts/notices.mjs"
 import { npm, npmPack, pack } from "../../scripts/pack.mjs"
 import { platforms } from "../../scripts/platforms.mjs"
+import { blocks } from "../examples/blocks.mjs"
+import { onUnix } from "../support/systems.mjs"
 
 const require = createRequire(import.meta.url)
 const { PLATFORMS, platformId, platformInWords } = require("../../lib/addon/platform.js")
@@ -51,6 +53,21 @@ before(() => {
 })
 
 after(() => rmSync(folder, { recursive: true, force: true }))
+
+it("the manual's override gives a dependency the adapter for proper-lockfile", onUnix, () => {
+    const user = project("overriding", tarballs), tool = join(folder, "tool")
+    mkdirSync(tool)
+    writeFileSync(join(tool, "package.json"), JSON.stringify({ name: "tool", version: "1.0.0", dependencies: { "proper-lockfile": "^4.1.0" } }))
+    writeFileSync(join(tool, "index.js"), "module.exports = require('proper-lockfile')")
+    npm([ "pkg", "set", `dependencies.tool=file:${join(tool, npmPack([], tool).filename)}` ], user)
+    const [ { code: commands } ] = blocks("docs/adapters.md", [ "sh" ])
+    execFileSync("sh", [ "-ec", commands ], { cwd: user, env: { ...process.env, npm_config_offline: "true", npm_config_audit: "false" } })
+    const code = `import tool from "tool"; import adapter from "ipc-mutex/proper-lockfile"; import { check } from "proper-lockfile"
+        const release = await tool.lock("package.json")
+        console.log(tool === adapter, await check("package.json"))
+        await release()`
+    assert.equal(run(user, "main.mjs", code), "true true")
+})
 
 describe("both packages in an empty folder", () => {
     let user

@@ -201,5 +201,11 @@ function checkSync (file, given) {
     return runSync(look(folder, options), options.fs) === "taken" && !isOrphan(folder, options)
 }
 
+// Node.js finds named exports only in single assignments. A CommonJS package that re-exports the adapter needs them.
 module.exports = lock
-Object.assign(module.exports, { lock, unlock, check, lockSync, unlockSync, checkSync })
+module.exports.lock = lock
+module.exports.unlock = unlock
+module.exports.check = check
+module.exports.lockSync = lockSync
+module.exports.unlockSync = unlockSync
+module.exports.checkSync = checkSync
