@@ -63,7 +63,7 @@ describe("the default folder", { skip: spawnSync("unshare", [ "--mount", "true" 
 
     test("has no fallback where a real home cannot be used, and the advice works", (t) => {
         const { lock, inMemory } = machine(t)
-        const [ , advice ] = lock().match(/cannot be created.*read-only container (\S+), under ProtectHome \?dir=/)
+        const [ , advice ] = lock().match(/cannot be created.*read-only container (\S+), under ProtectHome \?dir=.*has its own \/dev\/shm/)
         assert.equal(existsSync(inMemory), false)
         assert.equal(lock(`lpm:${advice}`), "held")
     })

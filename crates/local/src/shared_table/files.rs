@@ -92,7 +92,8 @@ pub fn choose_folder(given: Option<&Path>) -> Result<PathBuf> {
 /// Opens the table in a folder, and makes it if there is none. `is_given` unless the folder is the default.
 pub fn open(folder: &Path, is_given: bool) -> Result<Files> {
     let examples = if !is_given && cfg!(target_os = "linux") {
-        " (in a read-only container ?dir=/dev/shm, under ProtectHome ?dir=/run/<RuntimeDirectory>)"
+        " (in a read-only container ?dir=/dev/shm, under ProtectHome ?dir=/run/<RuntimeDirectory>); \
+         each container or sandbox has its own /dev/shm, so several need a folder that all of them mount"
     } else {
         ""
     };
