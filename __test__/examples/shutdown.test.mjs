@@ -1,6 +1,7 @@
 // The programs of examples/shutdown, run whole: on Express and on Fastify, at each signal.
 import assert from "node:assert/strict"
 import { once } from "node:events"
+import { request } from "node:http"
 import { connect } from "node:net"
 import { test } from "node:test"
 import { LockManager } from "../../index.mjs"
@@ -15,17 +16,18 @@ watchLeaks()
 
 const LONG = { timeout: 120_000 }, BODY = JSON.stringify({ amount: 1 })
 const PROGRAMS = { Express: "main.mjs", Fastify: "fastify.mjs" }
+const MAX_PENDING = 100, SURPLUS = 20
 
 const head = (account, more = "") =>
     `POST /payments/${account} HTTP/1.1\r\nHost: bank\r\nContent-Type: application/json\r\nContent-Length: ${BODY.length}\r\n${more}\r\n`
 
 /** Starts a program and waits until it leads. The test's own manager holds the account "slow", as a request of another copy would. */
-async function startService (t, file, deadline = 600_000) {
+async function startService (t, file, deadline = 600_000, ...flags) {
     // A lock that a process leaves behind outlasts the test.
     const server = await redis(t), url = standardUrl(server, { ttl: 600 }), locks = new LockManager(url)
     atEnd(t, () => locks.close())
     const env = { REDIS_URL: url, PORT: "0", SHUTDOWN_TIMEOUT: String(deadline) }
-    const child = await startChild(t, new URL("shutdown-copy.mjs", import.meta.url), [ file ], { env })
+    const child = await startChild(t, new URL("shutdown-copy.mjs", import.meta.url), [ file, ...flags ], { env })
     const until = (what, check) => waitFor(check, { ...LONG, what: () => `${what}: ${child.stderr}` })
     const [ , port ] = await until("a leader", () => /listening on port (\d+)\nleading\n/.exec(child.stdout))
 
@@ -51,6 +53,21 @@ async function startService (t, file, deadline = 600_000) {
         return waiting
     }
 
+    /** Resolves with the status of the answer, or with the code of the connection's error. */
+    function deposit (account) {
+        const headers = { "Content-Type": "application/json" }
+        const call = request({ host: "127.0.0.1", port, method: "POST", path: `/deposits/${account}`, headers, agent: false }).end(BODY)
+        return once(call, "response").then(([ response ]) => response.resume().statusCode, ({ code }) => code)
+    }
+
+    /** Sends more deposits for the held account than may wait, and resolves with their answers once the surplus is refused. */
+    async function fillQueue () {
+        let refused = 0
+        const answers = Array.from({ length: MAX_PENDING + SURPLUS }, () => deposit("slow").finally(() => refused++))
+        await until("refused deposits", () => refused >= SURPLUS)
+        return answers
+    }
+
     async function stop (signal) {
         process.kill(child.pid, signal)
         await until("the shutdown", () => child.stdout.includes("stopping"))
@@ -64,7 +81,8 @@ async function startService (t, file, deadline = 600_000) {
             await locks.withLock("auditor", LONG, () => {})
     }
 
-    return { slow: await locks.lock("account:slow"), client, waitingClient, stop, endsWith, stored: (key) => server.admin.command("GET", key) }
+    const stored = (key) => server.admin.command("GET", key)
+    return { server, locks, slow: await locks.lock("account:slow"), client, waitingClient, deposit, fillQueue, stop, endsWith, stored }
 }
 
 for (const [ framework, file ] of Object.entries(PROGRAMS)) {
@@ -104,17 +122,52 @@ for (const [ framework, file ] of Object.entries(PROGRAMS)) {
     })
 
     test(`${framework}: work after a response ends before the database closes`, options, async (t) => {
-        const { slow, client, stop, endsWith, stored } = await startService(t, file)
-        const deposit = await client(head("slow", "Expect: 100-continue\r\n").replace("payments", "deposits"))
+        const { server, client, stop, endsWith, stored } = await startService(t, file, undefined, "slow-database")
+        const deposit = await client(head("quick", "Expect: 100-continue\r\n").replace("payments", "deposits"))
         await deposit.gets(/100 Continue/)
         await stop("SIGTERM")
         deposit.socket.write(BODY)
         await deposit.gets(/202 Accepted/)
         // The term ends in locks.shutdown(), which refuses new calls.
         await waitFor(() => stored("finished-terms"), { ...LONG, what: "the end of the term" })
-        await slow.release()
+        assert.equal(await stored("balance:quick"), null)
+        await server.admin.command("SET", "readable", "1")
         await endsWith(0)
-        assert.equal(await stored("balance:slow"), "1")
+        assert.equal(await stored("balance:quick"), "1")
+    })
+
+    // These tests keep the example's timeout. A slow machine then refuses more deposits, which is as correct.
+    for (const moment of [ "before", "after" ])
+        test(`${framework}: each accepted deposit is made, if a full queue starts to move ${moment} SIGTERM`, options, async (t) => {
+            const { slow, fillQueue, stop, endsWith, stored } = await startService(t, file, undefined, "own-timeout")
+            const answers = await fillQueue()
+            if (moment === "after")
+                await stop("SIGTERM")
+            await slow.release()
+            const statuses = await Promise.all(answers), accepted = statuses.filter((status) => status === 202).length
+            if (moment === "before")
+                await stop("SIGTERM")
+            await endsWith(0)
+            assert.deepEqual(statuses.filter((status) => status !== 202 && status !== 503), [])
+            assert.equal(Number(await stored("balance:slow")), accepted)
+        })
+
+    test(`${framework}: no deposit is accepted that still waits at the deadline`, options, async (t) => {
+        const { fillQueue, stop, endsWith } = await startService(t, file, 100)
+        const answers = await fillQueue()
+        await stop("SIGTERM")
+        await endsWith(1)
+        assert.deepEqual((await Promise.all(answers)).filter((status) => status !== 503 && status !== "ECONNRESET"), [])
+    })
+
+    test(`${framework}: deposits are refused in an outage, and made after it`, options, async (t) => {
+        const { server, locks, deposit, stored } = await startService(t, file, undefined, "own-timeout")
+        await locks.close()
+        await server.stop()
+        assert.deepEqual(await Promise.all(Array.from({ length: 20 }, () => deposit("quick"))), Array(20).fill(503))
+        await server.start()
+        await waitFor(async () => await deposit("quick") === 202, { ...LONG, what: "an accepted deposit" })
+        await waitFor(async () => await stored("balance:quick") === "1", { ...LONG, what: "the deposit" })
     })
 
     test(`${framework}: a request that hangs ends at the deadline`, options, async (t) => {

@@ -14,6 +14,7 @@ import { watchLeaks } from "../support/leaks.mjs"
 import { lockFolder } from "../support/lock-folder.mjs"
 import { redis } from "../support/servers.mjs"
 import { onUnix } from "../support/systems.mjs"
+import { filesIn, page, pagesIn } from "./blocks.mjs"
 import { standardUrl } from "./urls.mjs"
 
 watchLeaks()
@@ -30,7 +31,7 @@ async function startCopy (t, { timeout = 600_000, ttl = 30, edit = (program) => 
     symlinkSync(root, join(folder, "node_modules/ipc-mutex"), "junction")
     for (const name of [ "express", "ioredis" ])
         symlinkSync(join(root, "node_modules", name), join(folder, "node_modules", name), "junction")
-    writeFileSync(file, edit(PROGRAM.replace("20_000", timeout)))
+    writeFileSync(file, edit(PROGRAM.replace("15_000", timeout)))
     const env = { REDIS_URL: standardUrl(server, { ttl }), HOST: "127.0.0.1", PORT: "0", SHUTDOWN_TIMEOUT: "600000" }
     const child = await startChild(t, file, [], { env })
     const says = (pattern) => waitFor(() => pattern.exec(child.stdout), { ...LONG, what: () => `${pattern}: ${child.stderr}` })
@@ -136,6 +137,14 @@ test("a request whose release fails gets 200, and one whose lock was lost gets 5
         return items`)
     const copy = await startCopy(t, { edit })
     assert.deepEqual([ await copy.add("cut", "ERR_CONNECT"), await copy.add("cut", "ERR_LOCK_LOST") ], [ 200, 500 ])
+})
+
+test("the timeouts of the manual and the examples suit the default deadline, or name another", () => {
+    const longest = Number(/default deadline of 25 s suits a `timeout` of up to (\d+) s/.exec(PAGE)[1]) * 1000
+    const timeouts = (path) => [ ...page(path).matchAll(/\b(?:timeout|TIMEOUT|MAX_WAIT)(?::| =) ([\d_]+)/g) ].map(([ , ms ]) => Number(ms.replaceAll("_", "")))
+    const longer = [ "README.md", ...pagesIn("docs"), ...filesIn("examples") ].filter((path) => timeouts(path).some((ms) => ms > longest))
+    // The first and the last are scripts without a shutdown. MongoDB's page sets a longer deadline.
+    assert.deepEqual(longer.sort(), [ "docs/guide.md", "docs/mongodb.md", "docs/unit-tests.md" ])
 })
 
 const withFastify = { skip: Number.parseInt(process.versions.node) < 20 && "Fastify 5 needs Node.js 20" }

@@ -70,11 +70,16 @@ function stop (worker) {
 }
 
 function serve () {
-    const server = createServer((request, response) => {
-        locks.withLock("notes", { timeout: 15_000 }, async () => { // well below the deadline
+    async function takeNote (request) {
+        const note = await text(request) // before the lock, or a stalled upload would block all other clients
+        return locks.withLock("notes", { timeout: 15_000 }, async () => { // well below the deadline
             console.log(`${process.pid} takes a note`)
-            return `noted: ${await text(request)}\n` // your work
-        }).then((answer) => response.end(answer), () => response.writeHead(500).end())
+            return `noted: ${note}\n` // your work
+        })
+    }
+
+    const server = createServer((request, response) => {
+        takeNote(request).then((answer) => response.end(answer), () => response.writeHead(500).end())
     })
     const closeServer = serverCloser(server)
 

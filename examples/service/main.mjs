@@ -40,7 +40,7 @@ locks.schedule("billing", {
 }, (run) => bill(calendar.format(run.period)))
 
 // Two instances may get a payment of one account at the same time. Without the lock, one payment would overwrite the other.
-const pay = (account, amount) => locks.withLock(`account:${account}`, { timeout: 20_000 }, async (lock) => {
+const pay = (account, amount) => locks.withLock(`account:${account}`, { timeout: 15_000 }, async (lock) => {
     const total = await readPayments(account) + amount
     lock.signal.throwIfAborted()
     await writePayments(account, total)

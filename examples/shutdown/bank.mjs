@@ -5,9 +5,11 @@ import { once } from "node:events"
 
 const { REDIS_URL = "redis://localhost" } = process.env
 export const database = new Redis(REDIS_URL)
-export const locks = new LockManager(REDIS_URL)
+export const locks = new LockManager(REDIS_URL, { maxPending: 100 })
 
-export const pay = (account, amount) => locks.withLock(`account:${account}`, async (lock) => {
+/** Calls `onLocked` once it has the lock, before it pays. */
+export const pay = (account, amount, onLocked) => locks.withLock(`account:${account}`, { timeout: 15_000 }, async (lock) => {
+    onLocked?.()
     const balance = Number(await database.get(`balance:${account}`)) + Number(amount)
     lock.signal.throwIfAborted()
     await database.set(`balance:${account}`, balance)

@@ -9,9 +9,18 @@ import { database, lead, locks, pay } from "./bank.mjs"
 const app = Fastify()
 app.post("/payments/:account", ({ params, body }) => pay(params.account, body.amount))
 app.post("/deposits/:account", async ({ params, body }, reply) => {
-    const paid = pay(params.account, body.amount) // before the answer, so that locks.shutdown() waits for the payment
-    reply.code(202).send()
-    await paid.catch(console.error)
+    let isAccepted = false // reply.sent stays false while an onSend hook runs
+    try {
+        await pay(params.account, body.amount, () => {
+            isAccepted = true
+            reply.code(202).send() // under the lock, because the call can be refused until then
+        })
+    }
+    catch (error) {
+        console.error(error)
+        if (!isAccepted)
+            reply.code(503).send()
+    }
     return reply
 })
 app.addHook("onClose", () => database.quit()) // as the plugin of a database does

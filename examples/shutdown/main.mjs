@@ -2,7 +2,7 @@
 //
 //     npm install express@5 ioredis
 //     REDIS_URL=redis://localhost node main.mjs
-//     curl --json '{ "amount": 100 }' localhost:3000/payments/ada      # or /deposits/ada, which answers first
+//     curl --json '{ "amount": 100 }' localhost:3000/payments/ada      # or /deposits/ada, which answers before it pays
 import express from "express"
 import { onShutdown, serverCloser } from "ipc-mutex/shutdown"
 import { once } from "node:events"
@@ -11,11 +11,17 @@ import { database, lead, locks, pay } from "./bank.mjs"
 const app = express()
 app.post("/payments/:account", express.json(), async ({ params, body }, response) => response.json(await pay(params.account, body.amount)))
 
-// This route works on after its response. pay() calls withLock() before the answer, so that locks.shutdown() waits for the payment.
+// This route works on after its response. It answers under the lock, because the call can be refused until then.
+// A crash or a lost lock after the answer still loses the deposit. To rule that out, store the deposit before the answer.
 app.post("/deposits/:account", express.json(), async ({ params, body }, response) => {
-    const paid = pay(params.account, body.amount)
-    response.sendStatus(202)
-    await paid.catch(console.error)
+    try {
+        await pay(params.account, body.amount, () => response.sendStatus(202))
+    }
+    catch (error) {
+        console.error(error)
+        if (!response.headersSent)
+            response.sendStatus(503)
+    }
 })
 
 const server = app.listen(Number(process.env.PORT ?? 3000), "127.0.0.1")
