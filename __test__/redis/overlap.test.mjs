@@ -34,6 +34,15 @@ async function firstGranted (contenders) {
     })
 }
 
+/** The table of slots omits a replica until the nodes have heard that it has received a write. `id` is on the second shard. */
+async function untilReplicaIsListed (t, server, id) {
+    await granted(manager(t, server), id)
+    await waitFor(async () => {
+        await server.settle()
+        return (await server.nodes[0].admin.command("CLUSTER", "SLOTS")).find(([ first ]) => first > 0).length === 4
+    }, { timeout: 120_000, what: "the replica in the table" })
+}
+
 test("a grant that was withheld has a larger token than the former primary's last grant", async (t) => {
     const [ former, next ] = await Promise.all([ redis(t), redis(t) ])
     await next.promote(0)
@@ -82,27 +91,32 @@ for (const [ how, learn ] of Object.entries({
         })
     })
 
-for (const [ history, shard ] of Object.entries({ "has used the shard": 1, "has used only another shard": 0 }))
-    test(`in a cluster, a process that ${history} waits for no overlap if it asks long after a planned failover`, async (t) => {
-        const server = await redisCluster(t, { primaries: 2, replicas: 1 })
-        const used = await server.idOn(server.nodes[shard], "used")
-        const [ id, other ] = await Promise.all([ "own", "other" ].map((prefix) => server.idOn(server.nodes[1], prefix)))
-        await retryAfterStall(t, async () => {
-            // The table of slots omits a replica until the nodes have heard that it has received a write.
-            await granted(manager(t, server), id)
-            await waitFor(async () => {
-                await server.settle()
-                return (await server.nodes[0].admin.command("CLUSTER", "SLOTS")).find(([ first ]) => first > 0).length === 4
-            }, { timeout: 120_000, what: "the replica in the table" })
-            const running = manager(t, server)
-            await granted(running, used)
-            const { next } = await server.failover("planned", id)
-            await server.settle()
-            // This call leaves the marker of the new tenure, which is then older than the `ttl`.
-            const later = manager(t, server, { grace: 6 }), { master_replid: tenure } = await replication(next)
-            await later.isLocked(other)
-            await waitFor(async () => (await markerOf(next)).id === tenure, { what: "the new tenure's marker" })
-            await backdate(next, 3500)
-            assert.equal(await firstGranted({ running: [ running, id ], "ttl + 3": [ later, other ] }), "running")
-        })
+test("in a cluster, a process that has used the shard waits for no overlap if it asks long after a planned failover", async (t) => {
+    const server = await redisCluster(t, { primaries: 2, replicas: 1 })
+    const [ used, id, other ] = await Promise.all([ "used", "own", "other" ].map((prefix) => server.idOn(server.nodes[1], prefix)))
+    await retryAfterStall(t, async () => {
+        await untilReplicaIsListed(t, server, id)
+        const running = manager(t, server)
+        await granted(running, used)
+        const { next } = await server.failover("planned", id)
+        await server.settle()
+        // This call leaves the marker of the new tenure, which is then older than the `ttl`.
+        const later = manager(t, server, { grace: 6 }), { master_replid: tenure } = await replication(next)
+        await later.isLocked(other)
+        await waitFor(async () => (await markerOf(next)).id === tenure, { what: "the new tenure's marker" })
+        await backdate(next, 3500)
+        assert.equal(await firstGranted({ running: [ running, id ], "ttl + 3": [ later, other ] }), "running")
     })
+})
+
+test("in a cluster, the table of slots is no proof of who was primary last, because a third node may have come in between", async (t) => {
+    const server = await redisCluster(t, { primaries: 2, replicas: 1 }), [ used, id ] = await Promise.all([ 0, 1 ].map((at) => server.idOn(server.nodes[at])))
+    await untilReplicaIsListed(t, server, id)
+    const running = manager(t, server)
+    await granted(running, used)
+    const before = performance.now()
+    await server.failover("planned", id)
+    await granted(running, id)
+    // A slow machine only adds to this.
+    assert.ok(performance.now() - before >= 12_000)
+})

@@ -3,7 +3,7 @@
 //! A primary that is cut off renews leases until it finds the other primaries silent, and that can be after the promotion.
 //! So the default grace period of a promoted node is longer by [`CLUSTER_OVERLAP`].
 //!
-//! A process that knows the former primary asks that node whether it has stepped down. The table of slots cannot tell, because it also omits a node that is cut off.
+//! A process that has used the former primary asks that node whether it has stepped down. The table of slots cannot tell, because it also omits a node that is cut off.
 
 use super::fault::Peer;
 use super::link::Link;
@@ -24,8 +24,6 @@ pub struct Predecessor {
     pub peer: Peer,
     /// Its replication id as a primary, if this process has used it.
     pub replication_id: Option<String>,
-    /// Whether the successor was its only replica, so that the shard had no third node.
-    pub had_one_replica: bool,
 }
 
 impl Predecessor {
@@ -34,7 +32,8 @@ impl Predecessor {
     pub async fn stopped(&self, successor: &InfoDict, context: &Context) -> Option<Moment> {
         let ids = |node: &InfoDict| ["master_replid", "master_replid2"].map(|field| node.get::<String>(field));
         let [_, last_tenure] = ids(successor);
-        if !self.had_one_replica && self.replication_id.as_ref() != Some(&last_tenure?) {
+        // Any other node may be a sibling replica, which resyncs partially too, while the last primary is cut off.
+        if self.replication_id.as_ref() != Some(&last_tenure?) {
             return None;
         }
         let link = Link::new(&self.peer, context, None);
