@@ -11,7 +11,7 @@ const locks = new LockManager(process.argv[2] ?? "postgres://localhost/postgres"
 
 const result = await locks.once("reminders", { every: DAY }, async () => {
     for (const customer of [ "anna", "ben" ])
-        await locks.withLock(`customer:${customer}`, { timeout: 15_000 }, () => console.log(`reminding ${customer}`))
+        await locks.withLock(`customer:${customer}`, { timeout: 20_000 }, () => console.log(`reminding ${customer}`))
 })
 console.log(result.ran === false ? `the job was skipped: ${result.reason}` : "the job has run")
 await locks.shutdown()

@@ -9,7 +9,7 @@ import { LockManager } from "ipc-mutex"
 const redis = new Redis(process.argv[2] ?? "redis://localhost", { keyPrefix: "ipc-mutex-example:" })
 const locks = LockManager.fromRedis(redis, { parameters: { ttl: 30, connect_timeout: 30 } }) // seconds
 
-const transfer = (from, to, amount) => locks.withLock([ from, to ], { timeout: 15_000 }, async (lock) => {
+const transfer = (from, to, amount) => locks.withLock([ from, to ], { timeout: 20_000 }, async (lock) => {
     const [ source, target ] = (await redis.mget(from, to)).map(Number)
     lock.signal.throwIfAborted()
     await redis.mset(from, source - amount, to, target + amount)

@@ -1,5 +1,5 @@
 // A program of examples/shutdown whose connections may idle for a day, so that a shutdown which waits for one never ends.
-// With the flag "own-timeout", its calls keep their timeout. With "slow-database", its reads wait for the key "readable".
+// With the flag "slow-database", its reads wait for the key "readable".
 import Redis from "ioredis"
 import { subscribe, unsubscribe } from "node:diagnostics_channel"
 import { setTimeout as sleep } from "node:timers/promises"
@@ -11,9 +11,6 @@ subscribe("http.server.request.start", function lengthen ({ server }) {
     unsubscribe("http.server.request.start", lengthen)
 })
 
-if (!flags.includes("own-timeout"))
-    await import("./long-timeouts.mjs")
-
 if (flags.includes("slow-database"))
     Redis.prototype.get = async function (key) {
         while (!await this.exists("readable"))
@@ -21,4 +18,4 @@ if (flags.includes("slow-database"))
         return this.call("GET", key)
     }
 
-await import(`../../examples/shutdown/${file}`)
+await import(new URL(file, new URL("../../examples/shutdown/", import.meta.url)))

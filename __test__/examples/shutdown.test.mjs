@@ -1,22 +1,40 @@
 // The programs of examples/shutdown, run whole: on Express and on Fastify, at each signal.
 import assert from "node:assert/strict"
 import { once } from "node:events"
+import { cpSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs"
 import { request } from "node:http"
 import { connect } from "node:net"
+import { join } from "node:path"
 import { test } from "node:test"
+import { pathToFileURL } from "node:url"
 import { LockManager } from "../../index.mjs"
 import { startChild, waitFor } from "../support/children.mjs"
 import { atEnd } from "../support/ending.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
+import { lockFolder } from "../support/lock-folder.mjs"
 import { redis } from "../support/servers.mjs"
 import { onUnix } from "../support/systems.mjs"
+import { page, root } from "./blocks.mjs"
 import { standardUrl } from "./urls.mjs"
 
 watchLeaks()
 
 const LONG = { timeout: 120_000 }, BODY = JSON.stringify({ amount: 1 })
 const PROGRAMS = { Express: "main.mjs", Fastify: "fastify.mjs" }
-const MAX_PENDING = 100, SURPLUS = 20
+const [ , MAX_PENDING, TIMEOUT ] = /maxPending: (\d+)[^]*?timeout: ([\d_]+)/.exec(page("docs/web-servers.md")), SURPLUS = 20
+
+/** The URL of `file` in a copy of the example that has the `maxPending` and the `timeout` of docs/web-servers.md. */
+function withPageSettings (t, file) {
+    const folder = lockFolder(t)
+    cpSync(join(root, "examples/shutdown"), folder, { recursive: true })
+    writeFileSync(join(folder, "bank.mjs"), page("examples/shutdown/bank.mjs")
+        .replace("LockManager(REDIS_URL", `$&, { maxPending: ${MAX_PENDING} }`).replace("async (lock)", `{ timeout: ${TIMEOUT} }, $&`))
+    mkdirSync(join(folder, "node_modules"))
+    symlinkSync(root, join(folder, "node_modules/ipc-mutex"))
+    for (const name of [ "express", "fastify", "ioredis" ])
+        symlinkSync(join(root, "node_modules", name), join(folder, "node_modules", name))
+    return pathToFileURL(join(folder, file)).href
+}
 
 const head = (account, more = "") =>
     `POST /payments/${account} HTTP/1.1\r\nHost: bank\r\nContent-Type: application/json\r\nContent-Length: ${BODY.length}\r\n${more}\r\n`
@@ -63,7 +81,7 @@ async function startService (t, file, deadline = 600_000, ...flags) {
     /** Sends more deposits for the held account than may wait, and resolves with their answers once the surplus is refused. */
     async function fillQueue () {
         let refused = 0
-        const answers = Array.from({ length: MAX_PENDING + SURPLUS }, () => deposit("slow").finally(() => refused++))
+        const answers = Array.from({ length: Number(MAX_PENDING) + SURPLUS }, () => deposit("slow").finally(() => refused++))
         await until("refused deposits", () => refused >= SURPLUS)
         return answers
     }
@@ -136,10 +154,10 @@ for (const [ framework, file ] of Object.entries(PROGRAMS)) {
         assert.equal(await stored("balance:quick"), "1")
     })
 
-    // These tests keep the example's timeout. A slow machine then refuses more deposits, which is as correct.
+    // With the page's timeout, a slow machine refuses more deposits, which is as correct.
     for (const moment of [ "before", "after" ])
         test(`${framework}: each accepted deposit is made, if a full queue starts to move ${moment} SIGTERM`, options, async (t) => {
-            const { slow, fillQueue, stop, endsWith, stored } = await startService(t, file, undefined, "own-timeout")
+            const { slow, fillQueue, stop, endsWith, stored } = await startService(t, withPageSettings(t, file))
             const answers = await fillQueue()
             if (moment === "after")
                 await stop("SIGTERM")
@@ -153,7 +171,7 @@ for (const [ framework, file ] of Object.entries(PROGRAMS)) {
         })
 
     test(`${framework}: no deposit is accepted that still waits at the deadline`, options, async (t) => {
-        const { fillQueue, stop, endsWith } = await startService(t, file, 100)
+        const { fillQueue, stop, endsWith } = await startService(t, withPageSettings(t, file), 100)
         const answers = await fillQueue()
         await stop("SIGTERM")
         await endsWith(1)
@@ -161,7 +179,7 @@ for (const [ framework, file ] of Object.entries(PROGRAMS)) {
     })
 
     test(`${framework}: deposits are refused in an outage, and made after it`, options, async (t) => {
-        const { server, locks, deposit, stored } = await startService(t, file, undefined, "own-timeout")
+        const { server, locks, deposit, stored } = await startService(t, withPageSettings(t, file))
         await locks.close()
         await server.stop()
         assert.deepEqual(await Promise.all(Array.from({ length: 20 }, () => deposit("quick"))), Array(20).fill(503))

@@ -4,7 +4,7 @@ import { once } from "node:events"
 import { readFileSync, symlinkSync, mkdirSync, writeFileSync } from "node:fs"
 import { request } from "node:http"
 import { connect } from "node:net"
-import { join } from "node:path"
+import { dirname, join } from "node:path"
 import { text } from "node:stream/consumers"
 import { after, test } from "node:test"
 import { fileURLToPath } from "node:url"
@@ -14,7 +14,7 @@ import { watchLeaks } from "../support/leaks.mjs"
 import { lockFolder } from "../support/lock-folder.mjs"
 import { redis } from "../support/servers.mjs"
 import { onUnix } from "../support/systems.mjs"
-import { filesIn, page, pagesIn } from "./blocks.mjs"
+import { filesIn, page } from "./blocks.mjs"
 import { standardUrl } from "./urls.mjs"
 
 watchLeaks()
@@ -139,12 +139,14 @@ test("a request whose release fails gets 200, and one whose lock was lost gets 5
     assert.deepEqual([ await copy.add("cut", "ERR_CONNECT"), await copy.add("cut", "ERR_LOCK_LOST") ], [ 200, 500 ])
 })
 
-test("the timeouts of the manual and the examples suit the default deadline, or name another", () => {
+test("a program whose timeouts are too long for the default deadline sets another", () => {
     const longest = Number(/default deadline of 25 s suits a `timeout` of up to (\d+) s/.exec(PAGE)[1]) * 1000
-    const timeouts = (path) => [ ...page(path).matchAll(/\b(?:timeout|TIMEOUT|MAX_WAIT)(?::| =) ([\d_]+)/g) ].map(([ , ms ]) => Number(ms.replaceAll("_", "")))
-    const longer = [ "README.md", ...pagesIn("docs"), ...filesIn("examples") ].filter((path) => timeouts(path).some((ms) => ms > longest))
-    // The first and the last are scripts without a shutdown. MongoDB's page sets a longer deadline.
-    assert.deepEqual(longer.sort(), [ "docs/guide.md", "docs/mongodb.md", "docs/unit-tests.md" ])
+    const timeouts = (code) => [ ...code.matchAll(/\b(?:timeout|TIMEOUT|MAX_WAIT)(?::| =) ([\d_]+)/g) ].map(([ , ms ]) => Number(ms.replaceAll("_", "")))
+    const programs = filesIn("examples").filter((path) => path.endsWith("/main.mjs")).map((path) => [ path, filesIn(dirname(path)).map(page).join("\n") ])
+    const patient = [ [ "server.mjs", PROGRAM ], ...programs ].filter(([ , code ]) => code.includes("onShutdown(") && timeouts(code).some((ms) => ms > longest))
+    assert.ok(patient.length > 0)
+    for (const [ path, code ] of patient)
+        assert.ok(code.includes("SHUTDOWN_TIMEOUT ?? 35_000"), path)
 })
 
 const withFastify = { skip: Number.parseInt(process.versions.node) < 20 && "Fastify 5 needs Node.js 20" }

@@ -17,7 +17,7 @@ export class StaleToken extends Error {}
 export async function changeBalance (locks, accounts, id, change) {
     for (let attempt = 1; ; attempt++)
         try {
-            return await locks.withLock(`account:${id}`, { timeout: 15_000 }, async ({ token }) => {
+            return await locks.withLock(`account:${id}`, { timeout: 20_000 }, async ({ token }) => {
                 const row = await accounts.claim(id, token) // before the transaction
                 if (!row)
                     throw new StaleToken(`account ${id} is missing, or has a newer token`)

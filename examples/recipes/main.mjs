@@ -30,7 +30,7 @@ const DAY = 24 * 3_600_000, BOOKING = 30 * 60_000
 const locks = new LockManager(IPC_MUTEX_URL, { prefix: PREFIX, maxPending: 100 })
 
 /** Stands in for the work of a job, a task, an event or a chat. */
-const work = (entry) => locks.withLock("ledger", { timeout: 15_000 }, ({ token }) => append(entry, token))
+const work = (entry) => locks.withLock("ledger", { timeout: 20_000 }, ({ token }) => append(entry, token))
 
 const app = express()
 addHealthRoutes(app, locks)
@@ -101,7 +101,7 @@ onShutdown(async () => {
     await closeServer()
     await locks.shutdown()
     await database.quit()
-})
+}, { timeout: Number(process.env.SHUTDOWN_TIMEOUT ?? 35_000) }) // well after the locks' timeout of 20 s
 
 await oncePerRelease(locks, journal, VERSION, () => work(`release ${VERSION}`))
 

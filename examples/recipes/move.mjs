@@ -46,14 +46,14 @@ for (const { name, at } of marks) {
 
 for (const { name, original, existing } of reservations) {
     if (existing === null || existing.expires < original.expires)
-        await to.reserve(name, timeLeft(original), { owner: original.owner, timeout: 15_000 })
+        await to.reserve(name, timeLeft(original), { owner: original.owner, timeout: 20_000 })
     // Otherwise a second run, or the way back, would revive a reservation that its owner has released since.
     await original.release()
     console.log(`moved the reservation of ${prefix}${name}`)
 }
 
 // The next store's tokens may be smaller. Unlike 0, a current token still keeps late writers out after a second run.
-await to.withLock("ledger", { timeout: 15_000 }, ({ token }) => setFence(token))
+await to.withLock("ledger", { timeout: 20_000 }, ({ token }) => setFence(token))
 
 await Promise.all([ from.shutdown(), to.shutdown(), database.quit() ])
 console.log(`done; marks: ${marks.length}, moved reservations: ${reservations.length}`)

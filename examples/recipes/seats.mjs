@@ -5,7 +5,7 @@
  * @param {string} owner
  */
 export function reserveAll (locks, names, ms, owner) {
-    return locks.withLock(names, { timeout: 15_000 }, async (lock) => {
+    return locks.withLock(names, { timeout: 20_000 }, async (lock) => {
         const before = await Promise.all(names.map((name) => locks.reservation(name)))
         if (before.some((each) => each !== null && each.owner !== owner))
             return false

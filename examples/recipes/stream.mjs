@@ -5,7 +5,7 @@
  * @param {(lock: import("ipc-mutex").Lock) => AsyncIterable<unknown>} events
  * @param {import("ipc-mutex").TryLockOptions & { timeout?: number, ifAvailable?: boolean }} options `ifAvailable` answers 409 instead of waiting
  */
-export async function streamWithLock (locks, name, signal, events, { timeout = 15_000, ifAvailable = false, ...options } = {}) {
+export async function streamWithLock (locks, name, signal, events, { timeout = 20_000, ifAvailable = false, ...options } = {}) {
     signal.throwIfAborted()
     const lock = await (ifAvailable ? locks.tryLock(name, options) : locks.lock(name, { ...options, timeout, signal }))
     if (lock === null)

@@ -10,7 +10,7 @@ export interface StreamOptions extends TryLockOptions {
 /** `signal` aborts when the client leaves. */
 export async function streamWithLock (
     locks: LockManager, name: string, signal: AbortSignal, events: (lock: Lock) => AsyncIterable<unknown>,
-    { timeout = 15_000, ifAvailable = false, ...options }: StreamOptions = {}
+    { timeout = 20_000, ifAvailable = false, ...options }: StreamOptions = {}
 ) {
     signal.throwIfAborted()
     const lock = await (ifAvailable ? locks.tryLock(name, options) : locks.lock(name, { ...options, timeout, signal }))

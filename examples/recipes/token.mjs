@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises"
 
-const MARGIN = 30_000, MAX_WAIT = 15_000
+const MARGIN = 30_000, MAX_WAIT = 20_000
 
 /**
  * @template {{ accessToken: string, expiresAt: number, refreshAt?: number }} T with times in milliseconds

@@ -1,7 +1,7 @@
 import type { LockManager } from "ipc-mutex"
 import { setTimeout as sleep } from "node:timers/promises"
 
-const MARGIN = 30_000, MAX_WAIT = 15_000
+const MARGIN = 30_000, MAX_WAIT = 20_000
 
 /** The times are in milliseconds, like Date.now(). */
 export interface Token { accessToken: string, expiresAt: number, refreshAt?: number }

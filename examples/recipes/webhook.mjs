@@ -7,7 +7,7 @@
  */
 export function oncePerEvent (locks, handled, id, handle, records = []) {
     const name = `event:${id}`
-    return locks.withLock([ name, ...records ], { timeout: 15_000 }, async (lock) => {
+    return locks.withLock([ name, ...records ], { timeout: 20_000 }, async (lock) => {
         if (await handled.has(id))
             return
         lock.signal.throwIfAborted()

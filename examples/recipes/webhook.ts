@@ -6,7 +6,7 @@ export interface HandledEvents { has (id: string): Promise<boolean>, add (id: st
 /** `records` has a lock name for each record that the event changes. */
 export function oncePerEvent (locks: LockManager, handled: HandledEvents, id: string, handle: (lock: EventLock) => Promise<unknown>, records: string[] = []) {
     const name = `event:${id}`
-    return locks.withLock([ name, ...records ], { timeout: 15_000 }, async (lock) => {
+    return locks.withLock([ name, ...records ], { timeout: 20_000 }, async (lock) => {
         if (await handled.has(id))
             return
         lock.signal.throwIfAborted()

@@ -1,4 +1,4 @@
-const POLL_INTERVAL = 500, MAX_WAIT = 15_000 // milliseconds
+const POLL_INTERVAL = 500, MAX_WAIT = 20_000 // milliseconds
 
 /**
  * As `withLock()`, but tells `fn` when another call of this function waits for the name.

@@ -5,10 +5,10 @@ import { once } from "node:events"
 
 const { REDIS_URL = "redis://localhost" } = process.env
 export const database = new Redis(REDIS_URL)
-export const locks = new LockManager(REDIS_URL, { maxPending: 100 })
+export const locks = new LockManager(REDIS_URL)
 
 /** Calls `onLocked` once it has the lock, before it pays. */
-export const pay = (account, amount, onLocked) => locks.withLock(`account:${account}`, { timeout: 15_000 }, async (lock) => {
+export const pay = (account, amount, onLocked) => locks.withLock(`account:${account}`, async (lock) => {
     onLocked?.()
     const balance = Number(await database.get(`balance:${account}`)) + Number(amount)
     lock.signal.throwIfAborted()

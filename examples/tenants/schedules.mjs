@@ -26,7 +26,7 @@ export function scheduleSyncer (locks, readTenants, work) {
     const applied = new Map()
 
     // Without the lock, an instance with outdated rows could remove a job that another has just resumed.
-    return () => locks.withLock("report-schedules", { timeout: 15_000 }, async (lock) => {
+    return () => locks.withLock("report-schedules", { timeout: 20_000 }, async (lock) => {
         const tenants = await readTenants(), ids = new Set(tenants.map(({ id }) => id))
         const changed = tenants.filter(({ id, revision }) => applied.get(id)?.revision !== revision)
         const remove = (/** @type {string} */ id) => lock.aborted ? Promise.reject(lock.signal.reason) : locks.unschedule(`report:${id}`)
