@@ -120,13 +120,16 @@ async function unanswered (t) {
     atEnd(t, () => proxy.close())
     const locks = manager(t, server, {}, proxy.port)
     await locks.open()
-    let isWriting = false
-    proxy.screen((request) => { isWriting ||= request.includes(Buffer.from('"held"').toString("hex")) })
-    proxy.translate(() => {
-        if (isWriting) {
-            isWriting = false
+    const replies = new Map()
+    proxy.screen((request, connection) => request.includes(Buffer.from('"held"').toString("hex")) && replies.set(connection, ""))
+    proxy.translate((reply, connection) => {
+        if (!replies.has(connection))
+            return
+        replies.set(connection, replies.get(connection) + reply.toString("latin1"))
+        // The status follows the commit. After an earlier cut, the process could read before the commit, and would rightly write again.
+        if (replies.get(connection).includes("read_only")) {
             lost.count++
-            proxy.reset()
+            connection.reset()
         }
     })
     return { locks, lost }

@@ -113,7 +113,7 @@ class Proxy {
         this.#change({ lie })
     }
 
-    /** Replies go through `translation`, from bytes to bytes. Unlike a lie, this is no fault, and `pass()` does not end it. */
+    /** Replies go through `translation`, from bytes and their connection to bytes. Unlike a lie, this is no fault, and `pass()` does not end it. */
     translate (translation) {
         this.#change({ translation })
     }
@@ -147,7 +147,7 @@ class Proxy {
             link.cutUnseen()
     }
 
-    /** `screen` gets the bytes of each request before the server does. */
+    /** `screen` gets the bytes of each request, and its connection, before the server does. */
     screen (screen) {
         this.#change({ screen })
     }
@@ -269,7 +269,7 @@ class Link {
         }
         const deliver = ({ data, place }) => {
             if (direction === "requests" && data !== null)
-                settings().screen?.(data)
+                settings().screen?.(data, this)
             if (this.#isCutUnseen)
                 return direction === "requests" ? this.reset() : undefined
             if (to === undefined || !settings()[direction]) {
@@ -308,7 +308,7 @@ class Link {
             pending.push({ data, place, due: performance.now() + delay })
             timer ??= setTimeout(flush, delay)
         }
-        from.on("data", (data) => pass(direction === "replies" && settings().translation?.(data) || data))
+        from.on("data", (data) => pass(direction === "replies" && settings().translation?.(data, this) || data))
         from.on("end", () => pass(null))
         from.on("close", () => clearTimeout(timer))
     }
