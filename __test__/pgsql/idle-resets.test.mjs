@@ -30,7 +30,7 @@ for (const { mode, table = false, parameters } of [
         const all = () => Promise.all(reads.map((read) => read()))
         for (const read of [ ...reads, all ]) {
             await all()
-            proxy.cutUnseen()
+            proxy.resetAtNextUse()
             await read()
         }
         await locks.close()

@@ -26,7 +26,7 @@ export async function checkReadsAfterResets (t, server) {
     for (const [ name, read ] of Object.entries(reads))
         await t.test(name, async () => {
             const before = await read()
-            proxy.cutUnseen()
+            proxy.resetAtNextUse()
             assert.deepEqual(await read(), before)
         })
 }

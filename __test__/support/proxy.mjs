@@ -147,6 +147,15 @@ class Proxy {
             link.cutUnseen()
     }
 
+    /**
+     * Each open connection is reset at its next request. To a client with idle connections, that looks like `cutUnseen()`.
+     * But a reply that is under way still arrives, as to a request that the client makes in the background.
+     */
+    resetAtNextUse () {
+        for (const link of this.#links)
+            link.resetsAtNextUse = true
+    }
+
     /** `screen` gets the bytes of each request, and its connection, before the server does. */
     screen (screen) {
         this.#change({ screen })
@@ -206,6 +215,7 @@ class Proxy {
 class Link {
     /** Whether something of it has vanished. */
     torn = false
+    resetsAtNextUse = false
     onend
     #ends
     #chain
@@ -243,7 +253,7 @@ class Link {
     }
 
     cutUnseen () {
-        this.#isCutUnseen = true
+        this.#isCutUnseen = this.resetsAtNextUse = true
         this.#ends[1]?.destroy()
     }
 
@@ -270,8 +280,10 @@ class Link {
         const deliver = ({ data, place }) => {
             if (direction === "requests" && data !== null)
                 settings().screen?.(data, this)
+            if (direction === "requests" && this.resetsAtNextUse)
+                return this.reset()
             if (this.#isCutUnseen)
-                return direction === "requests" ? this.reset() : undefined
+                return
             if (to === undefined || !settings()[direction]) {
                 this.torn = true
                 bytes.lost += data?.length ?? 0

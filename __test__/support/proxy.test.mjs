@@ -71,6 +71,17 @@ test("a reset reaches client and server, and the next connection passes", async 
     await asked(await client(t, proxy.port), "y")
 })
 
+test("a reset at the next use lets the reply to an earlier request pass", async (t) => {
+    const server = await echo(t)
+    const proxy = await startProxy(server, t)
+    const one = await client(t, proxy.port)
+    proxy.translate(() => proxy.resetAtNextUse())
+    await asked(one, "under way")
+    one.socket.write("next")
+    await waitFor(() => one.closed && server.sockets.size === 0, { what: "the reset" })
+    assert.deepEqual([ one.error, server.data ], [ "ECONNRESET", "under way" ])
+})
+
 test("a black hole keeps connections open, swallows what is sent, and takes new ones that lead nowhere", async (t) => {
     const server = await echo(t)
     const proxy = await startProxy(server, t)

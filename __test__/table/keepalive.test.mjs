@@ -49,7 +49,7 @@ test("reads succeed after the server has ended the sessions unseen", async (t) =
     for (const read of [ (locks) => locks.query().then(({ held }) => held.length), (locks) => locks.isLocked("any").then(Number) ]) {
         const locks = manager(t, server, { idle_timeout: 0 }, { port: proxy.port })
         await read(locks)
-        proxy.cutUnseen()
+        proxy.resetAtNextUse()
         assert.equal(await read(locks), 0)
         await locks.close()
     }
