@@ -83,6 +83,21 @@ test("a lock waits when its record is created, updated and deleted", async (t) =
     await waits([ /lock\//, DELETE ], () => second.release())
 })
 
+for (const name of [ "version()", "set_config(text, text, boolean)" ])
+    test(`a running process still writes, and waits, after it has lost the right to ${name}`, async (t) => {
+        const { proxy, waits } = await watched(t), locks = manager(t, primary, { ttl: 3000, idle_timeout: 0 }, { port: proxy.port })
+        const held = await locks.lock("held")
+        await admin.query(`REVOKE EXECUTE ON FUNCTION ${name} FROM PUBLIC`)
+        try {
+            const taken = await waits([ /lock\/taken/, CREATE ], () => locks.lock("taken"))
+            await waits([ /lock\/taken/, DELETE ], () => taken.release())
+            await waits([ /lock\/held/, DELETE ], () => held.release())
+        }
+        finally {
+            await admin.query(`GRANT EXECUTE ON FUNCTION ${name} TO PUBLIC`)
+        }
+    })
+
 test("a spliced record waits", async (t) => {
     const { proxy, waits } = await watched(t), pool = manager(t, primary, { ttl: 3000 }, { port: proxy.port }).semaphore("pool", { permits: 200 })
     const holds = await many(200, () => pool.lock())

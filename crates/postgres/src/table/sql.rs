@@ -44,6 +44,8 @@ const UNTIL_WRITTEN: &str = "SET LOCAL synchronous_commit = off; SET LOCAL clien
 /// The `CASE` skips CockroachDB, whose commits are always durable.
 const WRITTEN: &str = "RETURNING key, version, CASE WHEN pg_catalog.version() LIKE 'CockroachDB%' THEN written_at \
      WHEN pg_catalog.set_config('synchronous_commit', 'on', true) = 'on' THEN written_at END AS written_at";
+/// The functions in [`WRITTEN`] that an administrator may revoke, as the server's refusal names them.
+pub const FUNCTIONS: [&str; 2] = ["version", "set_config"];
 /// Settings for statements about many rows. Sorts are off, so that an `ORDER BY` selects its index. JIT is off, because the planner's estimate can be high
 /// enough for a compilation, which takes longer than the statement. The `CASE` skips both on CockroachDB, which rejects them. The `SELECT` answers no row.
 const BY_INDEX: &str = "SELECT 1 WHERE CASE WHEN pg_catalog.version() LIKE 'CockroachDB%' THEN false \
@@ -132,8 +134,19 @@ impl Statements {
         if writes.iter().map(|write| write.key.len() + ROW_BYTES).sum::<usize>() > ROWS_BYTES {
             swap = packed(&swap, &array(writes.iter().map(|write| Some(write.key))));
         }
+        self.writing(&format!("{UNTIL_WRITTEN} {settings} {swap}"))
+    }
+
+    /// As [`Self::swap`], for a role that may not call the [`FUNCTIONS`]. The commit is always durable. `None` for a batch, which needs those functions.
+    pub fn plain_swap(&self, writes: &[Write]) -> Option<String> {
+        let [write] = writes else { return None };
+        let swap = write.pieces.is_empty().then(|| self.swap_one(write))?;
+        Some(self.writing(&format!("{DURABLE} {swap} RETURNING key, version, written_at")))
+    }
+
+    fn writing(&self, statements: &str) -> String {
         let (begin, row_wait) = (&self.begin, self.row_wait.as_millis());
-        format!("{begin} {UNTIL_WRITTEN} SET LOCAL lock_timeout = {row_wait}; {settings} {swap}; {COMMIT}")
+        format!("{begin} SET LOCAL lock_timeout = {row_wait}; {statements}; {COMMIT}")
     }
 
     /// Has the effect of [`Self::swap_batch`]. The server parses and plans each statement anew, which is cheaper without the arrays.
