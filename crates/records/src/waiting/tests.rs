@@ -1,5 +1,6 @@
 //! States of the waiter `me`, and when it wakes.
 
+use super::commits::Commits;
 use super::crowd::Demand;
 use super::{Reason, Waiting};
 use crate::format::LockRecord;
@@ -54,9 +55,43 @@ fn a_waiter_wakes_for_the_earliest_reason() {
         ),
     ];
     for (row, (has_watch, view, now_ms, expected)) in states.into_iter().enumerate() {
-        let mut waiting = Waiting::new("me".into(), Duration::from_millis(TTL_MS), has_watch, false);
+        let mut waiting = Waiting::new("me".into(), Duration::from_millis(TTL_MS), has_watch, false, false);
         waiting.observe(&view);
         let wake = waiting.next_wake(&view, Demand::default(), Moment(0) + Duration::from_millis(now_ms));
         assert_eq!((wake.after.as_millis(), wake.reason), expected, "row {row}");
+    }
+}
+
+#[test]
+fn a_waiter_skips_the_polls_before_the_commits_that_its_turn_needs() {
+    let at = |ms| Moment(0) + Duration::from_millis(ms);
+    let timed = |mut view: View, sent, took, age| {
+        (view.sent, view.time.received, view.time.millis) = (at(sent), at(sent + took), age);
+        view
+    };
+    let (front, slow) = (|| view(&["a"], &["me"], TTL_MS), [11; 4]);
+    let reader = json!({ "p": "a", "o": 1, "n": 1, "ttl": TTL_MS, "mode": "shared" });
+    let mut beside_readers = front();
+    beside_readers.record.held[0] = serde_json::from_value(reader).unwrap();
+    // A read takes 1 ms.
+    let states: [(&[u64], _, _, _); 10] = [
+        (&slow, front(), 0, 20),
+        (&slow, front(), 15, 5),
+        (&slow, front(), 25, 0),
+        (&slow, view(&["a"], &["b", "me"], TTL_MS), 0, 40),
+        (&slow, view(&["a"], &["a", "a", "me"], TTL_MS), 0, 20),
+        (&slow, view(&[], &["b", "me"], TTL_MS), 0, 30),
+        (&slow, beside_readers, 0, 0),
+        (&[11; 3], front(), 0, 0),
+        (&[11, 1, 11, 11], front(), 0, 0),
+        (&[2000; 4], front(), 0, 100),
+    ];
+    for (row, (writes, view, age, pause)) in states.into_iter().enumerate() {
+        let mut commits = Commits::default();
+        for took in writes {
+            commits.wrote(&timed(front(), 0, *took, 0));
+        }
+        let earliest = commits.earliest_turn(&timed(view, 5000, 1, age), "me");
+        assert_eq!(earliest, at(5000 + pause), "row {row}");
     }
 }
