@@ -94,8 +94,13 @@ function outagesWith (world, PERIOD) {
         const name = fresh()
         let runs = 0
         const call = (manager) => manager.once(name, PERIOD, () => ++runs)
+        // No reply may be swallowed: the start is recorded before the cut, and only the stores with leases make requests in the background.
+        holdWaits(t)
         atWrite(t, async () => {
-            proxy.cutUnseen()
+            if (world.cutEndsHolds)
+                proxy.cutUnseen()
+            else
+                proxy.resetAtNextUse()
             // Where the cut has freed the lock, another process gets it. The call does not use the lock's connection meanwhile.
             await waitFor(async () => (await call(other)).ran || !world.cutEndsHolds)
             throw new MutexError("ERR_CONNECT", "the connection was cut")

@@ -44,7 +44,7 @@ test("only a direct connection gets settings that outlast a transaction", async 
     }
 })
 
-test("reads succeed after the server has ended the sessions unseen", async (t) => {
+test("reads succeed although their idle connections are reset", async (t) => {
     const server = await postgresTable(t), proxy = await startProxy(server.behind, t)
     for (const read of [ (locks) => locks.query().then(({ held }) => held.length), (locks) => locks.isLocked("any").then(Number) ]) {
         const locks = manager(t, server, { idle_timeout: 0 }, { port: proxy.port })
