@@ -1,6 +1,6 @@
 //! How soon a waiter's turn can come, on a store whose [commits take turns](crate::store::Store::commits_in_turn). No I/O and no clock.
 //!
-//! A commit that waits for a standby outlasts several polls, and each process ahead needs two commits: to take an exclusive lock, and to release it.
+//! A commit that waits for a standby outlasts several polls, and each process ahead that holds the lock alone needs two commits: to take it, and to release it.
 //! So a waiter skips the polls that would come before those commits.
 
 use super::pace::{LONGEST, LONGEST_PER_PLACE};
@@ -34,15 +34,14 @@ impl Commits {
             self.read = Some(round_trip(view));
         }
         let record = &view.record;
-        let (Some(read), true) = (self.read, record.present().all(|entry| entry.mode() == Mode::Exclusive)) else {
-            return view.sent;
-        };
+        let Some(read) = self.read else { return view.sent };
         let commit = self.writes.into_iter().min().unwrap_or_default().saturating_sub(read);
         let mut ahead = Vec::from_iter(
             record
                 .held
                 .iter()
                 .chain(record.waiters_ahead(process))
+                .filter(|entry| holds_alone(entry.mode()))
                 .map(|entry| &entry.process),
         );
         ahead.dedup();
@@ -52,6 +51,14 @@ impl Commits {
         let age = Duration::from_millis(view.time.millis.saturating_sub(view.written_at));
         let pause = (commit * commits).saturating_sub(age);
         view.sent + pause.min(LONGEST_PER_PLACE * turns).min(LONGEST)
+    }
+}
+
+fn holds_alone(mode: Mode) -> bool {
+    match mode {
+        Mode::Exclusive => true,
+        Mode::Shared => false,
+        Mode::Permits(permits) => permits.weight() == permits.limit(),
     }
 }
 

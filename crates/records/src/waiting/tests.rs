@@ -71,17 +71,24 @@ fn a_waiter_skips_the_polls_before_the_commits_that_its_turn_needs() {
     };
     let (front, slow) = (|| view(&["a"], &["me"], TTL_MS), [11; 4]);
     let reader = json!({ "p": "a", "o": 1, "n": 1, "ttl": TTL_MS, "mode": "shared" });
-    let mut beside_readers = front();
-    beside_readers.record.held[0] = serde_json::from_value(reader).unwrap();
+    let behind = |permits: Option<(u32, u32)>| {
+        let mut view = front();
+        let mut holder = reader.clone();
+        (holder["weight"], holder["permits"]) = (permits.map(|each| each.0).into(), permits.map(|each| each.1).into());
+        view.record.held[0] = serde_json::from_value(holder).unwrap();
+        view
+    };
     // A read takes 1 ms.
-    let states: [(&[u64], _, _, _); 10] = [
+    let states: [(&[u64], _, _, _); 12] = [
         (&slow, front(), 0, 20),
         (&slow, front(), 15, 5),
         (&slow, front(), 25, 0),
         (&slow, view(&["a"], &["b", "me"], TTL_MS), 0, 40),
         (&slow, view(&["a"], &["a", "a", "me"], TTL_MS), 0, 20),
         (&slow, view(&[], &["b", "me"], TTL_MS), 0, 30),
-        (&slow, beside_readers, 0, 0),
+        (&slow, behind(None), 0, 0),
+        (&slow, behind(Some((1, 2))), 0, 0),
+        (&slow, behind(Some((2, 2))), 0, 20),
         (&[11; 3], front(), 0, 0),
         (&[11, 1, 11, 11], front(), 0, 0),
         (&[2000; 4], front(), 0, 100),
