@@ -37,10 +37,18 @@ impl Fairness {
 
     /// Whether the backoff starts anew after a swap from `base` to `planned` has conflicted, and has `found` another record.
     /// Readers and the holders of permits race for a record even while it changes hands, so they keep their backoff.
-    pub fn skips_backoff(&self, base: &LockRecord, planned: &LockRecord, found: &LockRecord) -> bool {
+    /// So does a swap that has `shared_commit` with other records' writes: it makes them wait for its row, and keeps that row locked during their commit.
+    pub fn skips_backoff(
+        &self,
+        base: &LockRecord,
+        planned: &LockRecord,
+        found: &LockRecord,
+        shared_commit: bool,
+    ) -> bool {
         let holder = |record: &LockRecord| record.held.first().map(|entry| entry.token);
         let mut entries = [base, planned, found].into_iter().flat_map(LockRecord::present);
         self.is_table
+            && !shared_commit
             && self.missing_grants == 0
             && holder(base) != holder(found)
             && entries.all(|entry| entry.mode() == Mode::Exclusive)
@@ -69,7 +77,12 @@ mod tests {
     /// Whether the backoff starts anew if a swap that adds `waiter` finds the lock released.
     fn skips_with(fairness: &Fairness, waiter: Value) -> bool {
         let holder = [entry("other", 1)];
-        fairness.skips_backoff(&record(&holder, &[]), &record(&holder, &[waiter]), &record(&[], &[]))
+        fairness.skips_backoff(
+            &record(&holder, &[]),
+            &record(&holder, &[waiter]),
+            &record(&[], &[]),
+            false,
+        )
     }
 
     #[test]
@@ -81,6 +94,15 @@ mod tests {
         assert!(!skips_with(&table, reader.clone()));
         (reader["weight"], reader["permits"]) = (1.into(), 1.into());
         assert!(!skips_with(&table, reader));
+    }
+
+    #[test]
+    fn a_swap_that_has_shared_a_commit_keeps_its_backoff() {
+        let holder = [entry("other", 1)];
+        let (base, planned) = (record(&holder, &[]), record(&holder, &[entry("me", 2)]));
+        let skips =
+            |shared_commit| Fairness::new(true).skips_backoff(&base, &planned, &record(&[], &[]), shared_commit);
+        assert_eq!([skips(false), skips(true)], [true, false]);
     }
 
     #[test]
