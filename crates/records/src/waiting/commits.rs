@@ -1,4 +1,4 @@
-//! How soon a waiter's turn can come, on a store whose [commits take turns](crate::store::Store::commits_in_turn). No I/O and no clock.
+//! How soon a waiter's turn can come, on a store with [cheap losses](crate::store::Store::has_cheap_losses). No I/O and no clock.
 //!
 //! A commit that waits for a standby outlasts several polls, and each process ahead that holds the lock alone needs two commits: to take it, and to release it.
 //! So a waiter skips the polls that would come before those commits.

@@ -13,16 +13,16 @@ use ipc_mutex_core::mode::Mode;
 const GRANTS_AFTER_GIVING_UP: usize = 8;
 
 pub struct Fairness {
-    /// Whether the store is an SQL table. Elsewhere, requests cost too much to spend more of them on the order.
-    is_table: bool,
+    /// See [`crate::store::Store::has_cheap_losses`]. Elsewhere, lost swaps cost too much to spend more of them on the order.
+    has_cheap_losses: bool,
     /// The rest of [`GRANTS_AFTER_GIVING_UP`].
     missing_grants: usize,
 }
 
 impl Fairness {
-    pub fn new(is_table: bool) -> Self {
+    pub fn new(has_cheap_losses: bool) -> Self {
         Self {
-            is_table,
+            has_cheap_losses,
             missing_grants: 0,
         }
     }
@@ -47,7 +47,7 @@ impl Fairness {
     ) -> bool {
         let holder = |record: &LockRecord| record.held.first().map(|entry| entry.token);
         let mut entries = [base, planned, found].into_iter().flat_map(LockRecord::present);
-        self.is_table
+        self.has_cheap_losses
             && !shared_commit
             && self.missing_grants == 0
             && holder(base) != holder(found)
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn only_an_exclusive_lock_in_a_table_skips_the_backoff() {
+    fn only_an_exclusive_lock_with_cheap_losses_skips_the_backoff() {
         let (table, mut reader) = (Fairness::new(true), entry("me", 2));
         assert!(skips_with(&table, entry("me", 2)));
         assert!(!skips_with(&Fairness::new(false), entry("me", 2)));
