@@ -75,6 +75,8 @@ test("a reservation that a full disk refuses leaves the earlier state", mounts, 
     const top = lockFolder(t)
     mkdirSync(join(top, "disk"))
     const outcome = runAfter("mount -t tmpfs -o size=32m none disk", `
+        // The first sweep comes after a random number of writes. It would delete the expired record, and so free a page.
+        Math.random = () => 0
         const locks = new LockManager("lpm:?dir=" + encodeURIComponent(process.cwd() + "/disk"))
         const page = Number(require("node:child_process").execFileSync("getconf", [ "PAGESIZE" ]))
         const records = () => fs.readdirSync("disk").filter((name) => name.startsWith("reservation-")).map((name) => fs.readFileSync("disk/" + name, "utf8"))
