@@ -86,7 +86,8 @@ describe("a lock of the machine", () => {
 
     test("that is lost ends the command, with code 75", async (t) => {
         const { url, remove } = place(t)
-        const slow = "trap 'sleep 0.3; echo ended; exit' TERM; echo ready; sleep 1000 & wait"
+        // The child says "ready": one that is forked later, or still has the shell's trap, would miss the signal.
+        const slow = "trap 'sleep 0.3; echo ended; exit' TERM; sh -c 'echo ready; exec sleep 1000' & wait"
         // More than a timer can wait.
         const job = start(t, "ipc-mutex", [ "exec", "--grace", "9999999", url, ...shell(slow) ])
         await job.says("ready")
