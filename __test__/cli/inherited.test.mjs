@@ -36,7 +36,7 @@ const SCRIPTS = {
     "a real-time signal": "RUN sh -c 'kill -34 $$'; echo $?",
     "signals with a core": "ulimit -c 0; for name in SEGV QUIT; do RUN sh -c \"kill -$name \\$\\$\"; echo $?; done",
     "the signal that nobody survives": "RUN sh -c 'kill -KILL $$'; echo $?",
-    "a stop of its own": "RUN sh -c '(sleep 0.2; kill -CONT $$) & kill -STOP $$; echo back'",
+    "a stop of its own": "RUN sh -c '(until grep -q ^State:.T /proc/$$/status; do sleep 0.05; done; sleep 0.2; kill -CONT $$) & kill -STOP $$; echo back'",
     "umask and limits": "umask 077; ulimit -n 200; RUN sh -c 'umask; ulimit -n'",
     "an argument that is not UTF-8": "RUN printf '%s' $'a\\xff' | od -An -tx1",
     "strange arguments": "RUN printf '[%s]' 'a\nb' \"c'd\\\"e\" '' '*' '$HOME' --x --"
@@ -101,8 +101,9 @@ describe("as the first process of a container", { skip: noNamespace }, () => {
 })
 
 test("in a PID namespace with the /proc of an outer one, it finds the processes of its command", { skip: noNamespace, timeout: 120_000 }, async (t) => {
-    const daemon = "trap \"echo told; exit\" TERM; echo up; while :; do sleep 0.05; done"
-    const code = `setsid sh -c '${daemon}' & (sleep 0.5; kill -TERM $PPID) & exit 3`
+    // The daemon signals this program once it has its trap, and the command is gone.
+    const daemon = "trap \"echo told; exit\" TERM; echo up; while kill -0 $1; do sleep 0.05; done; kill -TERM $2; while :; do sleep 0.05; done"
+    const code = `setsid sh -c '${daemon}' sh $$ $PPID & exit 3`
     const { code: result, stdout } = await run(t, "ipc-mutex", [ "exec", freshUrl(), "--", "sh", "-c", code ], { by: halfNamespace })
     assert.deepEqual({ code: result, stdout }, { code: 3, stdout: "up\ntold\n" })
 })
