@@ -45,8 +45,11 @@ test("waiters that have died are passed over once, not by every script", async (
     await lock.release()
     const commands = async () => Object.values(await server.admin.commandCounts()).reduce((sum, count) => sum + count, 0)
     const before = await commands()
-    for (let count = 0; count < TRIES; count++)
+    for (let count = 0; count < TRIES; count++) {
+        // Otherwise, a release after a second would leave the lock free for 1.1.2, and the next try would fail.
+        assert.equal(await server.admin.command("DEL", "{foo/lock.IPC-Mutex-rpm}:turns"), 1)
         await (await mutex.tryLock({ shared: true })).release()
+    }
     const each = (await commands() - before) / TRIES
     assert.ok(each < DEAD / 2, `${each} commands for each hold`)
 })
