@@ -1,5 +1,4 @@
 // The short torture of each target but Sentinel, Redis Cluster, MongoDB and Kubernetes.
-// time limit: 400 s
 import { describe } from "node:test"
 import { testBriefly } from "./brief.mjs"
 

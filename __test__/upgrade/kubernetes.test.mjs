@@ -1,5 +1,4 @@
 // What earlier releases stored on Kubernetes.
-// time limit: 300 s
 import { watchLeaks } from "../support/leaks.mjs"
 import { testRecordings } from "./recordings/replay.mjs"
 

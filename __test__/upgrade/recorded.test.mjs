@@ -1,6 +1,5 @@
 // Marks and semaphores as 2.0.0-beta.2 stored them: the job "a/é" has run on 1 January 2020, and a process holds 2 of 5 permits of "foo".
 // The last tests restore the recordings of later releases.
-// time limit: 300 s
 import assert from "node:assert/strict"
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
