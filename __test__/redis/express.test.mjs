@@ -283,7 +283,14 @@ test("JavaScript that computes for longer than a lease right after it asked has 
 test("threads that contend, in and out of the lane, are never inside together", async (t) => {
     const server = await redis(t)
     const inside = new Int32Array(new SharedArrayBuffer(4))
-    const threads = [ 1, 2, 3 ].map(() => lanedThread(t, server.url("foo"), "counting", { inside, rounds: 300 }))
+    const threads = []
+    // Each can warm up only while the lock is free.
+    while (threads.length < 3) {
+        threads.push(lanedThread(t, server.url("foo"), "counting", { inside, rounds: 300 }))
+        await threads.at(-1).message("warm")
+    }
+    for (const thread of threads)
+        thread.send("count")
     for (const { company } of await Promise.all(threads.map((thread) => thread.message("counted"))))
         assert.equal(company, 0)
     await noLeftovers(server)

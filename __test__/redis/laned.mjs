@@ -81,6 +81,8 @@ const ACTS = {
     /** Takes and frees the lock so many times, and says whether it was ever in company. */
     async counting () {
         const { inside, rounds } = workerData
+        say({ name: "warm" })
+        await heard()
         let company = 0
         for (let round = 0; round < rounds; round++) {
             await mutex.acquire()
