@@ -176,7 +176,9 @@ for (const name of [ "redis", "pgsql" ])
         // On PostgreSQL, one of the two waits polls.
         const lock = await near.lock([ "foo", "bar" ])
         const refuse = async () => {
-            await waitFor(async () => (await near.query()).pending.length > 0)
+            await waitFor(async () => (await near.query()).pending.length >= (name === "pgsql" ? 1 : 2))
+            // Only a call that has had to wait outlasts a refusal. A query follows the first answers of its own calls, also of one that polls.
+            await Promise.all([ mutex.query(), far.query() ])
             const before = refusals()
             fail()
             proxy.reset()
