@@ -4,19 +4,20 @@ import { test } from "node:test"
 import { LockManager } from "../../index.mjs"
 import { atEnd } from "../support/ending.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
+import { startProxy } from "../support/proxy.mjs"
 import { redis, redisCluster } from "../support/servers.mjs"
 import { replication } from "../support/servers/redis-topology.mjs"
 import { retryAfterStall } from "../support/stalls.mjs"
 import { waitFor } from "../support/waiting.mjs"
-import { PATIENT, backdate, markerOf } from "./topology.mjs"
+import { PATIENT, backdate, markerOf, timesOutInGrace } from "./topology.mjs"
 
 watchLeaks()
 
 let processes = 0
 
 /** A manager with connections of its own, like another process. Its `ttl` is 3 s, and its `grace` the default. */
-function manager (t, server, params) {
-    const locks = new LockManager(server.url("", { ttl: 3, connect_timeout: 60 + ++processes, ...params }))
+function manager (t, server, params, port) {
+    const locks = new LockManager(server.url("", { ttl: 3, connect_timeout: 60 + ++processes, ...params }, port))
     atEnd(t, () => locks.close().catch(() => {}))
     return locks
 }
@@ -59,6 +60,35 @@ test("a grant that was withheld has a larger token than the former primary's las
     await backdate(next, 600_000)
     for (const [ kind, call ] of Object.entries(calls))
         assert.ok(await call > last, kind)
+})
+
+test("the call for that token does not use up the deadline of a try", (t) => retryAfterStall(t, async () => {
+    const server = await redis(t), proxy = await startProxy(server, t)
+    let calls = 0
+    // The first call is withheld. The second, a reading of the node's age and the third together take longer than connect_timeout.
+    proxy.screen((bytes) => {
+        if (/EVALSHA[^]*distant/.test(bytes))
+            proxy.delay(++calls < 2 || calls > 3 ? 0 : 1150)
+    })
+    await server.promote(0)
+    // This call loads the scripts, so that none is sent twice.
+    await manager(t, server, { ...PATIENT, grace: 1 }).tryLock("near")
+    const locks = manager(t, server, { ...PATIENT, grace: 5, connect_timeout: 5 }, proxy.port)
+    assert.ok(await locks.tryLock("distant"))
+    assert.ok(calls >= 4)
+}))
+
+test("in a cluster, no call waits for an answer of a former primary that is silent", async (t) => {
+    const server = await redisCluster(t), id = await server.idOn(server.nodes[1])
+    const locks = manager(t, server, { ttl: 600 }), mutex = { lock: (options) => locks.lock(id, options) }
+    await timesOutInGrace(mutex)
+    await server.failover("frozen", id)
+    await retryAfterStall(t, async () => {
+        await timesOutInGrace(mutex)
+        // That node has a second to answer. Together, these calls outlast a reading of the new primary's age.
+        for (let call = 0; call < 4; call++)
+            await assert.rejects(mutex.lock({ timeout: 700 }), ({ cause }) => /grace period/.test(cause?.message))
+    })
 })
 
 test("in a cluster, a promoted node adds 9 s to the default grace, also if another shard redirects to it", async (t) => {

@@ -13,7 +13,7 @@ use crate::client::Reply;
 use crate::client::fault::{Fault, Retry};
 use crate::client::link::Live;
 use crate::client::node::Node;
-use ipc_mutex_backend::{AcquireError, Attempt, Grant, LockRequest};
+use ipc_mutex_backend::{AcquireError, Attempt, Event, Grant, LockRequest};
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind};
 use std::rc::Rc;
@@ -58,6 +58,8 @@ pub async fn acquire(locks: &Locks, request: &Rc<LockRequest>) -> Result<Grant, 
 
 /// Replaces the token of a grant that was withheld. The former primary may have granted the lock after that token was drawn, with larger tokens.
 async fn remint(locks: &Locks, request: &LockRequest, key: &str) -> Result<(), AcquireError> {
+    // The server has answered, so this further call must not use up the deadline of a try.
+    locks.context.tell(Event::Busy);
     let reply = locks.client.call(key, |_| locks.calls.remint(request)).await;
     reply.map_err(|fault| refusal(request, fault))?;
     locks.withheld.borrow_mut().remove(&request.owner);
