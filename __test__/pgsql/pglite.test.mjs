@@ -48,10 +48,10 @@ test("locks in a table on PGlite exclude each other, without that warning", asyn
 })
 
 const server = await postgres(after, { database: "postgres" })
-await server.admin.query("REVOKE EXECUTE ON FUNCTION pg_catalog.version() FROM PUBLIC")
+await server.admin.query("REVOKE EXECUTE ON FUNCTION pg_catalog.version(), pg_catalog.to_jsonb(anyelement) FROM PUBLIC")
 
 for (const mode of [ undefined, "session", "transaction" ])
-    test(`PostgreSQL ${mode ? `behind a ${mode} pooler ` : ""}causes no such warning, and may deny version()`, async (t) => {
+    test(`PostgreSQL ${mode ? `behind a ${mode} pooler ` : ""}causes no such warning, and may deny version() and to_jsonb()`, async (t) => {
         const warnings = warningsOf(t, "IPC_MUTEX_PGLITE"), front = mode ? await pgbouncer(t, server, { mode }) : server
         assert.equal(await manager(t, front, { pooler: mode ?? "session" }).withLock("a", () => "done"), "done")
         assert.deepEqual(warnings, [])
