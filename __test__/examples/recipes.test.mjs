@@ -12,6 +12,7 @@ import { atEnd } from "../support/ending.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { postgres, redis } from "../support/servers.mjs"
+import { retryAfterStall } from "../support/stalls.mjs"
 import { onUnix } from "../support/systems.mjs"
 import { served } from "../testing/served.mjs"
 import { blocks, page } from "./blocks.mjs"
@@ -122,6 +123,15 @@ test("webhook: two copies handle an event once, through SIGTERM and across midni
     assert.deepEqual([ await retry, await other.deliver("c", 7) ], [ 204, 400 ])
     assert.deepEqual(await ledger(), [ "event a", "event b" ])
 })
+
+for (const value of [ "", "30s" ])
+    test(`with SHUTDOWN_TIMEOUT="${value}", the example's own deadline lets a request finish`, onUnix, (t) => retryAfterStall(t, async () => {
+        const { locks, start, ledger } = await boxOffice(t), lock = await locks.lock("ledger"), copy = await start({ SHUTDOWN_TIMEOUT: value })
+        const answer = copy.deliver("a").catch(({ code }) => code)
+        await copy.waitsFor(locks, "ledger")
+        await copy.stop(lock)
+        assert.deepEqual([ await answer, await ledger() ], [ 204, [ "event a" ] ])
+    }))
 
 test("token: after a failed refresh, one refresh serves two copies with more requests than maxPending, through SIGTERM", onUnix, async (t) => {
     const { locks, admin, start, ledger, rejectWrites } = await boxOffice(t), [ one, other ] = await Promise.all([ start(), start() ])

@@ -24,10 +24,10 @@ const PROGRAMS = { Express: "main.mjs", Fastify: "fastify.mjs" }
 const [ , MAX_PENDING, TIMEOUT ] = /maxPending: (\d+)[^]*?timeout: ([\d_]+)/.exec(page("docs/web-servers.md")), SURPLUS = 20
 
 /** The URL of `file` in a copy of the example that has the `maxPending` and the `timeout` of docs/web-servers.md. */
-function withPageSettings (t, file) {
+function withPageSettings (t, file, editBank = (code) => code) {
     const folder = lockFolder(t)
     cpSync(join(root, "examples/shutdown"), folder, { recursive: true })
-    writeFileSync(join(folder, "bank.mjs"), page("examples/shutdown/bank.mjs")
+    writeFileSync(join(folder, "bank.mjs"), editBank(page("examples/shutdown/bank.mjs"))
         .replace("LockManager(REDIS_URL", `$&, { maxPending: ${MAX_PENDING} }`).replace("async (lock)", `{ timeout: ${TIMEOUT} }, $&`))
     mkdirSync(join(folder, "node_modules"))
     symlinkSync(root, join(folder, "node_modules/ipc-mutex"))
@@ -186,6 +186,11 @@ for (const [ framework, file ] of Object.entries(PROGRAMS)) {
         await server.start()
         await waitFor(async () => await deposit("quick") === 202, { ...LONG, what: "an accepted deposit" })
         await waitFor(async () => await stored("balance:quick") === "1", { ...LONG, what: "the deposit" })
+    })
+
+    test(`${framework}: a deposit is answered after the payment if the application's own pay() takes no callback`, options, async (t) => {
+        const { deposit, stored } = await startService(t, withPageSettings(t, file, (code) => code.replaceAll(/, onLocked|onLocked\?\.\(\)/g, "")))
+        assert.deepEqual([ await deposit("quick"), await stored("balance:quick") ], [ 202, "1" ])
     })
 
     test(`${framework}: a request that hangs ends at the deadline`, options, async (t) => {

@@ -101,7 +101,7 @@ onShutdown(async () => {
     await closeServer()
     await locks.shutdown()
     await database.quit()
-}, { timeout: Number(process.env.SHUTDOWN_TIMEOUT ?? 35_000) }) // well after the locks' timeout of 20 s
+}, { timeout: Number(process.env.SHUTDOWN_TIMEOUT) || 35_000 }) // well after the locks' timeout of 20 s
 
 await oncePerRelease(locks, journal, VERSION, () => work(`release ${VERSION}`))
 

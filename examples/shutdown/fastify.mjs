@@ -9,19 +9,18 @@ import { database, lead, locks, pay } from "./bank.mjs"
 const app = Fastify()
 app.post("/payments/:account", ({ params, body }) => pay(params.account, body.amount))
 app.post("/deposits/:account", async ({ params, body }, reply) => {
-    let isAccepted = false // reply.sent stays false while an onSend hook runs
+    let status = 202, isAccepted = false // reply.sent stays false while an onSend hook runs
     try {
         await pay(params.account, body.amount, () => {
             isAccepted = true
-            reply.code(202).send() // under the lock, because the call can be refused until then
+            reply.code(status).send() // under the lock, because the call can be refused until then
         })
     }
     catch (error) {
         console.error(error)
-        if (!isAccepted)
-            reply.code(503).send()
+        status = 503
     }
-    return reply
+    return isAccepted ? reply : reply.code(status).send()
 })
 app.addHook("onClose", () => database.quit()) // as the plugin of a database does
 

@@ -14,14 +14,16 @@ app.post("/payments/:account", express.json(), async ({ params, body }, response
 // This route works on after its response. It answers under the lock, because the call can be refused until then.
 // A crash or a lost lock after the answer still loses the deposit. To rule that out, store the deposit before the answer.
 app.post("/deposits/:account", express.json(), async ({ params, body }, response) => {
+    let status = 202
     try {
-        await pay(params.account, body.amount, () => response.sendStatus(202))
+        await pay(params.account, body.amount, () => response.sendStatus(status))
     }
     catch (error) {
         console.error(error)
-        if (!response.headersSent)
-            response.sendStatus(503)
+        status = 503
     }
+    if (!response.headersSent)
+        response.sendStatus(status)
 })
 
 const server = app.listen(Number(process.env.PORT ?? 3000), "127.0.0.1")

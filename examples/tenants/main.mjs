@@ -60,7 +60,7 @@ onShutdown(async () => {
     await Promise.all([ closeServer(), syncing ])
     await locks.shutdown()
     await pool.end()
-}, { timeout: Number(process.env.SHUTDOWN_TIMEOUT ?? 35_000) }) // well after the locks' timeout of 20 s
+}, { timeout: Number(process.env.SHUTDOWN_TIMEOUT) || 35_000 }) // well after the locks' timeout of 20 s
 await once(server, "listening")
 console.log(`started on port ${server.address().port}`)
 
