@@ -8,7 +8,7 @@ import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { mysql } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
-import { apart } from "./managers.mjs"
+import { apart, cycle, manager } from "./managers.mjs"
 
 watchLeaks()
 const servers = [ await mysql(after, { software: "mariadb" }), await mysql(after, { software: "mysql" }) ]
@@ -102,3 +102,12 @@ for (const server of servers)
                 }
                 assert.equal((await server.admin.query(`SELECT 1 FROM ${table} WHERE space = 'sync'`)).length, 1)
             })
+
+test("MariaDB's query cache does not look at the proofs of swaps, each of which would cost it the rest of the batch", async (t) => {
+    const server = await mysql(t, { software: "mariadb", config: [ "--query-cache-type=ON" ] }), locks = manager(t, server)
+    const examined = () => server.admin.count("Qcache_not_cached")
+    await cycle(locks)
+    const before = await examined()
+    await Promise.all(IDS.map((id) => cycle(locks, id)))
+    assert.equal(await examined(), before)
+})

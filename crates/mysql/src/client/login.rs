@@ -189,9 +189,11 @@ impl Login {
         // The limit for sending a reply. The server sends the result of each write before it reaches `COMMIT`.
         // If the client's host has vanished, that sending can block, and the rows stay locked until this limit ends the session.
         let write = self.server.options.ttl.as_secs().clamp(1, 60).min(wait);
+        // For each `SELECT`, MariaDB's query cache works through the rest of the message, so a large batch would take seconds. Only MariaDB runs `/*M! */`.
         let variables = format!(
             "SET autocommit = 1, completion_type = 0, sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION', \
-             innodb_lock_wait_timeout = 1, lock_wait_timeout = {wait}, net_write_timeout = {write}, wait_timeout = {}",
+             innodb_lock_wait_timeout = 1, lock_wait_timeout = {wait}, net_write_timeout = {write}, wait_timeout = {} \
+             /*M! , query_cache_type = OFF */",
             IDLE_LIMIT.as_secs()
         );
         let statements = [
