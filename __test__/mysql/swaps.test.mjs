@@ -103,11 +103,15 @@ for (const server of servers)
                 assert.equal((await server.admin.query(`SELECT 1 FROM ${table} WHERE space = 'sync'`)).length, 1)
             })
 
-test("MariaDB's query cache does not look at the proofs of swaps, each of which would cost it the rest of the batch", async (t) => {
-    const server = await mysql(t, { software: "mariadb", config: [ "--query-cache-type=ON" ] }), locks = manager(t, server)
-    const examined = () => server.admin.count("Qcache_not_cached")
-    await cycle(locks)
-    const before = await examined()
-    await Promise.all(IDS.map((id) => cycle(locks, id)))
-    assert.equal(await examined(), before)
-})
+for (const server of servers)
+    test(`${server.software}: the proofs in a batch bypass the query cache only on MariaDB, where each would cost the rest of the batch`, async (t) => {
+        const proxy = await startProxy(server), sent = []
+        atEnd(t, () => proxy.close())
+        proxy.screen((bytes) => sent.push(bytes))
+        const locks = manager(t, server, { sslmode: "disable" }, proxy.port)
+        const proofs = await waitFor(async () => {
+            await Promise.all(IDS.map((id) => cycle(locks, id)))
+            return String(Buffer.concat(sent)).match(/SELECT \w* ?LAST_INSERT_ID\(\) LIMIT/g)
+        }, { timeout: 120_000, what: "a batch" })
+        assert.deepEqual([ ...new Set(proofs.map((proof) => proof.includes("SQL_NO_CACHE"))) ], [ server.software === "mariadb" ])
+    })

@@ -1,7 +1,7 @@
 //! Opens a connection: finds a writable server among the URL's hosts, logs in, and sets the session's variables.
 
 use super::fault;
-use super::script::{Script, is_read_only};
+use super::script::{Script, column, is_read_only};
 use futures_util::FutureExt;
 use ipc_mutex_backend::net::endpoints::{Endpoints, Severity};
 use ipc_mutex_backend::net::tls;
@@ -36,6 +36,8 @@ pub struct Login {
     /// Whether a writable server was ever found. From then on, a read-only server means a failover, not a wrong URL.
     /// Its error then has the kind `Connect`, which lets calls that wait for a lock keep waiting.
     had_primary: Cell<bool>,
+    /// Whether the last login was at MariaDB.
+    pub is_mariadb: Cell<bool>,
 }
 
 impl Login {
@@ -44,6 +46,7 @@ impl Login {
             server: server.clone(),
             endpoints: Endpoints::new(&server.addresses),
             had_primary: Cell::new(false),
+            is_mariadb: Cell::new(false),
         }
     }
 
@@ -163,7 +166,8 @@ impl Login {
             .await
             .map_err(|stop| describe(stop.cause))?;
         let status = replies.last().and_then(|reply| reply.rows.first());
-        if is_read_only(status.ok_or_else(fault::unreadable)?)? {
+        let status = status.ok_or_else(fault::unreadable)?;
+        if is_read_only(status)? {
             let kind = if self.had_primary.get() {
                 Kind::Connect
             } else {
@@ -172,6 +176,8 @@ impl Login {
             return Err(fault::read_only(peer, kind));
         }
         self.had_primary.set(true);
+        let version = column::<String>(status, 0).unwrap_or_default();
+        self.is_mariadb.set(version.contains("MariaDB"));
         Ok(Session {
             connection,
             host: host.clone(),
@@ -179,7 +185,7 @@ impl Login {
         })
     }
 
-    /// The first statements of a session. They make it independent of the server's defaults, and ask whether the server is read-only.
+    /// The first statements of a session. They make it independent of the server's defaults, and ask for its version and whether it is read-only.
     fn setup(&self) -> Script {
         // The server limits the waits for locks, because a blocked write outlives its connection, and would take effect whenever the lock becomes free.
         // `wait` limits the wait for a lock on the whole table or server, such as a backup takes.
@@ -189,18 +195,16 @@ impl Login {
         // The limit for sending a reply. The server sends the result of each write before it reaches `COMMIT`.
         // If the client's host has vanished, that sending can block, and the rows stay locked until this limit ends the session.
         let write = self.server.options.ttl.as_secs().clamp(1, 60).min(wait);
-        // For each `SELECT`, MariaDB's query cache works through the rest of the message, so a large batch would take seconds. Only MariaDB runs `/*M! */`.
         let variables = format!(
             "SET autocommit = 1, completion_type = 0, sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION', \
-             innodb_lock_wait_timeout = 1, lock_wait_timeout = {wait}, net_write_timeout = {write}, wait_timeout = {} \
-             /*M! , query_cache_type = OFF */",
+             innodb_lock_wait_timeout = 1, lock_wait_timeout = {wait}, net_write_timeout = {write}, wait_timeout = {}",
             IDLE_LIMIT.as_secs()
         );
         let statements = [
             variables.as_str(),
             // The level is not READ COMMITTED, because a server whose `binlog_format` is STATEMENT refuses writes at that level.
             "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ",
-            "SELECT @@global.read_only, @@global.innodb_read_only LIMIT 1",
+            "SELECT @@version, @@global.read_only, @@global.innodb_read_only LIMIT 1",
         ];
         Script::new(Vec::new(), statements.map(str::to_owned))
     }

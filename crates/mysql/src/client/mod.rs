@@ -62,6 +62,10 @@ impl Client {
         self.login.server.to_string()
     }
 
+    pub fn is_mariadb(&self) -> bool {
+        self.login.is_mariadb.get()
+    }
+
     /// The deadline of a call that begins now.
     pub fn deadline(&self) -> Instant {
         Instant::now() + self.login.server.options.patience()
