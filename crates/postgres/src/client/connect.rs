@@ -30,12 +30,14 @@ use tokio_postgres::{Client, Config, NoTls, SimpleQueryMessage};
 
 /// What must be known about a new session before it is used. A limit that might end this is off meanwhile, and so is another role that the user is set to
 /// become, who could not see this session. Both only so long: the session may turn out to be one that a pooler lends to others.
-/// PostgreSQL 9.6 has no column `backend_type`, and a server may deny any further function, so `a.*` fetches that column.
+/// PostgreSQL 9.6 has no column `backend_type`, so there the name resolves to the NULL around it. That calls no function, which a server could deny.
+/// Nor does it send the other columns: a certificate's subject may not convert to UTF-8.
 const INTRODUCTION: &str = "SET LOCAL statement_timeout = 0; SET LOCAL ROLE NONE; SELECT pg_catalog.pg_backend_pid(), pg_catalog.pg_is_in_recovery(), \
      (EXTRACT(epoch FROM a.backend_start) * 1000000)::bigint, pg_catalog.current_setting('server_version_num'), \
      (EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time()) * 1000000)::bigint, pg_catalog.current_setting('log_lock_waits'), \
      pg_catalog.current_setting('exit_on_error'), pg_catalog.current_setting('transaction_read_only'), \
-     pg_catalog.current_setting('synchronous_standby_names', true), a.* \
+     pg_catalog.current_setting('synchronous_standby_names', true), \
+     (SELECT (SELECT backend_type FROM (SELECT a.*) own) FROM (SELECT NULL::text AS backend_type) absent) \
      FROM pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid()) a";
 
 /// What tells a session from all others of its server, also from a later one with the same process id.
@@ -272,7 +274,7 @@ fn read(message: &SimpleQueryMessage, sent: Moment) -> Option<Introduction> {
         exits_on_error: text(6) == Some("on"),
         is_replica: text(1)? == "t",
         is_read_only: text(7) == Some("on"),
-        is_pglite: matches!(row.try_get("backend_type"), Ok(Some("standalone backend"))),
+        is_pglite: text(9) == Some("standalone backend"),
         server: Instance {
             version: text(3)?.parse().ok()?,
             started: text(4)?.parse().ok()?,
