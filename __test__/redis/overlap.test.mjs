@@ -139,6 +139,22 @@ test("in a cluster, a process that has used the shard waits for no overlap if it
     })
 })
 
+test("in a cluster, a timeout behind a holder does not name a grace period that a planned failover has ended", async (t) => {
+    const server = await redisCluster(t, { primaries: 2, replicas: 1 })
+    const [ used, id ] = await Promise.all([ "used", "own" ].map((prefix) => server.idOn(server.nodes[1], prefix)))
+    await manager(t, server, PATIENT).lock(id)
+    await retryAfterStall(t, async () => {
+        await untilReplicaIsListed(t, server, used)
+        const running = manager(t, server), other = manager(t, server)
+        await Promise.all([ running, other ].map((locks) => granted(locks, used)))
+        await server.failover("planned", id)
+        await server.settle()
+        await granted(other, used)
+        await running.tryLock(id)
+        await assert.rejects(running.lock(id, { timeout: 900 }), ({ code, cause }) => code === "ERR_TIMEOUT" && !/grace period/.test(cause?.message))
+    })
+})
+
 test("in a cluster, the table of slots is no proof of who was primary last, because a third node may have come in between", async (t) => {
     const server = await redisCluster(t, { primaries: 2, replicas: 1 }), [ used, id ] = await Promise.all([ 0, 1 ].map((at) => server.idOn(server.nodes[at])))
     await untilReplicaIsListed(t, server, id)

@@ -137,6 +137,7 @@ async fn wait_for(locks: &Locks, request: &Rc<LockRequest>, key: &str) -> Result
                         biased;
                         grant = waiter.granted(asked) => grant,
                         () = live.ended.wait() => None,
+                        () = node.tenure.shortened.notified(), if grace_ends.is_some() => None,
                         // Ask again if the lock has another primary, whose scripts skip a waiter that is subscribed at the former one.
                         () = locks.client.moved(&node, key) => None,
                     }
