@@ -124,8 +124,8 @@ test("webhook: two copies handle an event once, through SIGTERM and across midni
     assert.deepEqual(await ledger(), [ "event a", "event b" ])
 })
 
-for (const value of [ "", "30s" ])
-    test(`with SHUTDOWN_TIMEOUT="${value}", the example's own deadline lets a request finish`, onUnix, (t) => retryAfterStall(t, async () => {
+for (const value of [ "", "30s", "-1" ])
+    test(`with SHUTDOWN_TIMEOUT="${value}", the deadline lets a request finish`, onUnix, (t) => retryAfterStall(t, async () => {
         const { locks, start, ledger } = await boxOffice(t), lock = await locks.lock("ledger"), copy = await start({ SHUTDOWN_TIMEOUT: value })
         const answer = copy.deliver("a").catch(({ code }) => code)
         await copy.waitsFor(locks, "ledger")

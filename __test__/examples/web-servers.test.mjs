@@ -146,7 +146,7 @@ test("a program whose timeouts are too long for the default deadline sets anothe
     const patient = [ [ "server.mjs", PROGRAM ], ...programs ].filter(([ , code ]) => code.includes("onShutdown(") && timeouts(code).some((ms) => ms > longest))
     assert.ok(patient.length > 0)
     for (const [ path, code ] of patient)
-        assert.ok(code.includes("SHUTDOWN_TIMEOUT) || 35_000"), path)
+        assert.ok(code.includes(`SHUTDOWN_TIMEOUT ||= "35000"`), path)
 })
 
 const withFastify = { skip: Number.parseInt(process.versions.node) < 20 && "Fastify 5 needs Node.js 20" }

@@ -94,6 +94,8 @@ app.post("/bookings", express.json(), async ({ body }, response) => {
 const server = createServer(app), closeServer = serverCloser(server)
 let isStopping = false
 
+process.env.SHUTDOWN_TIMEOUT ||= "35000" // the deadline, well after the locks' timeout of 20 s
+
 // Before the release's task, so that a signal lets the task finish.
 onShutdown(async () => {
     console.log("stopping")
@@ -101,7 +103,7 @@ onShutdown(async () => {
     await closeServer()
     await locks.shutdown()
     await database.quit()
-}, { timeout: Number(process.env.SHUTDOWN_TIMEOUT) || 35_000 }) // well after the locks' timeout of 20 s
+})
 
 await oncePerRelease(locks, journal, VERSION, () => work(`release ${VERSION}`))
 

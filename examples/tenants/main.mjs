@@ -55,12 +55,13 @@ app.delete("/schedules/:id", async ({ params }, response) => {
 
 const server = app.listen(process.env.PORT ?? 3000, "127.0.0.1"), closeServer = serverCloser(server)
 let isStopping = false, syncing
+process.env.SHUTDOWN_TIMEOUT ||= "35000" // the deadline, well after the locks' timeout of 20 s
 onShutdown(async () => {
     isStopping = true
     await Promise.all([ closeServer(), syncing ])
     await locks.shutdown()
     await pool.end()
-}, { timeout: Number(process.env.SHUTDOWN_TIMEOUT) || 35_000 }) // well after the locks' timeout of 20 s
+})
 await once(server, "listening")
 console.log(`started on port ${server.address().port}`)
 
