@@ -15,6 +15,7 @@ import { movesToScheduled } from "./nestjs.mjs"
 import { RELEASES, mutexes as fleet } from "./releases.mjs"
 import { startStore } from "./recordings/stores.mjs"
 import { leavesReservations, sweepsBesideReservations } from "./reservations.mjs"
+import { DEPLOYS, roll } from "./roll.mjs"
 import { besidePlan, besideRun } from "./runs.mjs"
 import { sharesInterval, sharesSchedule } from "./schedules.mjs"
 import { SEMAPHORES, contendForPermits } from "./semaphores.mjs"
@@ -141,6 +142,8 @@ for (const name of only.length > 0 ? only : STORES)
         if ([ "redis", "pgsql+table" ].includes(name))
             await t.test("NestJS moves from @Cron with @Once to @Scheduled, and each night runs once", (t) =>
                 movesToScheduled(t, place(), RELEASES.earlier, name === "redis" ? {} : { retry: true, record: true }))
+        if (name in DEPLOYS)
+            await t.test("a busy fleet is upgraded and rolled back, process by process", (t) => roll(t, name))
         if (name === "pgsql")
             await testKinds(t)
         if (!hasRecords(name))

@@ -1,4 +1,4 @@
-// The two ways to upgrade a fleet whose plain postgres:// URL means advisory locks in version 2, and the refusal of an upgrade by neither.
+// The two ways to upgrade a fleet whose plain postgres:// URL means advisory locks in 2.12.0, and the refusal of an upgrade by neither.
 import assert from "node:assert/strict"
 import { createRequire } from "node:module"
 import { startChild } from "../support/children.mjs"

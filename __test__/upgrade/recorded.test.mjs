@@ -113,4 +113,4 @@ test("Consul: a recorded mark and recorded permits count", async (t) => {
     await checkPermits(locks)
 })
 
-testRecordings("redis", "pgsql", "pgsql+table", "consul", "etcd")
+testRecordings("redis", "redis-evicting", "pgsql", "pgsql+table", "consul", "etcd")

@@ -1,11 +1,12 @@
 // Copies all that the package has stored from a server into JSON, and back to a new server. A restore renews the leases and changes no other value.
+import assert from "node:assert/strict"
 import { connect } from "node:net"
 import { PgClient } from "../../support/clients/pg.mjs"
 import { atEnd } from "../../support/ending.mjs"
 import { base64, contractStores, text } from "../../support/servers.mjs"
 import { isInvalidKey } from "../../support/servers/consul.mjs"
 import { waitFor } from "../../support/waiting.mjs"
-import { LEASE } from "./subjects.mjs"
+import { LEASE, LONG } from "./subjects.mjs"
 
 const LEASE_MS = LEASE.ttl * 1000
 
@@ -38,6 +39,16 @@ const redis = {
             if (expires)
                 await admin.command("PEXPIRE", key, LEASE_MS)
         }
+    }
+}
+
+/** A server under `volatile-lru` that has evicted one held lock, of which only the ledger knows. */
+const evicting = {
+    ...redis,
+    start: () => contractStores.redis.start({ config: [ "maxmemory 1gb", "maxmemory-policy volatile-lru" ] }),
+    async dump (server) {
+        assert.equal(await server.admin.command("DEL", `${LONG}/lock.IPC-Mutex-rpm`), 1)
+        return await redis.dump(server)
     }
 }
 
@@ -156,14 +167,14 @@ const kubernetes = {
 }
 
 /**
- * @type {Record<string, { dump: Function, restore: Function, heartbeats?: Function, notRestored?: string[] }>}
+ * @type {Record<string, { dump: Function, restore: Function, start?: Function, heartbeats?: Function, notRestored?: string[] }>}
  * `heartbeats` finds those of the record engine in a dump. `notRestored` names the properties of `LockInfo` that the server itself assigns.
  */
-export const STORES = { redis, pgsql, "pgsql+table": table, mysql, mongodb, consul, etcd, kubernetes }
+export const STORES = { redis, "redis-evicting": evicting, pgsql, "pgsql+table": table, mysql, mongodb, consul, etcd, kubernetes }
 
 /** A server that ends with test `t`. */
 export async function startStore (t, name) {
-    const server = await contractStores[name].start()
+    const server = await (STORES[name]?.start ?? contractStores[name].start)()
     atEnd(t, () => server.close())
     // Advisory locks create a table for their reservations.
     if (name === "pgsql")
