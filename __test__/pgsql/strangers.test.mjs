@@ -39,6 +39,13 @@ for (const [ table, parameters, options ] of [
         assert.equal(await runJob(manager(t, server, parameters, options)), true)
     })
 
+test("marks in a schema that does not exist yet count as none, and a job's error has the SQL", async (t) => {
+    const locks = manager(t, server, { marks: "later.marks" })
+    assert.equal(await locks.lastPeriod("job"), null)
+    await admin.query((await rejection(runJob(locks))).message.split("or run ")[1])
+    assert.equal(await runJob(locks), true)
+})
+
 test("a table that the package creates leaves strangers no right", async (t) => {
     assert.equal(await runJob(manager(t, server, { table: "public.created" }, { table: true })), true)
     assert.deepEqual(await withRights("public.created"), [])

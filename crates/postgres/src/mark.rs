@@ -288,7 +288,7 @@ impl<D: Database> Table<D> {
         });
         let strangers = access::refuse_strangers(&Options::of(&self.0.login().options).marks);
         let (search, plan) = (search.unwrap_or_default(), access::explain_read(&self.name(), "id"));
-        format!("{search}{DURABLE}; {BY_INDEX}; {strangers}; {plan}; {sql}")
+        format!("{search}{DURABLE}; {BY_INDEX}; {plan}; {strangers}; {sql}")
     }
 
     fn name(&self) -> String {
