@@ -6,7 +6,7 @@ import "./long-timeouts.mjs"
 import { timeOut } from "./token-timers.mjs"
 
 const manager = new LockManager(process.argv[2], { maxPending: 5 }), pending = new Map()
-let lastId = 0, lockCalls = 0, lastSignal
+let lastId = 0, lastSignal
 
 const step = (step) => (...args) => new Promise((resolve, reject) => {
     pending.set(++lastId, { resolve, reject })
@@ -15,17 +15,11 @@ const step = (step) => (...args) => new Promise((resolve, reject) => {
 
 const locks = {
     async withLock (name, options, fn) {
-        lockCalls++
-        try {
-            await step("lock")()
-            return await manager.withLock(name, options, (lock) => {
-                lastSignal = lock.signal
-                return fn(lock)
-            })
-        }
-        finally {
-            lockCalls--
-        }
+        await step("lock")(options.timeout)
+        return manager.withLock(name, options, (lock) => {
+            lastSignal = lock.signal
+            return fn(lock)
+        })
     }
 }
 
@@ -34,7 +28,6 @@ const getToken = tokenGetter(locks, "token", { read: step("read"), write: step("
 const commands = {
     timeOut,
     setTime: (now) => { Date.now = () => now },
-    isIdle: () => lockCalls === 0,
     hasLostLock: () => lastSignal.aborted,
     token: async (refused) => (await getToken(refused)).accessToken,
     burst: (refused) => Promise.all(Array.from({ length: 30 }, () => commands.token(structuredClone(refused)))),

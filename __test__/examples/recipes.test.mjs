@@ -154,16 +154,16 @@ test("token: after a failed refresh, one refresh serves two copies with more req
 
 test("token: a valid token is served while the lock server is down, and is refreshed when the server is back", onUnix, async (t) => {
     const { admin, start, ledger } = await boxOffice(t), server = await redis(t)
-    const copy = await start({ IPC_MUTEX_URL: standardUrl(server) }), expiresAt = Date.parse("2020-05-02")
+    const copy = await start({ IPC_MUTEX_URL: standardUrl(server), KEPT_TIMEOUT: "token" }), expiresAt = Date.parse("2020-05-02")
     await copy.getsLocks()
     await admin.command("SET", "access-token", JSON.stringify({ serial: 1, accessToken: "access-1", refreshAt: 0, expiresAt }))
     await server.stop()
     assert.deepEqual([ await copy.useToken(), await copy.useToken() ], [ "used token 1", "used token 1" ])
+    await copy.until("two brief timeouts", () => copy.child.stderr.match(/^token: .* 500 ms/gm)?.length === 2)
     await server.start()
-    await copy.until("the refresh", async () => (await ledger()).length > 0)
+    await copy.until("the refresh", async () => await copy.useToken() === "used token 2")
     await copy.stop()
     assert.deepEqual([ await ledger(), JSON.parse(await admin.command("GET", "access-token")).serial ], [ [ "refresh 1" ], 2 ])
-    assert.equal(copy.child.stdout.match(/asks for token/g).length, 1)
 })
 
 test("health: missed jobs catch up, finish after SIGTERM, and are healthy in the next instance", onUnix, async (t) => {
@@ -360,6 +360,14 @@ test("move: to PostgreSQL and back, no job repeats, no seat is booked twice, and
 
     assert.equal(await (await start({ ...NIGHTLY, NOW: "2020-05-02T05:00Z", VERSION: "2" })).book("cleo", 3), 201)
     assert.deepEqual(await ledger(), [ "billing", "billing", "release 2", "report", "report" ])
+})
+
+test("move: a mark with milliseconds is copied, and a second run finds it there", onUnix, async (t) => {
+    const { url, admin, move } = await boxOffice(t), nextUrl = standardUrl(await redis(t))
+    for (const name of JOBS)
+        await admin.command("SET", `{${encodeURIComponent(PREFIX + name)}/lock.IPC-Mutex-rpm}:period`, "0001588302000123")
+    assert.match(await move(url, nextUrl), /^copied the mark of shop:billing/)
+    assert.match(await move(url, nextUrl), /^already there: the mark of shop:billing/)
 })
 
 test("move: a missing prefix or a second owner changes nothing, and a second run keeps all that is newer", async (t) => {

@@ -9,16 +9,15 @@ const HOUR = 3_600_000, TIMED_OUT = "timed out waiting for a new token"
 test("the token recipe", async (t) => {
     const fleet = await startFleet(t, 2), [ one, other ] = fleet
     const everywhere = async (...args) => [ ...new Set((await Promise.all(fleet.map((instance) => instance.call(...args)))).flat()) ]
-    const untilIdle = () => waitFor(async () => (await everywhere("isIdle")).every(Boolean), { what: "the end of the refreshes in the background" })
 
     /** At time 0, the token "t0" has `left` ms to live. The provider accepts each refresh token once. */
-    async function newAccount ({ left = 0, lifetime = HOUR, checkWrite } = {}) {
-        await untilIdle()
+    async function newAccount ({ left = 0, lifetime = HOUR, checkWrite, lock = () => {} } = {}) {
         const account = { saved: { accessToken: "t0", refreshToken: 0, expiresAt: left }, refreshes: 0 }
         let now
         account.setTime = (time) => everywhere("setTime", now = time)
         for (const instance of fleet)
             instance.use({
+                lock,
                 read: () => account.saved,
                 write (token, old) {
                     checkWrite?.(token)
@@ -38,57 +37,41 @@ test("the token recipe", async (t) => {
         assert.deepEqual([ await everywhere("burst"), account.saved.accessToken, account.refreshes ], [ [ "t1" ], "t1", 1 ])
     }
 
-    /** A request gets the token `valid`, and starts a refresh in the background. */
-    async function refreshBehind (valid) {
-        assert.equal(await one.call("token"), valid)
-        await untilIdle()
+    await t.test("an early refresh is saved before the call resolves, so that a script may then exit", async () => {
+        const account = await newAccount({ left: 25_000 })
+        assert.deepEqual([ await one.call("token"), account.saved.accessToken ], [ "t1", "t1" ])
+    })
+
+    await t.test("the wait for the lock is brief only if the token outlasts it", async () => {
+        const timeouts = []
+        for (const left of [ 25_000, 400, 0 ]) {
+            await newAccount({ left, lock: (timeout) => void timeouts.push(timeout) })
+            assert.equal(await one.call("token"), "t1")
+        }
+        assert.deepEqual(timeouts, [ 500, 20_000, 20_000 ])
+    })
+
+    for (const [ state, left ] of [ [ "expired", 0 ], [ "still valid", 25_000 ] ]) {
+        for (const call of [ "read 1", "lock 1", "read 2", "refresh 1" ])
+            await t.test(`recovers if ${call} fails, with a token that is ${state}`, async () => {
+                const account = await newAccount({ left })
+                one.fail(call)
+                assert.equal(await one.call("token"), left > 0 && call !== "read 1" ? "t0" : `${call} failed`)
+                await assertRefreshedOnce(account)
+            })
+
+        for (const call of [ "read 2", "refresh 1", "write 1" ])
+            await t.test(`ends the wait for a slow ${call} but saves the result, with a token that is ${state}`, async () => {
+                const account = await newAccount({ left }), slow = one.delay(call, { isPerformed: call !== "write 1" })
+                const first = one.call("token"), resume = await slow, second = other.call("token")
+                await other.waitsFor("token")
+                await one.call("timeOut")
+                assert.equal(await first, left > 0 ? "t0" : TIMED_OUT)
+                resume()
+                assert.equal(await second, "t1")
+                await assertRefreshedOnce(account)
+            })
     }
-
-    for (const call of [ "read 1", "lock 1", "read 2", "refresh 1" ]) {
-        await t.test(`recovers if ${call} fails, with a token that is expired`, async () => {
-            const account = await newAccount()
-            one.fail(call)
-            assert.equal(await one.call("token"), `${call} failed`)
-            await assertRefreshedOnce(account)
-        })
-
-        await t.test(`recovers if ${call} fails, with a token that is still valid`, async () => {
-            const account = await newAccount({ left: 25_000 }), logged = one.child.stderr.length
-            one.fail(call)
-            assert.equal(await one.call("token"), call === "read 1" ? `${call} failed` : "t0")
-            await waitFor(() => call === "read 1" || one.child.stderr.includes(`token: Error: ${call} failed`, logged))
-            await refreshBehind("t0")
-            await assertRefreshedOnce(account)
-        })
-    }
-
-    for (const call of [ "read 2", "refresh 1", "write 1" ])
-        await t.test(`ends the wait for a slow ${call} but saves the result, with a token that is expired`, async () => {
-            const account = await newAccount(), slow = one.delay(call, { isPerformed: call !== "write 1" })
-            const first = one.call("token"), resume = await slow, second = other.call("token")
-            await other.waitsFor("token")
-            await one.call("timeOut")
-            assert.equal(await first, TIMED_OUT)
-            resume()
-            assert.equal(await second, "t1")
-            await assertRefreshedOnce(account)
-        })
-
-    for (const call of [ "lock 1", "read 2", "refresh 1", "write 1" ])
-        await t.test(`serves a valid token during a slow ${call}, and waits for that refresh once the token has expired`, async () => {
-            const account = await newAccount({ left: 25_000 }), slow = one.delay(call)
-            assert.equal(await one.call("token"), "t0")
-            const resume = await slow
-            // More requests than maxPending, one after another.
-            for (let request = 0; request < 10; request++)
-                assert.equal(await one.call("token"), "t0")
-            assert.deepEqual((await one.locks.query()).pending, [])
-            await account.setTime(25_000)
-            const late = one.call("token")
-            resume()
-            assert.equal(await late, "t1")
-            await assertRefreshedOnce(account)
-        })
 
     for (const call of [ "read 1", "lock 1" ])
         await t.test(`uses the token that another instance saved during a slow ${call}`, async () => {
@@ -111,26 +94,17 @@ test("the token recipe", async (t) => {
         await waitFor(() => one.child.stderr.includes("token: Error: write 20 failed"))
     })
 
-    await t.test("uses the token that another instance saved, if its own lock request fails", async () => {
-        const account = await newAccount(), slow = one.delay("read 1", { isPerformed: true }), first = one.call("token"), resume = await slow
-        one.fail("lock 1")
-        assert.equal(await other.call("token"), "t1")
-        resume()
-        assert.equal(await first, "t1")
-        await assertRefreshedOnce(account)
-    })
-
-    await t.test("reports the provider's error if the next read fails too", async () => {
-        await newAccount()
+    await t.test("uses a valid token if both the provider and the next read fail", async () => {
+        await newAccount({ left: 25_000 })
         one.fail("refresh 1")
         one.fail("read 3")
-        assert.equal(await one.call("token"), "refresh 1 failed")
+        assert.equal(await one.call("token"), "t0")
     })
 
-    await t.test("does not return a token that expired during a slow read", async () => {
+    await t.test("does not fall back to a token that expired during a slow read", async () => {
         const account = await newAccount({ left: 25_000 })
         one.fail("refresh 1")
-        const slow = one.delay("read 1"), first = one.call("token"), resume = await slow
+        const slow = one.delay("read 3"), first = one.call("token"), resume = await slow
         await account.setTime(25_000)
         resume()
         assert.equal(await first, "refresh 1 failed")
@@ -157,7 +131,6 @@ test("the token recipe", async (t) => {
             await account.setTime(due - 1)
             await assertRefreshedOnce(account)
             await account.setTime(due)
-            await refreshBehind("t1")
             assert.deepEqual(await everywhere("burst"), [ "t2" ])
         })
 

@@ -10,6 +10,8 @@ const { PREFIX: prefix = "" } = process.env
 
 /** A reservation without an end expires at the largest Date. */
 const timeLeft = ({ expires }) => expires >= 8.64e15 ? Infinity : Math.max(expires - Date.now(), 1)
+/** once() takes whole seconds, and a mark of 2.12.0 can have milliseconds. */
+const inWholeSeconds = (at) => new Date(Math.ceil(at / 1000) * 1000)
 
 if (process.argv.length !== 4)
     throw new Error("give the URL used so far, and the next URL")
@@ -18,7 +20,7 @@ const marks = [], reservations = []
 
 for (const name of JOBS) {
     const at = await from.lastPeriod(name)
-    if (await to.lastPeriod(name) > at)
+    if (await to.lastPeriod(name) > inWholeSeconds(at))
         throw new Error(`"${prefix}${name}" ran later in the next store: give the URL used so far first`)
     if (at === null)
         throw new Error(`"${prefix}${name}" has no mark: check PREFIX and the first URL, or leave out a job that has never run`)
@@ -37,8 +39,8 @@ for (const name of RESERVATIONS) {
 }
 
 for (const { name, at } of marks) {
-    // An empty run marks the period, and lowers no mark. once() takes whole seconds, and a mark of version 2 can have milliseconds.
-    const { ran, reason } = await to.once(name, { at: new Date(Math.ceil(at / 1000) * 1000) }, () => {})
+    // An empty run marks the period, and lowers no mark.
+    const { ran, reason } = await to.once(name, { at: inWholeSeconds(at) }, () => {})
     if (reason === "running")
         throw new Error(`a process holds "${prefix}${name}" in the next store: stop it`)
     console.log(`${ran ? "copied" : "already there:"} the mark of ${prefix}${name}, ${at.toISOString()}`)

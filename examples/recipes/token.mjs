@@ -1,19 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises"
 
-const MARGIN = 30_000, MAX_WAIT = 20_000
-
-/**
- * Calls with the same key share one promise until it settles.
- * @template T
- * @param {Map<string | null, Promise<T>>} running
- * @param {string | null} key
- * @param {() => Promise<T>} start
- */
-function shared (running, key, start) {
-    const result = running.get(key) ?? start().finally(() => running.delete(key))
-    running.set(key, result)
-    return result
-}
+const MARGIN = 30_000, MAX_WAIT = 20_000, BRIEF_WAIT = 500
 
 /**
  * @template {{ accessToken: string, expiresAt: number, refreshAt?: number }} T with times in milliseconds
@@ -24,13 +11,16 @@ function shared (running, key, start) {
  */
 export function tokenGetter (locks, name, saved, refresh) {
     const log = (/** @type {unknown} */ error) => console.error(`${name}: ${error}`)
-    /** @type {Map<string | null, Promise<T>>} */
-    const loading = new Map()
-    /** @type {Map<string | null, Promise<T>>} */
-    const renewals = new Map()
 
-    function renew (/** @type {(token: T) => boolean} */ isFresh) {
-        const renewing = locks.withLock(name, { timeout: MAX_WAIT }, async (lock) => {
+    async function load (/** @type {string | null} */ refused) {
+        const isValid = (/** @type {T} */ token) => token.accessToken !== refused && Date.now() < token.expiresAt
+        const isFresh = (/** @type {T} */ token) => isValid(token) && Date.now() < (token.refreshAt ?? token.expiresAt - MARGIN)
+        const token = await saved.read()
+        if (isFresh(token))
+            return token
+        // A token that is good for a while need not wait long for the lock. A refresh is awaited, because the process may end after this call.
+        const canServe = isValid(token) && token.expiresAt - Date.now() > 2 * BRIEF_WAIT
+        const refreshing = locks.withLock(name, { timeout: canServe ? BRIEF_WAIT : MAX_WAIT }, async (lock) => {
             const old = await saved.read() // another instance may have refreshed it
             if (isFresh(old))
                 return old
@@ -45,31 +35,19 @@ export function tokenGetter (locks, name, saved, refresh) {
             return next
         })
         const timeout = sleep(MAX_WAIT, null, { ref: false }).then(() => { throw new Error("timed out waiting for a new token") })
-        const result = Promise.race([ renewing, timeout ])
-        result.catch(log)
-        return result
-    }
-
-    async function load (/** @type {string | null} */ refused) {
-        const isValid = (/** @type {T} */ token) => token.accessToken !== refused && Date.now() < token.expiresAt
-        const isFresh = (/** @type {T} */ token) => isValid(token) && Date.now() < (token.refreshAt ?? token.expiresAt - MARGIN)
-        const token = await saved.read()
-        if (isFresh(token))
-            return token
-        const renewed = shared(renewals, refused, () => renew(isFresh))
-        if (isValid(token)) {
-            renewed.catch(() => {}) // goes on in the background, and logs its error
-            return token
-        }
-        return renewed.catch(async (error) => {
+        return Promise.race([ refreshing, timeout ]).catch(async (error) => {
+            log(error)
             const latest = await saved.read().catch(() => token)
             return isValid(latest) ? latest : Promise.reject(error)
         })
     }
 
+    /** @type {Map<string | null, Promise<T>>} */
+    const loading = new Map()
     /** @param {T} [refused] */
     return (refused) => {
-        const key = refused?.accessToken ?? null
-        return shared(loading, key, () => load(key))
+        const key = refused?.accessToken ?? null, result = loading.get(key) ?? load(key).finally(() => loading.delete(key))
+        loading.set(key, result)
+        return result
     }
 }
