@@ -365,7 +365,7 @@ test("move: to PostgreSQL and back, no job repeats, no seat is booked twice, and
 test("move: a mark with milliseconds is copied, and a second run finds it there", onUnix, async (t) => {
     const { url, admin, move } = await boxOffice(t), nextUrl = standardUrl(await redis(t))
     for (const name of JOBS)
-        await admin.command("SET", `{${encodeURIComponent(PREFIX + name)}/lock.IPC-Mutex-rpm}:period`, "0001588302000123")
+        await admin.command("SET", `{${PREFIX}${name}/lock.IPC-Mutex-rpm}:period`, "0001588302000123")
     assert.match(await move(url, nextUrl), /^copied the mark of shop:billing/)
     assert.match(await move(url, nextUrl), /^already there: the mark of shop:billing/)
 })

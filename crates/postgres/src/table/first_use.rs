@@ -1,4 +1,4 @@
-//! Protects a user who upgrades from version 2, where `postgres://` meant advisory locks. Old and new processes would not exclude each other.
+//! Protects a user who upgrades from 2.12.0, where `postgres://` meant advisory locks. Old and new processes would not exclude each other.
 //!
 //! A process whose URL names no kind looks for signs of advisory locks, but only while the table has no [`Tenure`](ipc_mutex_records::store::Tenure).
 //! If it finds none, it writes that record. So nobody looks again, and a session that comes later cannot stop a running application.
