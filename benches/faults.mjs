@@ -1,5 +1,5 @@
 // Does a fault of Redis give a lock to two holders? One process holds a lock, and works until its package reports the loss. After the fault, a rival asks.
-// Each package has its defaults, and a lease of 10 s. Prints for how long both worked.
+// Each package has a lease of 10 s, and its default renewal. Prints for how long both worked.
 //
 //     node benches/faults.mjs
 import { fork } from "node:child_process"

@@ -159,11 +159,11 @@ test("token: a valid token is served while the lock server is down, and is refre
     await admin.command("SET", "access-token", JSON.stringify({ serial: 1, accessToken: "access-1", refreshAt: 0, expiresAt }))
     await server.stop()
     assert.deepEqual([ await copy.useToken(), await copy.useToken() ], [ "used token 1", "used token 1" ])
-    await copy.until("two brief timeouts", () => copy.child.stderr.match(/^token: .* 500 ms/gm)?.length === 2)
     await server.start()
     await copy.until("the refresh", async () => await copy.useToken() === "used token 2")
     await copy.stop()
     assert.deepEqual([ await ledger(), JSON.parse(await admin.command("GET", "access-token")).serial ], [ [ "refresh 1" ], 2 ])
+    assert.doesNotMatch(copy.child.stderr, /was not acquired/)
 })
 
 test("health: missed jobs catch up, finish after SIGTERM, and are healthy in the next instance", onUnix, async (t) => {

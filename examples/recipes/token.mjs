@@ -36,7 +36,8 @@ export function tokenGetter (locks, name, saved, refresh) {
         })
         const timeout = sleep(MAX_WAIT, null, { ref: false }).then(() => { throw new Error("timed out waiting for a new token") })
         return Promise.race([ refreshing, timeout ]).catch(async (error) => {
-            log(error)
+            if (!canServe || error?.code !== "ERR_TIMEOUT")
+                log(error)
             const latest = await saved.read().catch(() => token)
             return isValid(latest) ? latest : Promise.reject(error)
         })
