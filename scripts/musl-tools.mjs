@@ -9,7 +9,7 @@ import { root } from "./cargo.mjs"
 
 export const TARGET = "x86_64-unknown-linux-musl"
 
-const RUST = "1.100", ZIG = "0.17.1", NODE = "24.19.0"
+const RUST = "1.100", ZIG = "0.17.1", NODE = "26.7.0rc0"
 const DEBIAN_KEYS = "/usr/share/keyrings/debian-archive-keyring.gpg"
 /** Debian 13 has musl 1.2.5. With the musl of Debian 12, Node.js crashes at its start. */
 const DEBIAN = `deb [signed-by=${DEBIAN_KEYS}] http://deb.debian.org/debian trixie main`
