@@ -193,12 +193,20 @@ test("a server that is too busy to renew all holds at once keeps them", async (t
 
 test("to renew an exclusive hold costs the server two commands, however many there are", async (t) => {
     const server = await redis(t)
-    const locks = new LockManager(server.url("", { ttl: 2 }))
+    const locks = new LockManager(server.url("", { ttl: 12 }))
     const held = await Promise.all(Array.from({ length: 100 }, (_, at) => locks.lock(`${at}`)))
-    const { zrem = 0, pexpire = 0 } = await server.admin.commandCounts()
-    await waitFor(async () => (await server.admin.commandCounts()).pexpire >= pexpire + 100, { what: "a renewal" })
-    assert.equal((await server.admin.commandCounts()).zrem ?? 0, zrem)
-    await Promise.allSettled(held.map((lock) => lock.release()))
+    const keys = await server.admin.command("KEYS", "*/lock.IPC-Mutex-rpm")
+    assert.equal(keys.length, held.length)
+    const forEachKey = (command) => Promise.all(keys.map((key) => server.admin.command(command, key)))
+    const countsAfterRenewal = async () => {
+        await forEachKey("PERSIST")
+        await waitFor(async () => (await forEachKey("PTTL")).every((left) => left > 0), { what: "a renewal of each hold" })
+        return await server.admin.commandCounts()
+    }
+    // The first renewal may have begun before the last grants. It then renews those requests as waiters, by the script that calls ZREM.
+    const before = await countsAfterRenewal(), after = await countsAfterRenewal()
+    assert.equal(after.zrem, before.zrem)
+    await Promise.all(held.map((lock) => lock.release()))
     await locks.close()
 })
 
