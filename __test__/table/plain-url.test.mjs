@@ -13,6 +13,7 @@ import { many } from "./world.mjs"
 watchLeaks()
 const server = await postgres(after, { database: "postgres" }), { host, port, user } = server
 const SPELLINGS = { code: "ERR_SERVER", message: /used for advisory locks.*table: false.*postgres\+advisory:.*table: true.*postgres\+table:/ }
+const CREATE_MARKS = "CREATE TABLE ipc_mutex_marks (id text PRIMARY KEY, period bigint NOT NULL)"
 let count = 0
 
 /** A new database of the server's user. Each manager of `at()` has connections of its own. */
@@ -35,7 +36,7 @@ async function connectOther (t, { name }) {
 
 for (const [ sign, leave ] of Object.entries({
     "another process's session": connectOther,
-    "a table of marks": (_, { sql }) => sql("CREATE TABLE ipc_mutex_marks (id text PRIMARY KEY, period bigint NOT NULL)")
+    "a table of marks": (_, { sql }) => sql(CREATE_MARKS)
 }))
     test(`beside ${sign}, the first use is refused until the kind is named`, async (t) => {
         const db = await database(t)
@@ -60,6 +61,36 @@ test("a session that comes after the first use refuses nobody", async (t) => {
     assert.equal(await db.at().isLocked("a"), false)
     assert.ok(await db.at().tryLock("a"))
 })
+
+// Each connects the client that a plain URL then shares, and takes no lock in the table.
+for (const [ what, connect ] of Object.entries({
+    "an advisory manager's runs": async (at, { sql }) => {
+        await sql(CREATE_MARKS)
+        await at({ table: false }).once("report", { at: new Date(1000), record: true }, () => {})
+        await sql("DROP TABLE ipc_mutex_marks")
+    },
+    "an advisory manager's reservation": (at) => at({ table: false }).reserve("seat", 600_000),
+    "a manager with table: true": (at) => at({ table: true }).open()
+})) {
+    test(`a plain URL that shares the connections of ${what} is refused too`, async (t) => {
+        const db = await database(t), url = `${db.url()}&idle_timeout=0`, at = (options) => db.at(options, url)
+        await connectOther(t, db)
+        await connect(at, db)
+        for (const call of [ "isLocked", "tryLock" ])
+            await many(3, () => assert.rejects(at()[call]("a"), SPELLINGS))
+        await assert.rejects(db.at().tryLock("a"), SPELLINGS)
+        assert.ok(await at({ table: true }).tryLock("a"))
+        assert.ok(await at().tryLock("b"))
+    })
+
+    test(`a plain URL that shares the connections of ${what} makes the first use`, async (t) => {
+        const db = await database(t), url = `${db.url()}&idle_timeout=0`, at = (options) => db.at(options, url)
+        await connect(at, db)
+        await many(3, () => at().open())
+        await connectOther(t, db)
+        assert.ok(await db.at().tryLock("a"))
+    })
+}
 
 test("a role that may not create the table hears of both kinds", async (t) => {
     await server.admin.query("CREATE ROLE modest LOGIN")

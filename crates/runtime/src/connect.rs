@@ -27,7 +27,7 @@ pub struct Servers(RefCell<HashMap<Server, Rc<Connection>>>);
 
 /// The key of `url` in [`Servers`]. With PostgreSQL's advisory locks, the runs of jobs are kept in the table of locks, by a client with `only_records`.
 /// The key ignores that option, so those runs share one client with the locks in the same table.
-/// It also ignores whether the URL names its kind of lock, which matters only while the client connects.
+/// It also ignores whether the URL names its kind of lock, which matters only while a mutex opens.
 fn key(url: &Server) -> Cow<'_, Server> {
     let mut key = Cow::Borrowed(url);
     if url.options.only_records || url.options.is_default_kind {

@@ -197,7 +197,13 @@ impl Registry {
             watchdog: Cell::default(),
         });
         self.mutexes.borrow_mut().insert(mutex, open);
-        let checked = timeout(server.timeout(), server.health.check()).await;
+        let check = async {
+            if remote.server.options.is_default_kind {
+                server.backend.check_default_kind().await?;
+            }
+            server.health.check().await
+        };
+        let checked = timeout(server.timeout(), check).await;
         let notice = match checked.unwrap_or_else(|_| Err(no_answer(&server.url))) {
             Ok(()) => {
                 self.seat(mutex);
