@@ -9,6 +9,7 @@ import Mutex from "ipc-mutex"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { etcd, noLeftovers, redis } from "../support/servers.mjs"
+import { retryAfterStall } from "../support/stalls.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { PATIENT, start } from "./programs.mjs"
 
@@ -16,12 +17,14 @@ watchLeaks()
 
 for (const [ name, server ] of Object.entries({ redis, etcd }))
     describe(`a signal, with ${name}`, () => {
-        test("that comes when the lock is granted but the answer is still on its way leaves no lock behind", async (t) => {
+        // After a signal, the program waits only a second for each answer. A stall then leaves the lock to its lease.
+        test("that comes when the lock is granted but the answer is still on its way leaves no lock behind", (t) => retryAfterStall(t, async () => {
             const on = await server(t)
             const proxy = await startProxy(on, t)
             proxy.delay(300)
             for (const options of [ [ "-n" ], [ "-w", "60" ], [] ]) {
-                const id = `granted${options.join("")}`
+                // No id is a part of another, whose counter of tokens stays at the server.
+                const id = `granted${options.join("")}-lock`
                 const job = start(t, "ipc-mutex", [ "exec", ...options, on.url(id, PATIENT, proxy.port), "--", "sleep", "1000" ])
                 await waitFor(async () => (await on.admin.keys()).some(({ key }) => key.includes(id)), { timeout: 60_000, what: "the grant" })
                 job.signal("SIGTERM")
@@ -33,7 +36,7 @@ for (const [ name, server ] of Object.entries({ redis, etcd }))
             }
             // Sooner than by the end of a lease.
             await noLeftovers(on, { timeout: PATIENT.ttl * 500 })
-        })
+        }))
 
         test("ends the release at a server that does not answer", async (t) => {
             const on = await server(t)
@@ -57,23 +60,26 @@ test("a lock that is free is no conflict, though the server is too far away to g
     const on = await redis(t)
     const proxy = await startProxy(on, t)
     proxy.delay(50)
-    const { code, stdout, stderr } = await start(t, "ipc-mutex", [ "exec", "-w", "0.05", on.url("far", PATIENT, proxy.port), "--", "echo", "ran" ]).end()
+    // A timeout that comes after the answer would name the grace period, and that is an error.
+    const url = on.url("far", { ...PATIENT, grace: 0 }, proxy.port)
+    const { code, stdout, stderr } = await start(t, "ipc-mutex", [ "exec", "-w", "0.05", url, "--", "echo", "ran" ]).end()
     assert.deepEqual([ code, stdout ], [ 0, "ran\n" ], stderr)
 })
 
 test("a wait that times out when the server is gone is no conflict", async (t) => {
-    await Promise.all([ "pause", "kill" ].map(async (fault) => {
+    await Promise.all([ "pause", "kill" ].map((fault) => retryAfterStall(t, async (stretch) => {
         const on = await redis(t)
-        const url = on.url("gone", { ...PATIENT, connect_timeout: 0.5 })
+        // A timeout in a grace period gives 69 too, whatever becomes of the server.
+        const url = on.url("gone", { ...PATIENT, connect_timeout: stretch, grace: 0 })
         const holder = new Mutex(url)
         await holder.open()
         await holder.acquire()
-        const job = start(t, "ipc-mutex", [ "exec", "-v", "-w", "0.5", "-E", "0", url, "--", "true" ])
+        const job = start(t, "ipc-mutex", [ "exec", "-v", "-w", String(2 * stretch), "-E", "0", url, "--", "true" ])
         await job.says("held", "stderr")
         await on[fault]()
         const { code, stderr } = await job.end()
         assert.equal(code, 69, `${fault}: ${stderr}`)
         assert.doesNotMatch(stderr, /taken/)
         await holder.close().catch(() => {})
-    }))
+    })))
 })

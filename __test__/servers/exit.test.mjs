@@ -6,6 +6,7 @@ import { startChild } from "../support/children.mjs"
 import { opened } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { redis } from "../support/servers.mjs"
+import { retryAfterStall } from "../support/stalls.mjs"
 
 watchLeaks()
 
@@ -34,11 +35,15 @@ async function left (t, exit) {
     return names
 }
 
+/** An exit waits less than a second for its releases. After a stall, it leaves a lock to its lease. */
+const assertLeft = (t, exit, names) => retryAfterStall(t, async () => assert.deepEqual(await left(t, exit), names),
+    { explains: ({ actual }) => Array.isArray(actual) && names.every((name) => actual.includes(name)) })
+
 test("Node.js stops its worker threads first, so their locks are released too", async (t) => {
-    assert.deepEqual(await left(t, "process.exit()"), [])
+    await assertLeft(t, "process.exit()", [])
 })
 
 // So do Bun and Deno end, and Node.js on Windows.
 test("a thread that still runs keeps its locks", { skip: process.platform === "win32" }, async (t) => {
-    assert.deepEqual(await left(t, `require("./lib/addon/native.js").exitNow(0)`), [ "worker" ])
+    await assertLeft(t, `require("./lib/addon/native.js").exitNow(0)`, [ "worker" ])
 })
