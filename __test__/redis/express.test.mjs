@@ -9,6 +9,7 @@ import { watchLeaks } from "../support/leaks.mjs"
 import { legacy } from "../support/legacy.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { noLeftovers, redis as startRedis } from "../support/servers.mjs"
+import { retryAfterStall } from "../support/stalls.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { lanedThread } from "./laned-thread.mjs"
 import { NO_GRACE, byLane, lines, warm, ways } from "./lane.mjs"
@@ -331,19 +332,20 @@ test("a release whose answer is lost succeeds", async (t) => {
     await over(server, far, near)
 })
 
-test("a request that vanishes on the way is made again, and the silent connection is not used until then", async (t) => {
+test("a request that vanishes on the way is made again, and the silent connection is not used until then", (t) => retryAfterStall(t, async () => {
     const { server, proxy, far, near } = await split(t, { connect_timeout: 30 })
+    // The try is told "busy" only if the runtime has heard from the server within the last second.
+    await far.query()
     proxy.blackhole()
     const asked = far.lock()
     assert.deepEqual(ways, [ "lane" ])
     await waitFor(() => proxy.bytes.lost > 0, { what: "the request to vanish" })
-    assert.equal(await far.tryLock(), null, "somebody of this process is before it")
-    await proxy.pass()
+    assert.equal(await far.tryLock().finally(() => proxy.pass()), null, "somebody of this process is before it")
     const lock = await asked
     assert.equal(await held(near), 1)
     await lock.release()
     await over(server, far, near)
-})
+}))
 
 test("what is withdrawn while it is on its way never takes the lock", async (t) => {
     const { server, proxy, far, near } = await split(t)
@@ -364,8 +366,8 @@ test("what is withdrawn while it is on its way never takes the lock", async (t) 
     await over(server, far, near)
 })
 
-test("a connection whose answer does not come is ended at the server before the lock is given back", async (t) => {
-    const { server, proxy, far, near } = await split(t, { connect_timeout: 1 })
+test("a connection whose answer does not come is ended at the server before the lock is given back", (t) => retryAfterStall(t, async (stretch) => {
+    const { server, proxy, far, near } = await split(t, { connect_timeout: stretch })
     const before = await lines(server)
     assert.equal(before.length, 1)
     proxy.blackhole()
@@ -377,7 +379,7 @@ test("a connection whose answer does not come is ended at the server before the 
     assert.equal(await held(near), 0)
     await proxy.pass()
     await over(server, far, near)
-})
+}))
 
 test("a server that restarts without its data is noticed by who holds in the lane", async (t) => {
     const server = await redis(t)

@@ -5,7 +5,7 @@ import { opened, pending } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { noLeftovers, redis } from "../support/servers.mjs"
-import { lines, warm } from "./lane.mjs"
+import { NO_GRACE, lines, warm } from "./lane.mjs"
 import { waitFor } from "../support/waiting.mjs"
 
 watchLeaks()
@@ -21,10 +21,13 @@ async function both (t, server) {
 }
 
 test("requests wait until there is a primary again, and the express lane goes on after that", async (t) => {
-    const server = await redis(t)
+    // The lane's connection ends when a call on it is refused. With a grace period, that call could go to the runtime instead.
+    const server = await redis(t, NO_GRACE)
     const mutexes = await both(t, server)
     const before = (await lines(server)).map(({ id }) => id)
     assert.equal(before.length, 1)
+    const withGrace = await opened(t, server.url("graced", { grace: 1 }))
+    await warm(withGrace)
     await demote(server)
     const asked = mutexes.map((mutex) => mutex.acquire())
     await waitFor(async () => !(await lines(server)).some(({ id }) => before.includes(id)), { what: "the end of the lane's connection" })
@@ -32,6 +35,7 @@ test("requests wait until there is a primary again, and the express lane goes on
     await Promise.all(asked)
     await Promise.all(mutexes.map((mutex) => mutex.release()))
     await warm(mutexes[0])
+    await warm(withGrace)
 })
 
 test("holds survive, and a release is made again until it is confirmed", async (t) => {

@@ -9,14 +9,20 @@ import { waitFor } from "../support/waiting.mjs"
 
 watchLeaks()
 
-const many = (server) => Array.from({ length: 200 }, (_, number) => new Mutex(server.url(`lock-${number}`, { connect_timeout: 6 })))
+/** No renewal pings the server during a test. */
+const PARAMS = { ttl: 600, connect_timeout: 6 }
 
-/** Resolves when the server has heard nothing of the process for so long that it is asked again whether it is there. */
-const silence = (server) => waitFor(async () => (await server.admin.clients()).every(({ idle }) => Number(idle) >= 2), { what: "some silence" })
+const many = (server) => Array.from({ length: 200 }, (_, number) => new Mutex(server.url(`lock-${number}`, PARAMS)))
+
+/**
+ * Resolves when the server has heard nothing of the process for so long that it is asked again whether it is there.
+ * That takes a second from when the process has read the last answer. Redis counts whole seconds, so an `idle` of 3 proves only two.
+ */
+const silence = (server) => waitFor(async () => (await server.admin.clients()).every(({ idle }) => Number(idle) >= 3), { what: "some silence" })
 
 test("mutexes that open at the same time ask once for all whether the server is there", async (t) => {
     const server = await redis(t)
-    await opened(t, server.url("first", { connect_timeout: 6 }))
+    await opened(t, server.url("first", PARAMS))
     await silence(server)
     const before = await server.admin.commandCounts()
     const mutexes = many(server)
@@ -28,7 +34,7 @@ test("mutexes that open at the same time ask once for all whether the server is 
 
 test("mutexes that open at the same time on a server that is silent are all told so, and open when it speaks again", async (t) => {
     const server = await redis(t)
-    await opened(t, server.url("first", { connect_timeout: 6 }))
+    await opened(t, server.url("first", PARAMS))
     await silence(server)
     await server.pause()
     const mutexes = many(server)
