@@ -166,7 +166,7 @@ test("many who begin at once on a new server do not each send it the script", as
     const held = await Promise.all(Array.from({ length: 300 }, (_, at) => locks.lock(`${at}`)))
     await Promise.all(held.map((lock) => lock.release()))
     const [ , sent ] = /cmdstat_eval:calls=(\d+)/.exec(await server.admin.command("INFO", "commandstats"))
-    // Mostly two for the 600 calls. Some may overtake the one that brings a script.
+    // Some of the 600 calls overtake the one that brings a script.
     assert.ok(sent < held.length, sent)
     await locks.close()
 })
@@ -223,15 +223,15 @@ test("detectDeadlocks lets a returned nested call wait for the end of max_hold",
     await assert.rejects(nested, { code: "ERR_CLOSED" })
 })
 
-test("max_hold ends a hold as lost", async (t) => {
+test("max_hold ends a hold as lost", (t) => retryAfterStall(t, async (stretch) => {
     const server = await redis(t)
-    const mutex = await opened(t, server.url("foo", { max_hold: 0.3 }))
+    const mutex = await opened(t, server.url("foo", { max_hold: 0.3 * stretch }))
     const lock = await mutex.lock()
     await waitFor(() => lock.signal.aborted)
     assert.equal(lock.signal.reason.code, "ERR_LOCK_LOST")
     const next = await opened(t, server.url("foo"))
     await (await next.lock()).release()
-})
+}))
 
 test("a token is the server's time, or one more than a counter that is ahead of that", async (t) => {
     const server = await redis(t)
