@@ -5,6 +5,7 @@ import { test } from "node:test"
 import { opened, pending } from "../support/contenders.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { noLeftovers } from "../support/servers.mjs"
+import { retryAfterStall } from "../support/stalls.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { assertSooner } from "../support/fewest.mjs"
 
@@ -19,6 +20,15 @@ export async function split (t, start, params = {}) {
     for (const mutex of [ near, far ])
         await (await mutex.lock()).release()
     return { server, proxy, far, near }
+}
+
+/** Like {@link split}, with a `connect_timeout` of one second for `far`. A stall can fail its login or its first release. */
+async function splitImpatiently (t, start, params) {
+    let all
+    await retryAfterStall(t, async () => {
+        all = await split(t, start, { ...params, connect_timeout: 1 })
+    }, { explains: ({ code }) => code === "ERR_CONNECT" })
+    return all
 }
 
 /** Closes both mutexes, and sees to it that nothing is left. */
@@ -125,7 +135,7 @@ export function testNetwork (start, params = {}) {
     })
 
     test("a holder behind a dead network gives up before anybody else can get the lock", async (t) => {
-        const all = await split(t, start, { ...params, connect_timeout: 1 })
+        const all = await splitImpatiently(t, start, params)
         const { proxy, far, near } = all
         const lock = await far.lock()
         const lost = new Promise((resolve) => lock.signal.addEventListener("abort", resolve, { once: true }))
@@ -144,7 +154,7 @@ export function testNetwork (start, params = {}) {
     })
 
     test("tryLock and close() with a dead network are bounded", (t) => assertSooner(15_000, async () => {
-        const { proxy, far } = await split(t, start, { connect_timeout: 1 })
+        const { proxy, far } = await splitImpatiently(t, start)
         proxy.blackhole()
         const begun = performance.now()
         await assert.rejects(far.tryLock(), { code: "ERR_CONNECT" })

@@ -55,7 +55,8 @@ export function testWaiting (start, { timeouts = 5 } = {}) {
         const url = server.url("foo", PATIENT)
         const child = await contender(t, url, "loop")
         const mutex = await opened(t, url)
-        let last = 0n
+        // No timeout crosses with a grant during a server's grace period, and this call outlasts it.
+        let last = await mutex.withLock(({ token }) => token)
         for (let n = 0; n < 200; n++)
             try {
                 const lock = await mutex.lock({ timeout: n % timeouts })
