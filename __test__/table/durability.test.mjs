@@ -11,6 +11,7 @@ import { LockManager } from "../support/manager/world.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { postgres } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
+import { PATIENT } from "../support/world.mjs"
 import { followThroughProxy } from "./standby.mjs"
 import { manager, many } from "./world.mjs"
 
@@ -21,6 +22,11 @@ const { admin } = primary
 await admin.query("ALTER ROLE tester SET synchronous_commit = off")
 const replication = await followThroughProxy(primary, standby)
 after(() => replication.close())
+
+// The first grant writes the tenure in the background. While the standby is cut off, all later messages would wait behind that commit.
+const founder = new LockManager(primary.url("", PATIENT), { table: true })
+await founder.withLock("first", () => {})
+await founder.close()
 
 /** The part of a message that writes. */
 const swapOf = (message) => message.includes("RETURNING key") ? message.split("RETURNING key")[0] : ""
