@@ -7,6 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises"
 import assert from "node:assert/strict"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
+import { retryAfterStall } from "../support/stalls.mjs"
 import { assertSooner } from "../support/fewest.mjs"
 import { LockManager } from "../../index.mjs"
 import { freshId, opened, rejection, watch } from "../support/world.mjs"
@@ -142,16 +143,22 @@ test("a role whose time limit for statements is tiny can open, wait and hold", a
 
 test("a hold outlasts locked catalogs, for which whoever connects has to wait, also if other locks are used for the first time", async (t) => {
     const server = await postgres(t, { database: "postgres" })
-    const locks = new LockManager(server.url("", { ttl: 1 }))
-    t.after(() => locks.close())
-    const [ lock, other ] = [ await locks.lock("a"), await locks.lock("b") ]
-    await sleep(200) // so young a session may have to wait
-    await server.admin.query("BEGIN; LOCK TABLE pg_database, pg_authid, pg_proc, pg_type, pg_operator IN ACCESS EXCLUSIVE MODE")
-    const others = [ other.release(), locks.lock("c", { shared: true }) ]
-    await sleep(1300) // longer than the ttl
-    await server.admin.query("ROLLBACK")
-    await (await Promise.all(others))[1].release()
-    await lock.release()
+    await retryAfterStall(t, async (stretch) => {
+        const locks = new LockManager(server.url("", { ttl: stretch }))
+        try {
+            const [ lock, other ] = [ await locks.lock("a"), await locks.lock("b") ]
+            await sleep(200 * stretch) // so young a session may have to wait
+            await server.admin.query("BEGIN; LOCK TABLE pg_database, pg_authid, pg_proc, pg_type, pg_operator IN ACCESS EXCLUSIVE MODE")
+            const others = watch(Promise.all([ other.release(), locks.lock("c", { shared: true }) ]))
+            await sleep(1300 * stretch) // longer than the ttl
+            await server.admin.query("ROLLBACK")
+            await (await others.promise)[1].release()
+            await lock.release()
+        }
+        finally {
+            await locks.close()
+        }
+    })
 })
 
 test("a hold outlasts locked catalogs if its session has to draw the first token, because no other can be opened", async (t) => {
