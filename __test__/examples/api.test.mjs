@@ -75,7 +75,7 @@ function source (folder) {
     }).join("\n")
 }
 
-const TYPES = [ "LockManager", "Mutex", "Semaphore", "Lock", "LockSet", "Term", "Reservation", "TestServer" ]
+const TYPES = [ "LockManager", "Mutex", "Semaphore", "Lock", "LockSet", "Term", "Reservation", "ReservationSet", "TestServer" ]
 
 for (const type of TYPES)
     test(`${type}: the page has the members and options of the typings`, () => assert.deepEqual(documented(type), declared(type)))
@@ -126,6 +126,7 @@ test("real objects have the members of the page, and no other methods", async (t
         LockSet: await locks.lock([ "b", "c" ]),
         Term: await locks.lead("d", (term) => term),
         Reservation: await locks.reserve("e", 60_000),
+        ReservationSet: await locks.tryReserve([ "f", "g" ], 60_000),
         TestServer: server
     }
     for (const [ type, object ] of Object.entries(objects)) {

@@ -13,7 +13,7 @@ import { MARKS } from "./marks.mjs"
 import { movesToScheduled } from "./nestjs.mjs"
 import { RELEASES, mutexes as fleet } from "./releases.mjs"
 import { startStore } from "./recordings/stores.mjs"
-import { leavesReservations, sweepsBesideReservations } from "./reservations.mjs"
+import { leavesReservations, sharesCarts, sweepsBesideReservations } from "./reservations.mjs"
 import { DEPLOYS, roll } from "./roll.mjs"
 import { besidePlan, besideRun } from "./runs.mjs"
 import { sharesInterval, sharesSchedule } from "./schedules.mjs"
@@ -135,6 +135,7 @@ for (const name of only.length > 0 ? only : STORES)
                 await t.test(`${title}: the ${one} release first`, (t) => scene(t, place, one, other))
         await t.test("under contention, permits reach the limit and never pass it", (t) => contendForPermits(t, place))
         await t.test("reservations: the earlier release's locks, jobs and queries leave them alone", (t) => leavesReservations(t, store, PATIENT))
+        await t.test("the earlier release finds, extends and releases the seats of a cart, and races for them", (t) => sharesCarts(t, place()))
         await t.test("both releases share a schedule through an upgrade and a rollback", (t) => sharesSchedule(t, place()))
         await t.test("both releases share a first run and an interval", (t) => sharesInterval(t, place()))
         if ([ "redis", "pgsql+table" ].includes(name))

@@ -27,6 +27,10 @@ const calls = {
     list: async () => (await locks.query()).held.map(({ name }) => name),
     /** Resolves to the token, or to null. */
     reserve: async ({ name, ms, owner }) => (await locks.tryReserve(name, ms, { owner }))?.token ?? null,
+    /** Resolves to the tokens, or to null. */
+    reserveAll: async ({ names, ms, owner }) => (await locks.tryReserve(names, ms, { owner }))?.tokens ?? null,
+    extend: async ({ name, ms }) => (await locks.reservation(name)).extend(ms),
+    find: (name) => locks.reservation(name).then((found) => found && { owner: found.owner, token: found.token, expires: found.expires }),
     unreserve: async (name) => (await locks.reservation(name)).release(),
     once: async (options) => (await locks.once(subject, options, () => {})).reason ?? "ran",
     fail: (options) => locks.once(subject, options, () => Promise.reject(new Error("failed"))).catch(({ message }) => message),

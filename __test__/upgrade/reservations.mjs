@@ -1,5 +1,6 @@
-// The current release makes reservations and ends. An earlier release then works on the same store, and must neither see nor change them.
+// The current release makes reservations. An earlier release works on the same store: its locks leave them alone, and its reservations respect them.
 import assert from "node:assert/strict"
+import { checkRound } from "../reservations/cart-history.mjs"
 import { freshId } from "../support/world.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { managers, mutexes } from "./releases.mjs"
@@ -38,6 +39,31 @@ export function leavesReservations (t, store, params) {
         assert.deepEqual(await listed(), [ name ])
         await mutex.release()
     })
+}
+
+export async function sharesCarts (t, url) {
+    const [ current, earlier ] = await managers(t, url, freshId(), "current", "earlier"), row = (base = freshId()) => [ 1, 2, 3 ].map((at) => `${base}:${at}`)
+    const names = row(), cart = { names, ms: HOUR, owner: "a" }, tokens = await current.reserveAll(cart)
+    for (const name of names) {
+        const { owner, token, expires } = await earlier.find(name)
+        assert.deepEqual([ owner, token, expires <= Date.now() + HOUR ], [ "a", tokens.get(name), true ])
+        assert.equal(await earlier.reserve({ name, ms: HOUR, owner: "b" }), null)
+    }
+    await earlier.extend({ name: names[0], ms: 3 * HOUR })
+    assert.ok((await current.find(names[0])).expires > Date.now() + HOUR)
+    assert.equal(await earlier.unreserve(names[1]), true)
+    assert.equal(await current.reserveAll({ ...cart, owner: "b" }), null)
+    const again = await current.reserveAll(cart)
+    assert.deepEqual(names.map((name) => Math.sign(Number(again.get(name) - tokens.get(name)))), [ 0, 1, 0 ])
+
+    for (let round = 0; round < 12; round++) {
+        const seats = row(), name = seats[round % 3], stored = new Map()
+        const [ all, one ] = await Promise.all([ current.reserveAll({ ...cart, names: seats }), earlier.reserve({ name, ms: HOUR, owner: "b" }) ])
+        for (const seat of seats)
+            stored.set(seat, await earlier.find(seat))
+        const single = { owner: "b", names: [ name ], cart: one && { tokens: new Map([ [ name, one ] ]) } }
+        checkRound([ { owner: "a", names: seats, cart: all && { tokens: all } }, single ], stored)
+    }
 }
 
 /** For the stores of the record engine. Only a sweep removes the record of a dead holder whose lock nobody wants. */
