@@ -65,6 +65,22 @@ test("isHeld() follows the names that withLock() takes before and after its firs
     }
 })
 
+test("isHeld() and once() do not visit the terms of other names", async (t) => {
+    const locks = new LockManager("spm:")
+    t.after(() => locks.shutdown())
+    await Promise.all(names.map((name) => new Promise((leads) => {
+        locks.lead(name, (term) => new Promise((end) => {
+            term.signal.addEventListener("abort", end)
+            leads()
+        }))
+    })))
+    assertLinear(t, Hold, "name", (name) => assert.equal(locks.isHeld(name), true))
+    const { mock } = t.mock.getter(Hold.prototype, "name")
+    for (const name of names)
+        await locks.once(`job-${name}`, { every: 60_000 }, () => {})
+    assert.ok(mock.callCount() <= 8 * SIZE, `name was read ${mock.callCount()} times`)
+})
+
 test("release() ahead of the grants skips each request only once", async (t) => {
     const mutex = new Mutex("spm:growth")
     await mutex.open()
