@@ -9,6 +9,7 @@ import { labels } from "./labels.mjs"
 import { leading } from "./leading.mjs"
 import { limits } from "./limits.mjs"
 import { listing } from "./listing.mjs"
+import { longQueues } from "./long-queues.mjs"
 import { order } from "./order.mjs"
 import { reentrancy } from "./reentrancy.mjs"
 import { returnedWork } from "./returned-work.mjs"
@@ -18,7 +19,8 @@ import { walk } from "./walk.mjs"
 import { workers } from "./workers.mjs"
 
 const SUBJECTS = {
-    basics, webLocks, listing, order, several, steal, walk, workers, closing, draining, leading, holders, labels, limits, reentrancy, returnedWork
+    basics, webLocks, listing, order, several, steal, walk, workers, closing, draining, leading, holders, labels, limits, reentrancy, returnedWork,
+    longQueues
 }
 
 /**

@@ -332,8 +332,8 @@ export declare function remoteGraceLeft(env: number, call: number, mutex: number
 /** The mutex's holds are lost unless the next call comes within `limit` milliseconds. */
 export declare function remoteHeartbeat(mutex: number, limit: number): void
 
-/** As `remoteQuery`, but shows only the first of the requests that still wait inside this process. */
-export declare function remoteHolders(env: number, call: number, mutex: number, id?: string | undefined | null): void
+/** As `remoteQuery`, but without waiters. `with_waiters` shows those at the server, and the first that still waits inside this process. */
+export declare function remoteHolders(env: number, call: number, mutex: number, id: string, withWaiters: boolean): void
 
 /**
  * `call` receives all locks of the mutex's server. `ids` are some that the server may not know, with spaces between them.

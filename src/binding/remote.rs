@@ -15,7 +15,7 @@ use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind};
 use ipc_mutex_runtime::express::{Departure, Express, Way};
 use ipc_mutex_runtime::stores;
-use ipc_mutex_runtime::{Ask, Call, Command, MaxHold, MutexId, Wanted};
+use ipc_mutex_runtime::{Ask, Call, Command, MaxHold, MutexId, Waiters, Wanted};
 use napi::Env;
 use napi::bindgen_prelude::{Either, Undefined};
 use napi_derive::napi;
@@ -295,19 +295,26 @@ pub fn remote_order_keys(js: Env, url: String, ids: String) -> guard::Result<Eit
 pub fn remote_query(env: u32, call: u32, mutex: u32, id: Option<String>) -> guard::Result<()> {
     guard::run(|| {
         if let Some(runtime) = environment::running() {
-            runtime.express.query(wanted(mutex, id), Call { env, cookie: call });
+            runtime
+                .express
+                .query(wanted(mutex, id), Call { env, cookie: call }, Waiters::All);
         }
     })
 }
 
-/// As `remoteQuery`, but shows only the first of the requests that still wait inside this process.
+/// As `remoteQuery`, but without waiters. `with_waiters` shows those at the server, and the first that still waits inside this process.
 #[napi]
-pub fn remote_holders(env: u32, call: u32, mutex: u32, id: Option<String>) -> guard::Result<()> {
+pub fn remote_holders(env: u32, call: u32, mutex: u32, id: String, with_waiters: bool) -> guard::Result<()> {
     guard::run(|| {
+        let waiters = if with_waiters {
+            Waiters::FirstInside
+        } else {
+            Waiters::None
+        };
         if let Some(runtime) = environment::running() {
             runtime
                 .express
-                .query_up_to(wanted(mutex, id), Call { env, cookie: call }, 1);
+                .query(wanted(mutex, Some(id)), Call { env, cookie: call }, waiters);
         }
     })
 }

@@ -58,6 +58,15 @@ impl Ask {
     }
 }
 
+/// Which waiters a query lists.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Waiters {
+    All,
+    /// Those at the server, and the first of those that still wait inside this process.
+    FirstInside,
+    None,
+}
+
 /// What JavaScript asks for. Each is answered by exactly one [`Notice`] to its `call`, except where stated.
 #[derive(Debug)]
 pub enum Command {
@@ -101,11 +110,7 @@ pub enum Command {
         call: Option<Call>,
     },
     /// Who holds and who waits: `Snapshot` or `Failed`.
-    Query {
-        lock: Wanted,
-        call: Call,
-        most_inside: usize,
-    },
+    Query { lock: Wanted, call: Call, waiters: Waiters },
     /// The same for all locks of the mutex's server: `Snapshots` or `Failed`.
     List {
         mutex: MutexId,

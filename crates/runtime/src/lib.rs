@@ -42,7 +42,7 @@ pub mod stores;
 #[cfg(test)]
 mod tests;
 
-pub use commands::{Ask, Call, Command, EnvId, MutexId, Notice, Sink, Wanted};
+pub use commands::{Ask, Call, Command, EnvId, MutexId, Notice, Sink, Waiters, Wanted};
 use ipc_mutex_backend::net::tls;
 pub use ipc_mutex_backend::net::tls::system::complete as complete_roots;
 use ipc_mutex_backend::options::Tls;

@@ -202,8 +202,18 @@ impl LockQueue {
         leaving.values().chain(admitted.values()).cloned().collect()
     }
 
+    #[cfg(test)]
     pub fn waiters(&self) -> Vec<Rc<Request>> {
         self.waiting.borrow().values().cloned().collect()
+    }
+
+    /// The first `most` requests that wait for the lock. A try that is about to be answered is not one of them.
+    pub fn first_waiters(&self, most: usize) -> Vec<Rc<Request>> {
+        let queued = self.waiting.borrow();
+        let waiting = queued
+            .values()
+            .filter(|request| request.spec().attempt == Attempt::Wait);
+        waiting.take(most).cloned().collect()
     }
 
     pub fn next_waiter(&self) -> Option<Rc<Request>> {

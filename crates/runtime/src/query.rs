@@ -4,10 +4,11 @@
 //! request that gets its turn during the read may be missing. A query that waits for its read fails with `ERR_CLOSED` if the last mutex of that
 //! server closes.
 
+use super::commands::Waiters;
 use super::lists::ListCall;
 use super::server::{RemoteServer, no_answer};
 use futures_util::FutureExt;
-use ipc_mutex_backend::{Attempt, Info, Snapshot, Snapshots, catch_panic};
+use ipc_mutex_backend::{Info, Snapshot, Snapshots, catch_panic};
 use ipc_mutex_core::error::{Error, Kind, Result};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -36,8 +37,8 @@ pub async fn list(
     answer.map_err(|_| no_answer(&server.url))?
 }
 
-/// Everybody at lock `id`, but at most `most_inside` of those who still wait inside this process.
-pub async fn one(server: &RemoteServer, id: Arc<str>, most_inside: usize) -> Result<Snapshot> {
+/// The holders of lock `id`, and the `waiters` that the caller needs.
+pub async fn one(server: &RemoteServer, id: Arc<str>, waiters: Waiters) -> Result<Snapshot> {
     let current = || {
         let queue = server.queues.of(&id);
         [queue.admitted(), queue.thieves()].concat()
@@ -45,7 +46,11 @@ pub async fn one(server: &RemoteServer, id: Arc<str>, most_inside: usize) -> Res
     server.caught_up(current).await;
     still_open(server, "the mutex was closed")?;
     let mut snapshot = repeat_if_cut(server, || server.backend.query(id.clone())).await?;
-    snapshot.pending.extend(waiting_inside(server, &id).take(most_inside));
+    match waiters {
+        Waiters::All => snapshot.pending.extend(waiting_inside(server, &id, usize::MAX)),
+        Waiters::FirstInside => snapshot.pending.extend(waiting_inside(server, &id, 1)),
+        Waiters::None => snapshot.pending.clear(),
+    }
     Ok(snapshot)
 }
 
@@ -57,7 +62,7 @@ async fn all(server: &RemoteServer, known: BTreeSet<Arc<str>>, prefixes: &[Strin
         .into_iter()
         .collect();
     for id in known {
-        let waiting = waiting_inside(server, &id);
+        let waiting = waiting_inside(server, &id, usize::MAX);
         all.entry(id).or_default().pending.extend(waiting);
     }
     Ok(all.into_iter().filter(|(_, snapshot)| !snapshot.is_empty()).collect())
@@ -93,9 +98,7 @@ pub fn still_open(server: &RemoteServer, message: &str) -> Result<()> {
     }
 }
 
-fn waiting_inside<'a>(server: &'a RemoteServer, id: &str) -> impl Iterator<Item = Info> + use<'a> {
-    let waiting = server.queues.of(id).waiters().into_iter();
-    // A try that is about to be answered does not wait for the lock.
-    let waiting = waiting.filter(|request| request.spec().attempt == Attempt::Wait);
+fn waiting_inside<'a>(server: &'a RemoteServer, id: &str, most: usize) -> impl Iterator<Item = Info> + use<'a> {
+    let waiting = server.queues.of(id).first_waiters(most).into_iter();
     waiting.map(|request| Info::of(request.spec(), &server.identity))
 }

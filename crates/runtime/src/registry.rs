@@ -114,12 +114,8 @@ impl Registry {
             Command::Answered { request, call } => self.answered(request, call),
             Command::Release { request, called } => self.release(request, called),
             Command::Limit { request, length, call } => self.limit(request, length, call),
-            Command::Query {
-                lock,
-                call,
-                most_inside,
-            } => self.answer(lock, call, async move |server, id| {
-                let answer = timeout(server.timeout(), query::one(server, id, most_inside)).await;
+            Command::Query { lock, call, waiters } => self.answer(lock, call, async move |server, id| {
+                let answer = timeout(server.timeout(), query::one(server, id, waiters)).await;
                 answer.map_err(|_| no_answer(&server.url))?.map(Notice::Snapshot)
             }),
             Command::Storage { lock, call, operation } => self.answer(lock, call, async move |server, id| {

@@ -105,6 +105,11 @@ class TestModel extends SpmModel {
         return super.query()
     }
 
+    async queryHolders () {
+        this.#link.onUse?.(this.session)
+        return super.queryHolders()
+    }
+
     async queryInBackground () {
         this.#link.check()
         return super.queryInBackground()

@@ -154,6 +154,21 @@ impl Memory {
         Ok(members)
     }
 
+    /// The first member that is wanted. Later members are not read.
+    pub fn find_member(&self, list: List, is_wanted: impl Fn(u32) -> Result<bool>) -> Result<Option<u32>> {
+        let mut at = self.load(list.ends)?;
+        for _ in 0..=list.of.count {
+            if at == 0 {
+                return Ok(None);
+            }
+            if is_wanted(at)? {
+                return Ok(Some(at));
+            }
+            at = self.load(self.record(list.of, at)? + list.links + 1)?;
+        }
+        Err(Fault::Damaged)
+    }
+
     /// Text of at most `bytes` bytes: its length, and then the bytes.
     pub fn store_text(&self, at: usize, bytes: usize, text: &str) -> Result<()> {
         let mut end = text.len().min(bytes);

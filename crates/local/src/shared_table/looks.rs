@@ -152,13 +152,11 @@ impl Table {
             self.all_seen(self.memory.members(holders(at))?)?,
             self.process_of(slot)?,
         );
-        for request in self.memory.members(waiters(at))? {
+        let first_own = self.memory.find_member(waiters(at), |request| {
             let slot = self.memory.load(self.memory.record(REQUEST, request)? + REQUEST_SLOT)?;
-            if self.process_of(slot)?.pid == own.pid {
-                return Ok((held, vec![self.seen(request)?]));
-            }
-        }
-        Ok((held, Vec::new()))
+            Ok(self.process_of(slot)?.pid == own.pid)
+        })?;
+        Ok((held, self.all_seen(Vec::from_iter(first_own))?))
     }
 
     /// Holders and waiters of all locks that are held or waited for, with their ids.

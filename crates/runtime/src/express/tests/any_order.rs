@@ -49,7 +49,8 @@ impl World {
             26 => self.put_off(id),
             21 => {
                 if let Some(open) = self.mutexes.get(&(env, id)) {
-                    self.express.query(open.mutex.into(), Call { env, cookie: 0 });
+                    self.express
+                        .query(open.mutex.into(), Call { env, cookie: 0 }, crate::Waiters::All);
                 }
             }
             27 => self.close(env, id),
