@@ -41,7 +41,7 @@ export const SECTIONS = [
     { title: "The route's call without work", rows: [
         { id: "calls/route1", title: "Redis, one at a time", peer: "redis-semaphore" },
         { id: "calls/route64", title: "Redis, 64 at once", peer: "pipelined redis-semaphore" },
-        { id: "calls/monitored64", title: "Redis, 64 at once, monitored", peer: "pipelined redis-semaphore" },
+        { id: "calls/monitored64", title: "Redis, 64 at once, monitored", peer: "pipelined redis-semaphore with metrics" },
         { id: "calls/transfer64", title: "Redis, two names, 64 at once", peer: "pipelined redlock 5" },
         { id: "network/redistransfer", title: "Redis 2 ms away, two names, one at a time", peer: "redlock 5" },
         { id: "calls/pgroute", title: "PostgreSQL advisory locks, one at a time", peer: "pg_advisory_lock" },

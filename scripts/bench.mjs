@@ -7,6 +7,7 @@
 //   npm run bench -- redis handover     only that group, and of it only that scenario; several of each may be named. --all: every group
 //   npm run bench -- --against ../old   beside another clone, which has been built: is a change faster or slower?
 //       with --peers, the peers take part too, and the pages are rewritten
+//   npm run bench -- --noise spm        also beside a second instance of ipc-mutex, which shows how far a ratio is off by chance
 //   npm run bench -- --from run.json    measures nothing; rewrites the rows that a saved run has. Of several, the last that has a row counts
 //   npm run bench -- --profile etcd     also where the processor time goes. Linux only
 //   --quick: fewer and shorter rounds; --rounds 15: more; --no-docs: the pages stay as they are
@@ -26,14 +27,14 @@ import { HEAD, cells, table } from "../benches/harness/table.mjs"
 
 const GROUPS = [
     "route", "calls", "network", "records", "reservations", "spm", "names", "permits", "mpm", "lpm", "redis", "pgsql", "etcd", "consul", "rpm",
-    "standbys", "jobs", "schedules", "mongodb", "costs", "features", "package", "first"
+    "standbys", "jobs", "schedules", "mongodb", "costs", "features", "callers", "lookups", "package", "first"
 ]
 
 const flag = { type: "boolean" }
 const { values: options, positionals } = parseArgs({
     allowPositionals: true,
     options: {
-        "all": flag, "quick": flag, "no-docs": flag, "no-route": flag, "profile": flag, "peers": flag,
+        "all": flag, "quick": flag, "no-docs": flag, "no-route": flag, "profile": flag, "peers": flag, "noise": flag,
         "rounds": { type: "string" }, "against": { type: "string" }, "from": { type: "string", multiple: true }
     }
 })
@@ -57,11 +58,13 @@ if (profile)
 function contendersOf ({ id, contenders }) {
     const isShown = ({ role, label }) => PUBLISHED.get(id).includes(label) || id.startsWith("route/") && role !== "peer"
     const chosen = contenders.filter((contender) => contender.role === "ours" || hasPeers && (!isPublished || isShown(contender)))
+    const ours = contenders.find(({ role }) => role === "ours")
+    if (options.noise && !chosen.some(({ role }) => role === "twin"))
+        chosen.push({ ...ours, role: "twin", label: "itself" })
     if (clone === undefined)
         return chosen
-    const ours = contenders.find(({ role }) => role === "ours")
-    // Any clone can be packed. Otherwise only a contender with a file can be loaded from another clone, and an older clone may lack the file.
-    const isInClone = ours.isPacked || ours.file !== undefined && existsSync(join(clone, `benches/contenders/${ours.file}.mjs`))
+    // Any clone can be packed, or be given as a build. Otherwise a contender's file is loaded from the other clone, which may be too old to have it.
+    const isInClone = ours.isPacked || ours.takesBuild || ours.file !== undefined && existsSync(join(clone, `benches/contenders/${ours.file}.mjs`))
     return isInClone ? [ ...chosen, { ...ours, role: "clone", label: basename(clone), clone } ] : chosen
 }
 

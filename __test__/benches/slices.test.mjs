@@ -4,10 +4,12 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { test } from "node:test"
-import { calls, inThread } from "../../benches/harness/alone.mjs"
+import { calls, inThread, steady } from "../../benches/harness/alone.mjs"
+import { connector } from "../../benches/harness/connector.mjs"
 import { order } from "../../benches/harness/contended.mjs"
 import { batches, measure } from "../../benches/harness/rounds.mjs"
 import { takeTurns } from "../../benches/harness/slices.mjs"
+import { finishSteady, prepareSteady, steadySlice } from "../../benches/workloads/steady.mjs"
 
 const NO_LOCK = "export const none = () => ({ lock: () => ({ acquire () {}, release () {} }), under: (...args) => args.at(-1)() })"
 
@@ -22,6 +24,7 @@ function withoutLock (t) {
 
 const LOADS = {
     ...Object.fromEntries([ "pairs", "calls", "permits" ].map((kind) => [ `${kind} in one thread`, inThread({ kind, callers: 2 }) ])),
+    "steady callers": steady({ callers: 2 }),
     "calls on a server": calls({})
 }
 
@@ -29,6 +32,36 @@ for (const [ name, load ] of Object.entries(LOADS))
     test(`${name}: a contender that lets everybody in fails the run`, async (t) => {
         await assert.rejects(takeTurns([ { load, contender: withoutLock(t), target: { permits: 1 } } ], { quick: true }), /holders/)
     })
+
+test("steady callers stay queued between slices, and all end with the round", async () => {
+    let calls = 0, last
+    const client = {
+        under (_, fn) {
+            calls++
+            return last = Promise.resolve(last).then(fn).finally(() => calls--)
+        }
+    }
+    await prepareSteady({ client, callers: 100, milliseconds: 1 })
+    for (let slice = 0; slice < 3; slice++) {
+        assert.ok(await steadySlice({ milliseconds: 1 }) > 0)
+        await new Promise(setImmediate)
+        assert.equal(calls, 100)
+    }
+    assert.ok((await finishSteady({ client, target: {} })).perSecond > 0)
+    assert.equal(calls, 0)
+})
+
+test("a steady caller that fails ends the run with its error", async () => {
+    const client = { under: () => Promise.reject(new Error("refused")) }
+    await assert.rejects(prepareSteady({ client, milliseconds: 1 }), /refused/)
+})
+
+test("a contender that takes a build measures the package of a clone that lacks its file", async (t) => {
+    const { clone } = withoutLock(t)
+    writeFileSync(join(clone, "index.js"), "exports.LockManager = class { withLock (name) { return `the clone locks ${name}` } }")
+    const connect = await connector({ file: "callers", name: "withLock", takesBuild: true, clone })
+    assert.equal(connect({ url: "spm:" }).under("a"), "the clone locks a")
+})
 
 test("the contenders of a batch take turns slice by slice, in processes of their own, and keep their own values", async (t) => {
     const contender = withoutLock(t), turns = [], pids = new Set()

@@ -16,7 +16,11 @@ const postgres = { batch: "postgres", where: "pgsqlDurable", contenders: [ manag
 const options = { token: false }
 
 /** The same peers beside a contender of route.mjs. */
-const route = (setup, name = "manager") => ({ ...setup, contenders: [ contender("ours", "ipc-mutex", name, "route"), ...setup.contenders.slice(1) ] })
+const route = (setup) => ({ ...setup, contenders: [ contender("ours", "ipc-mutex", "manager", "route"), ...setup.contenders.slice(1) ] })
+const monitored = { ...redis, contenders: [
+    contender("ours", "ipc-mutex", "monitored", "route"),
+    contender("peer", "pipelined redis-semaphore with metrics", "monitoredPipelined", "route")
+] }
 const transfers = { ...redis, contenders: [
     contender("ours", "ipc-mutex", "transfer", "route"),
     contender("peer", "redlock 5", "redlockTransfer", "route"),
@@ -47,7 +51,7 @@ export const group = {
         scenario("cluster", "Redis Cluster, one at a time", 1, { ...redis, where: "redisCluster", isCluster: true }),
         scenario("route1", "Redis, a route's call, one at a time", 1, route(redis)),
         scenario("route64", "Redis, a route's call, 64 at once", 64, route(busy)),
-        scenario("monitored64", "Redis, a route's call with monitoring, 64 at once", 64, route(busy, "monitored")),
+        scenario("monitored64", "Redis, a route's call with monitoring, 64 at once", 64, monitored),
         { ...scenario("transfer64", "Redis, two names, 64 at once", 64, transfers), metrics: [ RATE, COMMANDS ], load: countedCalls({ callers: 64 }) },
         scenario("pg", "PostgreSQL, one at a time", 1, postgres),
         scenario("pgnotoken", "PostgreSQL, one at a time, `token: false`", 1, { ...postgres, options }),

@@ -1,11 +1,9 @@
 // One lock per record: within one process, on one machine and on the servers.
-import { mkdtempSync, rmSync } from "node:fs"
-import { tmpdir } from "node:os"
-import { join } from "node:path"
 import threads from "node:worker_threads"
 import { calls, inThread } from "../harness/alone.mjs"
 import { RATE } from "../harness/metrics.mjs"
 import { TITLES, onDemand, targetOf } from "../harness/servers.mjs"
+import { inNewFolder } from "../harness/sizes.mjs"
 
 const contender = (role, label, name) => ({ role, label, file: "names", name })
 
@@ -30,12 +28,6 @@ const onMachine = (model, reach) => ({
     name: `many${model}`, title: `5,000 names in turn, on ${model}:`, contenders: [ local[0], contender("floor", "8 names", "fewNames") ], metrics,
     load: inThread({ kind: "calls", names: 5000 }), reach
 })
-
-function inNewFolder (_, opened) {
-    const folder = mkdtempSync(join(tmpdir(), "ipc-mutex-bench-"))
-    opened.push({ close: () => rmSync(folder, { recursive: true }) })
-    return { url: `lpm:?dir=${encodeURIComponent(folder)}` }
-}
 
 const onServer = (where, contenders, warmUp) => ({
     name: `fresh${where}`, title: `A new name each time, on ${TITLES[where]}`, contenders, metrics,

@@ -13,6 +13,19 @@ export const inThread = (argument) => ({
     }
 })
 
+/**
+ * Callers that never leave their lock idle, by processor time.
+ * @param {{ callers?: number, names?: number }} argument see workloads/steady.mjs
+ */
+export const steady = (argument) => ({
+    slices: 20,
+    async start ([ agent ]) {
+        const slice = { milliseconds: 10 }
+        await agent.call("prepareSteady", { ...argument, ...slice })
+        return { slice: () => agent.call("steadySlice", slice), values: () => agent.call("finishSteady") }
+    }
+})
+
 /** Adds up the slices of a workload that returns `{ count, nanoseconds }`. */
 export function rate (work) {
     let calls = 0, time = 0

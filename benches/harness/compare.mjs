@@ -48,6 +48,6 @@ export function display (value, unit) {
 
 /** A ratio and its range, with no more digits than the measurement supports. */
 export function displayRatio ({ ratio, low, high }) {
-    const digits = ratio < 2 ? 2 : ratio < 20 ? 1 : 0
+    const digits = ratio < 0.01 ? 4 : ratio < 2 ? 2 : ratio < 20 ? 1 : 0
     return [ ratio.toFixed(digits), `${low.toFixed(digits)}–${high.toFixed(digits)}` ]
 }

@@ -10,6 +10,7 @@ import { takeTurns } from "./slices.mjs"
  * @property {string} file of benches/contenders/
  * @property {string} name what the file exports
  * @property {boolean} [isPacked] for `run`: it has no `file`, and measures the packed form of its clone
+ * @property {boolean} [takesBuild] it loads ipc-mutex from `target.build`, so it can measure a clone that lacks its file
  * @property {boolean} [excludes] false: it is no lock
  * @property {boolean} [isShared] for `load`: it is measured once for all scenarios of a batch, with the load and target of the first
  *

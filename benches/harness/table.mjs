@@ -1,7 +1,7 @@
 // The printed table.
-import { compare, display, displayRatio } from "./compare.mjs"
+import { compare, display, displayRatio, noiseOf } from "./compare.mjs"
 
-export const HEAD = [ "", "", "ipc-mutex", "beside", "", "ratio", "range" ]
+export const HEAD = [ "", "", "ipc-mutex", "beside", "", "ratio", "range", "noise" ]
 
 /** One line of cells for each metric of a scenario and each contender beside ours. */
 export function cells ({ id, title, metrics, results }) {
@@ -12,6 +12,8 @@ export function cells ({ id, title, metrics, results }) {
         const others = [ twin, clone, ...peers, floor && { ...floor, label: `floor: ${floor.label}` } ].filter(Boolean)
             .map((other) => [ other.label, display(other.value, metric.unit), ...Number.isFinite(other.ratio) ? displayRatio(other) : [] ])
         const [ first = [], ...rest ] = others
+        if (Number.isFinite(twin?.ratio))
+            first.push(`${(1 + noiseOf(metric, results)).toFixed(2)}×`)
         return [ [ "", metric.title, display(ours.value, metric.unit), ...first ], ...rest.map((other) => [ "", "", "", ...other ]) ]
     }) ]
 }

@@ -1,5 +1,6 @@
 // What an agent can be asked to do. Every workload gets `{ client, contender, target }` and its own arguments.
 export { prepareSlices, slice, finishSlices } from "./local.mjs"
+export { prepareSteady, steadySlice, finishSteady } from "./steady.mjs"
 export { prepareCalls, calls, commandsPerCall } from "./calls.mjs"
 export { threads } from "./threads.mjs"
 export { workers } from "./cluster.mjs"

@@ -10,7 +10,7 @@ const BATCH = 1000, BATCH_OF_EACH = 20
 /** @typedef {{ loop: (count: number) => Promise<void>, check?: () => Promise<void> }} Load `loop` is one caller; `check` proves exclusion afterwards */
 
 /** Nanoseconds that the processors have spent on this process, the collection of its garbage included. */
-function spent () {
+export function spent () {
     const { user, system } = process.cpuUsage()
     return (user + system) * 1e3
 }
