@@ -5,7 +5,6 @@ import { request } from "node:http"
 import { text } from "node:stream/consumers"
 import { test } from "node:test"
 import { healthOf } from "../../examples/recipes/health.mjs"
-import { reserveAll } from "../../examples/recipes/seats.mjs"
 import { LockManager } from "../../index.mjs"
 import { startChild, waitFor } from "../support/children.mjs"
 import { atEnd } from "../support/ending.mjs"
@@ -302,26 +301,6 @@ test("release: the next copy repeats a task that has failed", onUnix, async (t) 
     assert.deepEqual(await ledger(), [ "release 2" ])
 })
 
-test("seats: of two overlapping bookings in flight at SIGTERM, one gets all and the other nothing new", onUnix, async (t) => {
-    const { locks, start } = await boxOffice(t), [ one, other ] = await Promise.all([ start(), start() ])
-    assert.deepEqual([ await other.book("bob", 4, 4), await other.book("bob", 5), await other.book("bob") ], [ 201, 400, 400 ])
-    const lock = await locks.lock("seat:2"), ada = one.book("ada", 1, 2)
-    await one.waitsFor(locks, "seat:2")
-    const bob = other.book("bob", 4, 3, 2)
-    await other.waitsFor(locks, "seat:2")
-    await one.stop(lock)
-    assert.deepEqual([ await ada, await bob, await owners(locks) ], [ 201, 409, [ "ada", "ada", null, "bob" ] ])
-    assert.equal(await other.book("bob", 3, 4), 201)
-})
-
-test("seats: a refusal after the reads releases only the new reservations", async (t) => {
-    const { locks } = served(t), tryReserve = locks.tryReserve.bind(locks)
-    await tryReserve("seat:1", HOUR, { owner: "ada" })
-    locks.tryReserve = (...args) => tryReserve("seat:3", HOUR, { owner: "bob" }).then(() => tryReserve(...args))
-    assert.equal(await reserveAll(locks, SEATS, HOUR, "ada"), false)
-    assert.deepEqual(await owners(locks), [ "ada", null, "bob", null ])
-})
-
 test("move: to PostgreSQL and back, no job repeats, no seat is booked twice, and no write is rejected", onUnix, async (t) => {
     const { url, locks, start, deployJobs, ledger, move } = await boxOffice(t)
     const nextUrl = standardUrl(await postgres(t, { database: "postgres", mayCreate: true, marks: true })), next = managerAt(t, nextUrl)
@@ -334,10 +313,8 @@ test("move: to PostgreSQL and back, no job repeats, no seat is booked twice, and
     const first = await start(NIGHTLY)
     await first.ranJobs(locks)
     await locks.reserve("seat:4", Infinity, { owner: "staff" })
-    const lock = await locks.lock("seat:1"), inFlight = first.book("ada", 1, 2, 3)
-    await first.waitsFor(locks, "seat:1")
-    await first.stop(lock)
-    assert.equal(await inFlight, 201)
+    assert.deepEqual([ await first.book("ada", 1, 2, 3), await first.book("bob", 3, 4), await first.book("bob", 5) ], [ 201, 409, 400 ])
+    await first.stop()
     const before = await locks.reservation("seat:1")
     await assert.rejects(move(nextUrl, url), /give the URL used so far first/)
     await move(url, nextUrl)
@@ -374,7 +351,7 @@ test("move: a missing prefix or a second owner changes nothing, and a second run
     const { url, admin, locks, move } = await boxOffice(t), nextUrl = standardUrl(await redis(t)), next = managerAt(t, nextUrl)
     for (const name of [ "billing", "report" ])
         await locks.once(name, { at: new Date("2020-05-01") }, () => {})
-    await reserveAll(locks, SEATS.slice(0, 3), HOUR, "ada")
+    await locks.tryReserve(SEATS.slice(0, 3), HOUR, { owner: "ada" })
     const rival = await next.reserve("seat:3", HOUR)
     await assert.rejects(move(url, nextUrl, ""), /"billing" has no mark: check PREFIX/)
     await assert.rejects(move(url, nextUrl), /"shop:seat:3" has another owner/)
@@ -385,7 +362,7 @@ test("move: a missing prefix or a second owner changes nothing, and a second run
     assert.match(await move(url, nextUrl), /^copied the mark of shop:billing, 2020-05-01[^]*reservation of shop:seat:3\ndone; marks: 2, moved reservations: 3/)
     for (const name of [ "seat:2", "seat:3" ])
         await (await next.reservation(name)).release()
-    await reserveAll(next, [ "seat:3", "seat:4" ], HOUR, "bob")
+    await next.tryReserve([ "seat:3", "seat:4" ], HOUR, { owner: "bob" })
     const fence = await admin.command("GET", "fence")
     assert.match(await move(url, nextUrl), /^already there[^]*moved reservations: 0/)
     assert.deepEqual(await owners(next), [ "ada", null, "bob", "bob" ])
@@ -403,7 +380,8 @@ test("move: a Redis replica takes over a hold, a waiting request, marks and rese
     for (const [ seat, from, to ] of [ [ 1, one, other ], [ 2, other, one ] ]) {
         const copy = await start({ ...NIGHTLY, IPC_MUTEX_URL: url, VERSION: `2.${seat}` })
         await copy.ranJobs(locks)
-        const lock = await locks.lock(`seat:${seat}`), inFlight = copy.book("ada", seat)
+        assert.equal(await copy.book("ada", seat), 201)
+        const lock = await locks.lock("subscription:s"), inFlight = copy.deliver(`e${seat}`, "s")
         await copy.waitsFor(locks, lock.name)
 
         await to.follow(from)
@@ -415,8 +393,8 @@ test("move: a Redis replica takes over a hold, a waiting request, marks and rese
 
         assert.equal(await managerAt(t, standardUrl(to)).tryLock(lock.name), null)
         await copy.stop(lock)
-        assert.equal(await inFlight, 201)
+        assert.equal(await inFlight, 204)
     }
     assert.deepEqual(await owners(locks), [ "ada", "ada", null, null ])
-    assert.deepEqual(await ledger(), [ "billing", "release 2.1", "release 2.2", "report" ])
+    assert.deepEqual(await ledger(), [ "billing", "event e1", "event e2", "release 2.1", "release 2.2", "report" ])
 })

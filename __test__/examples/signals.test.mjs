@@ -3,7 +3,6 @@ import assert from "node:assert/strict"
 import { once } from "node:events"
 import { test } from "node:test"
 import { oncePerRelease } from "../../examples/recipes/release.mjs"
-import { reserveAll } from "../../examples/recipes/seats.mjs"
 import { createLocks } from "../../examples/switch/locks.mjs"
 import { LockManager } from "../../index.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
@@ -66,15 +65,6 @@ for (const expected of [ [ "has" ], [ "has", "task", "add" ] ])
         const mayServe = await oncePerRelease(served(t).locks, { has: step("has"), add: step("add") }, "2", step("task"))
         assert.deepEqual([ mayServe, steps, process.listeners("SIGTERM") ], [ false, expected, before ])
     })
-
-test("seats.mjs reserves nothing after a pause in its reads", async () => {
-    const lock = expiringLock()
-    async function reservation () {
-        lock.hasExpired = true
-        return null
-    }
-    await assert.rejects(reserveAll({ ...granting(lock), reservation, tryReserve: assert.fail }, [ "seat:1" ], 1000, "ada"), /expired/)
-})
 
 test("transfer.mjs writes nothing after a pause in its read", async () => {
     const lock = expiringLock(), source = /const transfer = ([^]*?^\}\))/m.exec(page("examples/transfer.mjs"))[1]

@@ -18,7 +18,6 @@ import { pipeline } from "node:stream/promises"
 import { SEATS, append, database, handledEvents, journal, savedToken } from "./database.mjs"
 import { addHealthRoutes } from "./health.mjs"
 import { oncePerRelease } from "./release.mjs"
-import { reserveAll } from "./seats.mjs"
 import { streamWithLock } from "./stream.mjs"
 import { tokenGetter } from "./token.mjs"
 import { oncePerEvent } from "./webhook.mjs"
@@ -88,7 +87,7 @@ app.post("/bookings", express.json(), async ({ body }, response) => {
     const { owner, seats } = body ?? {}
     if (typeof owner !== "string" || owner === "" || !Array.isArray(seats) || seats.length === 0 || !seats.every((seat) => SEATS.includes(seat)))
         return response.status(400).json({ error: "give an owner and a list of seats" })
-    response.sendStatus(await reserveAll(locks, seats, BOOKING, owner) ? 201 : 409)
+    response.sendStatus(await locks.tryReserve(seats, BOOKING, { owner }) ? 201 : 409)
 })
 
 const server = createServer(app), closeServer = serverCloser(server)
