@@ -52,6 +52,19 @@ for (const [ kind, options, after, error ] of [
         assert.deepEqual([ errors, await verdict(copy()) ], [ [ error ], "failing 1" ])
     })
 
+staged("run.stopping aborts at a loss, and the run is repeated", async ({ locks, copy, pass }) => {
+    const errors = [], reasons = []
+    locks.schedule("job", { cron: "0 1 * * *", retry: true, onError: ({ code }) => errors.push(code) }, async (run) => {
+        if (reasons.length === 0)
+            await untilStopping(run)
+        reasons.push(run.stopping.reason?.code)
+    })
+    await pass(1.5 * HOUR)
+    await copy().withLock("job", { steal: true }, () => {})
+    await pass(10 * MINUTE)
+    assert.deepEqual([ reasons, errors, await verdict(locks) ], [ [ "ERR_LOCK_LOST", undefined ], [ "ERR_LOCK_LOST" ], "ok 0" ])
+})
+
 staged("a run that is handed over to another pattern is reported once, and runNow() finishes it", async ({ locks, copy, job, ran, pass, warnings }) => {
     const next = copy()
     locks.schedule("job", { cron: "0 1 * * *", retry: true }, untilStopping)

@@ -12,8 +12,7 @@ export function scheduleBilling (locks, pool, bill) {
             if (rows.length === 0)
                 return
             for (const { id } of rows) {
-                run.stopping.throwIfAborted() // this instance is shutting down
-                run.signal.throwIfAborted()   // this run has lost its lock
+                run.stopping.throwIfAborted() // a shutdown, or a lost lock
                 await bill(id, run.period)
                 await pool.query("INSERT INTO checkpoints VALUES ($1, $2) ON CONFLICT (period) DO UPDATE SET customer = $2", [ run.period, id ])
                 last = id

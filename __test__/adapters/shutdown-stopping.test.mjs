@@ -1,0 +1,72 @@
+// At SIGTERM, `stopping` aborts before the HTTP server waits for the streams that run under locks.
+import assert from "node:assert/strict"
+import { test } from "node:test"
+import { startChild } from "../support/children.mjs"
+import { onUnix } from "../support/systems.mjs"
+
+const from = (name) => JSON.stringify(import.meta.resolve(name))
+const start = (t, program) => startChild(t, `data:text/javascript,${encodeURIComponent(program)}`, [], { env: { SHUTDOWN_TIMEOUT: "600000" } })
+
+const PRELUDE = `
+    import { once } from "node:events"
+    import { createServer } from "node:http"
+    import { LockManager, Mutex } from ${from("ipc-mutex")}
+    import { onShutdown, serverCloser } from ${from("ipc-mutex/shutdown")}
+    const locks = new LockManager("spm:")
+    /** Streams until it is told to stop, and then needs a further lock to save its answer. */
+    async function stream (lock, response) {
+        response.write("begun, ")
+        await once(lock.stopping, "abort")
+        response.end(await locks.withLock("save", ({ stopping }) => [ lock.stopping.reason.code, lock.signal.aborted, stopping.aborted ].join()))
+    };`
+
+const withOnShutdown = (owner) => `${PRELUDE}
+    const mutex = new Mutex("spm:chat")
+    await mutex.open()
+    const server = createServer((request, response) => ${owner} (lock) => stream(lock, response))), closeServer = serverCloser(server)
+    onShutdown(() => closeServer().then(() => locks.shutdown()))
+    server.listen(0, "127.0.0.1", () => process.send({ name: "port", port: server.address().port }))`
+
+const inNest = `${PRELUDE}
+    const { NestFactory } = await import(${from("@nestjs/core")}), { Controller, Get, Module, Res } = await import(${from("@nestjs/common")})
+    const { Locked, LocksModule, currentLock } = await import(${from("ipc-mutex/nestjs")})
+    class Chat { answer (response) { return stream(currentLock(), response) } }
+    Res()(Chat.prototype, "answer", 0)
+    const descriptor = Object.getOwnPropertyDescriptor(Chat.prototype, "answer")
+    Object.defineProperty(Chat.prototype, "answer", Reflect.decorate([ Get(), Locked("chat") ], Chat.prototype, "answer", descriptor))
+    Controller()(Chat)
+    class App {}
+    Module({ imports: [ LocksModule.forRoot(locks) ], controllers: [ Chat ] })(App)
+    const app = (await NestFactory.create(App, { logger: [ "warn", "error" ] })).enableShutdownHooks()
+    await app.listen(0, "127.0.0.1")
+    process.send({ name: "port", port: app.getHttpServer().address().port })`
+
+for (const [ kind, program ] of Object.entries({
+    "onShutdown() and a manager": withOnShutdown("locks.withLock('chat',"), "onShutdown() and a mutex": withOnShutdown("mutex.withLock("), NestJS: inNest
+}))
+    test(`with ${kind}, a stream ends at SIGTERM, and still gets locks`, onUnix, async (t) => {
+        const child = await start(t, program), response = await fetch(`http://127.0.0.1:${(await child.message("port")).port}`)
+        process.kill(child.pid, "SIGTERM")
+        assert.equal(await response.text(), "begun, ERR_CLOSED,false,true")
+        await child.exit()
+        assert.deepEqual([ child.stdout, child.stderr ], [ "", "" ])
+    })
+
+test("onShutdown() hands a scheduled run over before shutdown(), and lets a run that begins later finish", onUnix, async (t) => {
+    const child = await start(t, `${PRELUDE}
+        const options = { cron: "@every 1d", immediately: true }, released = Promise.withResolvers()
+        locks.on("release", released.resolve)
+        onShutdown(async () => {
+            await released.promise
+            const later = await new Promise((resolve) => locks.schedule("later", options, (run) => resolve(run.stopping.aborted)))
+            const { health, failures } = await locks.jobStatus("long")
+            console.log(health, failures, await locks.lastPeriod("long"), later)
+            await locks.shutdown()
+        })
+        locks.schedule("long", { ...options, retry: true }, async (run) => {
+            process.kill(process.pid, "SIGTERM")
+            await once(run.stopping, "abort")
+            console.log(run.stopping.reason.name, run.signal.aborted)
+        })`)
+    assert.deepEqual([ (await child.exit()).code, child.stdout, child.stderr ], [ 0, "AbortError false\nok 0 null false\n", "" ])
+})

@@ -1,0 +1,89 @@
+// lock.stopping, on each kind of handle. interrupts.mjs has it on each store.
+import assert from "node:assert/strict"
+import { getEventListeners } from "node:events"
+import { test } from "node:test"
+import { setImmediate as turn } from "node:timers/promises"
+import { Mutex } from "../../index.mjs"
+import { processStop } from "../../lib/host/process-stop.js"
+import { aborted, fresh, manager } from "../support/manager/world.mjs"
+
+const spm = { url: (id) => `spm:${id}` }
+
+/** Each runs `fn` under one kind of handle. */
+const HANDLES = {
+    "a free lock": async (locks, name, fn) => await locks.open() ?? await locks.withLock(name, fn),
+    "a shared lock": (locks, name, fn) => locks.withLock(name, { shared: true }, fn),
+    "a try": async (locks, name, fn) => {
+        await using lock = await locks.tryLock(name)
+        return await fn(lock)
+    },
+    "a request": (locks, name, fn) => locks.request(name, fn),
+    "a set": (locks, name, fn) => locks.withLock([ "first", name ], fn),
+    "an empty set": (locks, name, fn) => locks.withLock([], fn),
+    "a permit": (locks, name, fn) => locks.semaphore(name, { permits: 2 }).withLock(fn),
+    "a job": async (locks, name, fn) => (await locks.once(name, { at: new Date(1000) }, fn)).value,
+    "a nested lock": (locks, name, fn) => locks.withLock(name, () => locks.withLock(name, fn)),
+    "a nested set": (locks, name, fn) => locks.withLock("first", () => locks.withLock(name, () => locks.withLock([ "first", name ], fn)))
+}
+
+for (const [ kind, run ] of Object.entries(HANDLES)) {
+    const setUp = (t) => manager(t, spm, { reentrant: kind.includes("nested") })
+
+    for (const isEarly of [ true, false ])
+        test(`stopping of ${kind} aborts at shutdown(), if first read ${isEarly ? "before" : "after"} it, and the lock stays`, async (t) => {
+            const locks = setUp(t)
+            let ending
+            const seen = await run(locks, fresh(), async (lock) => {
+                const told = isEarly && !lock.stopping.aborted && aborted(lock.stopping)
+                ending = locks.shutdown()
+                const { code } = isEarly ? await told : lock.stopping.reason
+                await turn()
+                return [ code, lock.stopping === lock.stopping, lock.signal.aborted ]
+            })
+            await ending
+            assert.deepEqual(seen, [ "ERR_CLOSED", true, false ])
+        })
+
+    test(`stopping of ${kind} does not abort after the release, and leaves no listener`, async (t) => {
+        const locks = setUp(t), stopping = await run(locks, fresh(), (lock) => lock.stopping)
+        await locks.shutdown()
+        await turn()
+        assert.deepEqual([ stopping.aborted, getEventListeners(processStop().signal, "abort") ], [ false, [] ])
+    })
+
+    if (![ "an empty set", "a permit" ].includes(kind))
+        test(`stopping of ${kind} aborts at a loss, with the reason of signal`, async (t) => {
+            const locks = setUp(t), thief = manager(t, spm), name = fresh()
+            let reasons
+            await assert.rejects(run(locks, name, (lock) => {
+                reasons = aborted(lock.stopping).then((reason) => [ reason, lock.signal.reason ])
+                return thief.withLock(name, { steal: true }, () => reasons)
+            }), kind === "a request" ? { name: "AbortError" } : { code: "ERR_LOCK_LOST" })
+            const [ ofStopping, ofSignal ] = await reasons
+            assert.deepEqual([ ofStopping.code, ofStopping === ofSignal ], [ "ERR_LOCK_LOST", true ])
+        })
+}
+
+test("a lock that is granted during shutdown() has stopping aborted from the start", async (t) => {
+    const locks = manager(t, spm), name = fresh(), first = await locks.lock(name)
+    const second = locks.withLock(name, ({ stopping }) => stopping.reason?.code), ending = locks.shutdown()
+    await first.release()
+    assert.equal(await second, "ERR_CLOSED")
+    await ending
+})
+
+for (const isEarly of [ true, false ])
+    test(`stopping of a mutex's lock aborts when close({ drain }) begins, if first read ${isEarly ? "before" : "after"} it`, async () => {
+        const mutex = new Mutex(`spm:${fresh()}`)
+        await mutex.open()
+        const lock = await mutex.lock(), told = isEarly && aborted(lock.stopping), closing = mutex.close({ drain: 600_000 })
+        assert.deepEqual([ (await told || lock.stopping.reason).code, lock.signal.aborted ], [ "ERR_CLOSED", false ])
+        await lock.release()
+        await closing
+    })
+
+test("a first read after a loss finds stopping aborted", async (t) => {
+    const locks = manager(t, spm), name = fresh(), set = await locks.lock([ "first", name ]), other = fresh(), lock = await locks.lock(other)
+    await manager(t, spm).withLock([ name, other ], { steal: true }, () => {})
+    assert.deepEqual([ set.stopping.reason.code, lock.stopping.reason.code ], [ "ERR_LOCK_LOST", "ERR_LOCK_LOST" ])
+})

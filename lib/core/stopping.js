@@ -1,0 +1,56 @@
+// @ts-check
+"use strict"
+
+/* Implements `lock.stopping`. This module loads when a program first reads that property, or is interrupted. */
+
+const aborts = require("./aborts.js")
+const notify = require("../host/notify.js")
+const { MutexError } = require("../errors.js")
+const { processStop } = require("../host/process-stop.js")
+
+/** Asks one holder to finish. Each hold has its own signal, so that listeners which nobody removes do not pile up on a manager's. */
+class Stopping {
+    #controller = new AbortController()
+    /** @type {unknown} the first reason. The signal aborts a little later, because its listeners must not run within a transition */
+    #reason
+    #unlisten
+
+    /**
+     * @param {import("../connection/shutdown.js").Shutdown} [shutdown] the manager's
+     * @param {unknown} [reason] why the hold is over already
+     */
+    constructor (shutdown, reason) {
+        this.#reason = reason
+        /** @param {string} who */
+        const stopOf = (who) => () => this.abort(new MutexError("ERR_CLOSED", `${who} is shutting down`))
+        this.#unlisten = [ aborts.listen(processStop().signal, stopOf("the process")) ]
+        if (shutdown !== undefined)
+            this.#unlisten.push(aborts.listen(shutdown.holdersSignal, stopOf("the lock manager")))
+    }
+
+    /** @param {import("./hold.js").Hold} hold */
+    static of (hold) {
+        const { session, reason } = hold, stopping = new Stopping(session.shutdown, reason)
+        if (reason === undefined && hold.isHeld && !session.takesRequests)
+            stopping.abort(session.closed())
+        if (!hold.watchEnd(() => stopping.end()))
+            stopping.end()
+        return stopping
+    }
+
+    get signal () {
+        return this.#reason === undefined ? this.#controller.signal : notify.abortOnRead(this.#controller, this.#reason)
+    }
+
+    /** @param {unknown} reason */
+    abort (reason) {
+        notify.abort(this.#controller, this.#reason ??= reason)
+    }
+
+    /** Stops following the shutdown, once the lock is gone. */
+    end () {
+        this.#unlisten.splice(0).forEach((unlisten) => unlisten())
+    }
+}
+
+module.exports = { Stopping }
