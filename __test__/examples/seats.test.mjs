@@ -10,7 +10,7 @@ import { standardUrl } from "./urls.mjs"
 watchLeaks()
 
 test("of two overlapping carts at SIGTERM one gets its seats, and another instance extends and cancels it", onUnix, async (t) => {
-    const url = standardUrl(await redis(t)), [ one, other ] = await Promise.all([ 0, 1 ].map(() => startService(t, "seats/main.mjs", url)))
+    const url = standardUrl(await redis(t)), [ one, other ] = await Promise.all([ 0, 1 ].map(() => startService(t, "../../examples/seats/main.mjs", url)))
     const status = async (...args) => (await other.send(...args)).status, free = async () => JSON.parse((await other.send("GET", "/seats")).body).free
     const carts = { ada: [ "A1", "A2", "A3" ], bob: [ "A5", "A4", "A3" ] }
     const inFlight = [ await one.begin("PUT", "/carts/ada", carts.ada), await other.begin("PUT", "/carts/bob", carts.bob) ]

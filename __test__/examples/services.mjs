@@ -7,7 +7,7 @@ import { startChild, waitFor } from "../support/children.mjs"
 const LONG = { timeout: 120_000 }
 
 export async function startService (t, file, url) {
-    const child = await startChild(t, new URL(`../../examples/${file}`, import.meta.url), [ url ], { env: { PORT: "0", SHUTDOWN_TIMEOUT: "600000" } })
+    const child = await startChild(t, new URL(file, import.meta.url), [ url ], { env: { PORT: "0", SHUTDOWN_TIMEOUT: "600000" } })
     const printed = (pattern) => waitFor(() => pattern.exec(child.stdout), { ...LONG, what: () => `${pattern}: ${child.stdout}${child.stderr}` })
     const [ , port ] = await printed(/listening on port (\d+)\n/)
 

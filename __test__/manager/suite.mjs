@@ -3,6 +3,7 @@ import { describe } from "node:test"
 import { basics } from "./basics.mjs"
 import { webLocks } from "./web-locks.mjs"
 import { closing } from "./closing.mjs"
+import { coalescing } from "./coalescing.mjs"
 import { draining } from "./draining.mjs"
 import { holders } from "./holders.mjs"
 import { labels } from "./labels.mjs"
@@ -20,7 +21,7 @@ import { workers } from "./workers.mjs"
 
 const SUBJECTS = {
     basics, webLocks, listing, order, several, steal, walk, workers, closing, draining, leading, holders, labels, limits, reentrancy, returnedWork,
-    longQueues
+    longQueues, coalescing
 }
 
 /**

@@ -1,0 +1,170 @@
+// The option `coalesce`: what no store can change.
+import { after, describe, test } from "node:test"
+import assert from "node:assert/strict"
+import { AsyncLocalStorage } from "node:async_hooks"
+import { createServer } from "../../lib/testing/index.mjs"
+import { Mutex } from "../../index.mjs"
+import { LockManager, aborted, fresh, manager, watch } from "../support/manager/world.mjs"
+import { watchLeaks } from "../support/leaks.mjs"
+import { JOIN, coalescing, outcomes, running } from "./coalescing.mjs"
+
+watchLeaks()
+const spm = { url: (id) => `spm:${id}` }, turn = () => new Promise(setImmediate)
+
+function served (t, options) {
+    const server = createServer(options), locks = manager(t, { url: () => server.url })
+    t.after(() => server.close())
+    return locks
+}
+
+describe("on a test server", () => {
+    const server = createServer()
+    after(() => server.close())
+    coalescing({ url: () => server.url })
+})
+
+test("wrong options are an error that names the cause, and run nothing", async (t) => {
+    const locks = manager(t, spm), name = fresh(), [ TYPE, VALUE ] = [ "ERR_INVALID_ARG_TYPE", "ERR_INVALID_ARG_VALUE" ]
+    for (const coalesce of [ "yes", 1, 0, null ])
+        await assert.rejects(locks.withLock(name, { coalesce }, assert.fail), { code: TYPE, message: /"options.coalesce" must be a boolean/ })
+    await assert.rejects(locks.withLock([ name ], JOIN, assert.fail), { code: TYPE, message: /"options.coalesce" needs one name/ })
+    await assert.rejects(locks.withLock(7, JOIN, assert.fail), { code: TYPE, message: /"name"/ })
+    for (const option of [ "shared", "steal", "interrupt", "interruptible" ])
+        await assert.rejects(locks.withLock(name, { ...JOIN, [option]: true }, assert.fail), { code: VALUE, message: new RegExp(`(?=.*coalesce).*${option}"`) })
+    const others = [
+        locks.lock(name, JOIN), locks.tryLock(name, JOIN), locks.semaphore(name, { permits: 2 }).withLock(JOIN, assert.fail),
+        new Mutex(`spm:${name}`).withLock(JOIN, assert.fail)
+    ]
+    await Promise.all(others.map((call) => assert.rejects(call, { code: VALUE, message: /"coalesce": only a manager's withLock\(\)/ })))
+})
+
+test("calls without the option, or of another name, join nobody and are not joined", async (t) => {
+    const locks = manager(t, spm), name = fresh()
+    const calls = [ [ name, {} ], [ name, JOIN ], [ name, { coalesce: false } ], [ fresh(), JOIN ], [ name, { ...JOIN, shared: false } ] ]
+    assert.deepEqual(await Promise.all(calls.map(([ each, options ], at) => locks.withLock(each, options, () => at))), [ 0, 1, 2, 3, 1 ])
+})
+
+for (const reentrant of [ false, true ]) {
+    test(`if lock() is overridden, nobody joins${reentrant ? ", also with reentrant" : ""}`, async (t) => {
+        const tenant = new AsyncLocalStorage(), name = fresh()
+        const locks = new class extends LockManager {
+            lock (each, options) { return super.lock(`${tenant.getStore()}:${each}`, options) }
+        }("spm:", { reentrant })
+        t.after(() => locks.close())
+        assert.deepEqual(await Promise.all([ "a", "b" ].map((who) => tenant.run(who, () => locks.withLock(name, JOIN, () => tenant.getStore())))), [ "a", "b" ])
+    })
+
+    test(`a function that has read \`stopping\` shares its result, unless that aborts${reentrant ? ", also with reentrant" : ""}`, async (t) => {
+        const locks = manager(t, spm, { reentrant }), name = fresh()
+        const pair = (fn) => outcomes([ locks.withLock(name, JOIN, fn), locks.withLock(name, JOIN, () => "own") ])
+        assert.deepEqual(await pair(({ stopping }) => stopping.aborted ? "half" : "whole"), [ "whole", "whole" ])
+        const stopped = async ({ stopping }) => {
+            locks.shutdown()
+            throw await aborted(stopping)
+        }
+        assert.deepEqual(await pair(stopped), [ "ERR_CLOSED", "own" ])
+    })
+
+    test(`a caller that takes over has its own context and options${reentrant ? ", also with reentrant" : ""}`, async (t) => {
+        const locks = manager(t, spm, { reentrant }), name = fresh(), request = new AsyncLocalStorage(), stop = new AbortController()
+        const first = await request.run("first", () => running(locks, name, { signal: stop.signal, label: "first" }))
+        const call = (who) => request.run(who, () =>
+            locks.withLock(name, { ...JOIN, label: who }, async () => `${request.getStore()} ${(await locks.leader(name)).label}`))
+        const others = [ call("second"), call("third") ]
+        stop.abort()
+        first.end()
+        assert.deepEqual(await outcomes(others), [ "second second", "second second" ])
+    })
+}
+
+test("with reentrant, a nested call runs its own function", async (t) => {
+    const locks = manager(t, spm, { reentrant: true }), name = fresh()
+    for (const options of [ JOIN, {} ])
+        assert.equal(await locks.withLock(name, options, () => locks.withLock(name, JOIN, () => "inner")), "inner")
+})
+
+test("a call from the function's context is not refused once the lock is released", async (t) => {
+    const locks = manager(t, spm), name = fresh(), inner = () => locks.withLock(name, JOIN, () => "inner"), go = Promise.withResolvers()
+    assert.equal(await locks.withLock(name, JOIN, (lock) => lock.release().then(inner)), "inner")
+    const { later } = await locks.withLock(name, JOIN, () => ({ later: go.promise.then(inner) })), next = await running(locks, name)
+    go.resolve()
+    await turn()
+    next.end("next")
+    assert.equal(await later, "next")
+})
+
+test("detectDeadlocks sees a plain call inside the function, and its verdict on a runner fails no joiner", async (t) => {
+    const locks = manager(t, spm, { detectDeadlocks: true }), name = fresh(), go = Promise.withResolvers()
+    await locks.open()
+    for (const fn of [ async () => { await locks.lock(name) }, async () => locks.lock(name) ])
+        await assert.rejects(locks.withLock(name, JOIN, fn), { code: "ERR_DEADLOCK" })
+    const joined = go.promise.then(() => locks.withLock(name, JOIN, () => "joined"))
+    const nested = locks.withLock(name, async () => {
+        go.resolve()
+        await locks.withLock(name, JOIN, assert.fail)
+    })
+    assert.deepEqual(await outcomes([ nested, joined ]), [ "ERR_DEADLOCK", "joined" ])
+})
+
+test("returned work is awaited or refused for all callers", async (t) => {
+    const locks = manager(t, spm), name = fresh(), work = Promise.withResolvers(), first = await running(locks, name)
+    const joined = watch(locks.withLock(name, JOIN, assert.fail))
+    first.end([ work.promise ])
+    await turn()
+    assert.deepEqual([ joined.settled, locks.isHeld(name) ], [ false, true ])
+    work.resolve("done")
+    assert.deepEqual(await Promise.all(await joined.promise), [ "done" ])
+    const calls = [ 0, 1 ].map(() => locks.withLock(name, JOIN, function* () { yield 1 }))
+    assert.deepEqual(await outcomes(calls), [ "ERR_INVALID_ARG_VALUE", "ERR_INVALID_ARG_VALUE" ])
+})
+
+test("after a failed release, each caller has its own error with `finished`", async (t) => {
+    const locks = served(t), first = await running(locks, "a"), calls = [ first.call, ...[ 0, 1 ].map(() => locks.withLock("a", JOIN, assert.fail)) ]
+    const { release } = Object.getPrototypeOf(first.lock)
+    first.lock.release = () => release.call(first.lock).then(() => Promise.reject(new Mutex.MutexError("ERR_CONNECT", "the reply was lost")))
+    first.end("value")
+    const errors = (await Promise.allSettled(calls)).map(({ reason }) => reason)
+    assert.deepEqual(errors.map(({ code, finished }) => [ code, finished ]), Array(3).fill([ "ERR_CONNECT", { value: "value" } ]))
+    assert.equal(new Set(errors).size, 3)
+})
+
+test("a fake clock times out a joiner, and ends each fill that outlasts maxHold", async (t) => {
+    t.mock.timers.enable({ apis: [ "setTimeout", "Date" ] })
+    const locks = served(t, { fakeTimers: true }), limit = { maxHold: 60_000, rejectOnLoss: true }, first = await running(locks, "a", limit)
+    const impatient = watch(outcomes([ locks.withLock("a", { ...JOIN, timeout: 30_000 }, assert.fail) ])), next = running(locks, "a", limit)
+    t.mock.timers.tick(29_999)
+    await turn()
+    assert.equal(impatient.settled, false)
+    t.mock.timers.tick(30_001)
+    const second = await next
+    t.mock.timers.tick(60_000)
+    assert.deepEqual([ ...await impatient.promise, ...await outcomes([ first.call, second.call ]) ], [ "ERR_TIMEOUT", "ERR_LOCK_LOST", "ERR_LOCK_LOST" ])
+    first.end()
+    second.end()
+})
+
+test("the manager's timeout limits a joiner, unless that has its own", async (t) => {
+    const locks = manager(t, spm, { timeout: 10 }), name = fresh(), stop = new AbortController()
+    const first = await running(locks, name, { signal: stop.signal, timeout: Infinity })
+    const patient = locks.withLock(name, { ...JOIN, timeout: Infinity }, () => "patient"), queued = locks.lock(name, { timeout: Infinity })
+    await assert.rejects(locks.withLock(name, JOIN, assert.fail), { code: "ERR_TIMEOUT", message: /joined did not end within 10 ms/ })
+    stop.abort()
+    first.end()
+    const lock = await queued
+    await turn()
+    await assert.rejects(locks.lock(name, { timeout: 20 }), { code: "ERR_TIMEOUT" })
+    await lock.release()
+    assert.equal(await patient, "patient")
+})
+
+test("close() refuses new callers and those that have joined, who never get what the first returns at its signal", async (t) => {
+    for (const options of [ undefined, { drain: 0 } ]) {
+        const locks = manager(t, spm), name = fresh(), first = await running(locks, name), joined = outcomes([ locks.withLock(name, JOIN, assert.fail) ])
+        const closed = locks.close(options)
+        await assert.rejects(locks.withLock(name, JOIN, assert.fail), { code: "ERR_CLOSED" })
+        await aborted(first.lock.signal)
+        first.end("half")
+        assert.deepEqual(await joined, [ "ERR_CLOSED" ])
+        await closed
+    }
+})
