@@ -2,6 +2,8 @@
 import { after, describe, test } from "node:test"
 import assert from "node:assert/strict"
 import { AsyncLocalStorage } from "node:async_hooks"
+import { Readable } from "node:stream"
+import { text } from "node:stream/consumers"
 import { createServer } from "../../lib/testing/index.mjs"
 import { Mutex } from "../../index.mjs"
 import { LockManager, aborted, fresh, manager, watch } from "../support/manager/world.mjs"
@@ -116,6 +118,13 @@ test("returned work is awaited or refused for all callers", async (t) => {
     assert.deepEqual(await Promise.all(await joined.promise), [ "done" ])
     const calls = [ 0, 1 ].map(() => locks.withLock(name, JOIN, function* () { yield 1 }))
     assert.deepEqual(await outcomes(calls), [ "ERR_INVALID_ARG_VALUE", "ERR_INVALID_ARG_VALUE" ])
+})
+
+test("a result that can be read only once is not shared", async (t) => {
+    const locks = manager(t, spm), name = fresh()
+    t.mock.method(process, "emitWarning", () => {})
+    for (const [ make, read ] of [ [ () => Readable.from([ "a", "b" ]), text ], [ () => new Response("ab"), (response) => response.text() ] ])
+        assert.deepEqual(await Promise.all([ 0, 1, 2 ].map(() => locks.withLock(name, JOIN, make).then(read))), [ "ab", "ab", "ab" ])
 })
 
 test("after a failed release, each caller has its own error with `finished`", async (t) => {

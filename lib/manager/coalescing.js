@@ -59,6 +59,20 @@ function isRunnersOwn (error, { lock }, { timeout = Infinity }) {
 }
 
 /**
+ * Whether a result is a stream or a `Response`. Callers who shared it would each get a part of its data.
+ * @param {any} value
+ */
+function isReadOnce (value) {
+    try {
+        return value?.[Symbol.asyncIterator] !== undefined || value?.[Symbol.toStringTag] === "Response"
+    }
+    catch {
+        // A proxy may refuse any property.
+        return false
+    }
+}
+
+/**
  * @param {unknown} error
  * @returns {Outcome}
  */
@@ -124,7 +138,7 @@ class Coalescing {
         this.#joiners.set(name, joiners)
         try {
             const value = await this.#runLocked({ ...call, given: /** @type {Given} */ (optionsFor(given, fn, place.target)), fn: watched })
-            end({ value })
+            end(isReadOnce(value) ? undefined : { value })
             return value
         }
         catch (error) {
