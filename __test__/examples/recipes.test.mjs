@@ -247,8 +247,8 @@ test("stream: a turn that does not wait gets 409 beside a running turn, which ou
     await other.stop()
 })
 
-test("upload: a stalled request yields to the resumed one in another copy, which outlasts SIGTERM", onUnix, async (t) => {
-    const { locks, admin, start } = await boxOffice(t), [ one, other ] = await Promise.all([ start(), start() ])
+test("upload: a stalled request yields to the resumed one in another copy, and is resumed again after SIGTERM", onUnix, async (t) => {
+    const { admin, start } = await boxOffice(t), [ one, other ] = await Promise.all([ start(), start() ])
     const stored = () => admin.command("GET", "upload:poster")
     const upload = async (copy, offset) =>
         request({ host: "127.0.0.1", port: await copy.port(), method: "PATCH", path: `/uploads/poster?offset=${offset}`, agent: false })
@@ -256,14 +256,13 @@ test("upload: a stalled request yields to the resumed one in another copy, which
     const stalled = await upload(one, 0), disconnected = once(stalled, "error")
     stalled.write("ab")
     await one.until("the first part", async () => await stored() === "ab")
-    const resumed = await upload(other, 2), answered = once(resumed, "response")
+    const resumed = await upload(other, 2), cut = once(resumed, "error")
     resumed.write("cd")
     await other.until("the second part", async () => await stored() === "abcd")
     assert.equal((await disconnected)[0].code, "ECONNRESET")
-    assert.equal(await locks.isLocked("wanted:upload:poster"), false)
 
-    await other.stop({ release: () => resumed.end("ef") })
-    const [ finished ] = await answered, [ outdated ] = await once((await upload(one, 2)).end("cd"), "response")
+    await Promise.all([ other.stop(), cut ])
+    const [ finished ] = await once((await upload(one, 4)).end("ef"), "response"), [ outdated ] = await once((await upload(one, 2)).end("cd"), "response")
     assert.deepEqual([ finished.resume().statusCode, outdated.statusCode, await text(outdated), await stored() ], [ 200, 409, `{"offset":6}`, "abcdef" ])
     await one.stop()
 })

@@ -7,4 +7,5 @@ import { suite } from "./suite.mjs"
 
 watchLeaks({ grace: 120_000 })
 const server = await postgres(after, { password: true })
-suite({ name: "pgsql", url: (id, params) => server.url(id, { ...PATIENT, ...params }), listsAll: false })
+const owned = await postgres(after, { database: "postgres", mayCreate: true }), withTable = { url: (id) => owned.url(id, PATIENT) }
+suite({ name: "pgsql", url: (id, params) => server.url(id, { ...PATIENT, ...params }), listsAll: false, withTable })

@@ -6,6 +6,7 @@ import { closing } from "./closing.mjs"
 import { coalescing } from "./coalescing.mjs"
 import { draining } from "./draining.mjs"
 import { holders } from "./holders.mjs"
+import { interrupts } from "./interrupts.mjs"
 import { labels } from "./labels.mjs"
 import { leading } from "./leading.mjs"
 import { limits } from "./limits.mjs"
@@ -21,7 +22,7 @@ import { workers } from "./workers.mjs"
 
 const SUBJECTS = {
     basics, webLocks, listing, order, several, steal, walk, workers, closing, draining, leading, holders, labels, limits, reentrancy, returnedWork,
-    longQueues, coalescing
+    longQueues, coalescing, interrupts
 }
 
 /**
@@ -31,6 +32,7 @@ const SUBJECTS = {
  * @param {(id: string, params?: object) => string} world.url of a mutex; with an empty id, of a manager
  * @param {boolean} [world.isReference] true for `spm:` and plain Redis, which also run the tests that no store can change
  * @param {boolean} [world.listsAll] for a server: whether it tells of names that only other processes know
+ * @param {object} [world.withTable] for advisory locks: a world whose role may create the table that interrupts need
  * @param {number} [world.manyNames] for a server whose writes are costly: just more than a page of its lists
  */
 export function suite (world) {

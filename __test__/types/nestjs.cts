@@ -16,6 +16,11 @@ export class Orders {
         return `${id} ${amount}`
     }
 
+    @Locked((id: string) => `chat:${id}`, { interrupt: true, interruptible: true })
+    async answer (id: string) {
+        return currentLock()?.stopping.aborted ? undefined : id
+    }
+
     @Locked([ "a", "b" ], { timeout: 10_000 })
     async move () {
         return currentLock<LockSet>()?.tokens

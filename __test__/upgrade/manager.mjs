@@ -1,5 +1,6 @@
 // One process of a mixed fleet, with a semaphore of five permits and a job. It can also reserve names.
 // Arguments: the package's main file, the URL, a label, the name of the semaphore and the job.
+import { once } from "node:events"
 import { createRequire } from "node:module"
 
 const [ , , main, url, label, subject ] = process.argv
@@ -7,7 +8,8 @@ const { LockManager } = createRequire(import.meta.url)(main)
 const locks = new LockManager(url, { label }), semaphore = locks.semaphore(subject, { permits: 5 })
 await locks.open()
 const holds = []
-let running, endJob
+const aborted = (signal) => signal.aborted ? Promise.resolve(signal.reason) : once(signal, "abort").then(() => signal.reason)
+let running, endJob, held
 
 const calls = {
     async lock (weight) {
@@ -32,6 +34,20 @@ const calls = {
     extend: async ({ name, ms }) => (await locks.reservation(name)).extend(ms),
     find: (name) => locks.reservation(name).then((found) => found && { owner: found.owner, token: found.token, expires: found.expires }),
     unreserve: async (name) => (await locks.reservation(name)).release(),
+    /** Takes the lock of that name. */
+    async hold (options) {
+        try {
+            held = await locks.lock(subject, options)
+            return "held"
+        }
+        catch ({ code }) {
+            return code
+        }
+    },
+    unhold: () => held.release().then(() => "kept", ({ code }) => code),
+    isWaiting: async () => (await locks.query()).pending.some(({ name, pid }) => name === subject && pid === process.pid),
+    interrupt: () => locks.interrupt(subject),
+    stopped: () => aborted(held.stopping).then(({ code }) => code),
     once: async (options) => (await locks.once(subject, options, () => {})).reason ?? "ran",
     fail: (options) => locks.once(subject, options, () => Promise.reject(new Error("failed"))).catch(({ message }) => message),
     lastRun: () => locks.lastRun(subject),

@@ -26,4 +26,4 @@ export const mutexes = (t, url, ...releases) =>
 /** Processes of manager.mjs that all use `name`. */
 export const managers = (t, url, name, ...releases) => startFleet(t, "manager.mjs",
     [ "lock", "release", "fits", "query", "once", "begin", "finish", "list", "reserve", "unreserve", "fail", "lastRun", "sweep",
-        "schedule", "nextRun", "isLocked", "reserveAll", "extend", "find" ], url, releases, name)
+        "schedule", "nextRun", "isLocked", "reserveAll", "extend", "find", "hold", "unhold", "isWaiting", "interrupt", "stopped" ], url, releases, name)

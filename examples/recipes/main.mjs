@@ -21,7 +21,6 @@ import { oncePerRelease } from "./release.mjs"
 import { streamWithLock } from "./stream.mjs"
 import { tokenGetter } from "./token.mjs"
 import { oncePerEvent } from "./webhook.mjs"
-import { withYieldingLock } from "./yielding.mjs"
 
 const { IPC_MUTEX_URL = "redis://localhost", PREFIX = "", VERSION = "1.0.0", SCHEDULE = "0 3 * * *", PORT = 3000 } = process.env
 const DAY = 24 * 3_600_000, BOOKING = 30 * 60_000
@@ -68,13 +67,13 @@ app.post("/chats/:id", async ({ params, query }, response) => {
     await pipeline(body, response.writeHead(status, Object.fromEntries(headers)))
 })
 
-// A later request for the same upload disconnects this one. A real route also limits the size.
+// A later request for the same upload disconnects this one, and so does SIGTERM. A real route also limits the size.
 app.patch("/uploads/:id", async (request, response) => {
     const key = `upload:${request.params.id}`
-    const status = await withYieldingLock(locks, key, async (lock, wanted) => {
+    const status = await locks.withLock(key, { interrupt: true, timeout: 20_000 }, async (lock) => {
         if (Number(request.query.offset) !== await database.strlen(key))
             return 409
-        for await (const chunk of addAbortSignal(wanted, request)) {
+        for await (const chunk of addAbortSignal(lock.stopping, request)) {
             lock.signal.throwIfAborted()
             await database.append(key, chunk)
         }

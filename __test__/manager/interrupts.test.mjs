@@ -1,0 +1,204 @@
+// Interrupts on the test server: the suite of all stores, and the rules that no store can change.
+import assert from "node:assert/strict"
+import { execFileSync } from "node:child_process"
+import { after, describe, test } from "node:test"
+import { LockManager, Mutex } from "ipc-mutex"
+import { createServer } from "ipc-mutex/testing"
+import { Turn } from "../../lib/reservations/turn.js"
+import { aborted, deferred, fresh, manager, rejection } from "../support/manager/world.mjs"
+import { interrupts, queued } from "./interrupts.mjs"
+
+const NEWEST = { interrupt: true }, QUEUED = { interruptible: true }, INTERRUPTED = { code: "ERR_INTERRUPTED" }
+const never = () => assert.fail("the function ran"), { setImmediate } = globalThis, turn = () => new Promise(setImmediate)
+
+const shared = createServer(), world = { url: () => shared.url }
+after(() => shared.close())
+describe("a test server", () => interrupts(world))
+
+/** Two managers of a server whose clock stands still, so that they poll only in `advance()`. */
+function setUp (t, options) {
+    t.mock.timers.enable({ apis: [ "setTimeout", "Date" ] })
+    const server = createServer({ fakeTimers: true }), [ locks, other ] = [ 0, 1 ].map(() => new LockManager(server.url, options))
+    t.after(() => Promise.all([ locks.close(), other.close() ]).then(() => server.close()))
+    const settle = () => turn().then(turn).then(turn)
+    return { server, locks, other, settle, advance: (ms) => settle().then(() => t.mock.timers.tick(ms)).then(settle) }
+}
+
+for (const [ options, interval ] of [ [ {}, 200 ], [ { interruptInterval: 5000 }, 5000 ] ])
+    test(`a holder learns of another manager's interrupt after ${interval} ms, and then polls no more`, async (t) => {
+        const { locks, other, advance } = setUp(t, options), lock = await locks.lock("a", QUEUED)
+        await other.interrupt("a")
+        await advance(interval - 1)
+        assert.equal(lock.stopping.aborted, false)
+        await advance(1)
+        assert.equal(lock.stopping.reason.code, "ERR_INTERRUPTED")
+        const reads = t.mock.method(Turn.prototype, "read").mock
+        await advance(10 * interval)
+        assert.equal(reads.callCount(), 0)
+    })
+
+test("the calls of one name share a poll, and the pause grows beyond 200 names", async (t) => {
+    const { locks, advance, settle } = setUp(t), reads = t.mock.method(Turn.prototype, "read").mock
+    const readsIn = async (ms) => {
+        await settle()
+        reads.resetCalls()
+        await advance(ms)
+        return reads.callCount()
+    }
+    const holds = [ await locks.lock("a", QUEUED) ]
+    const waiters = [ 1, 2, 3 ].map(() => assert.rejects(locks.lock("a", QUEUED), INTERRUPTED))
+    assert.equal(await readsIn(200), 1)
+    holds.push(...await Promise.all(Array.from({ length: 399 }, (_, at) => locks.lock(`b${at}`, QUEUED))))
+    assert.deepEqual([ await readsIn(200), await readsIn(399), await readsIn(1) ], [ 400, 0, 400 ])
+    await Promise.all([ locks.interrupt("a"), ...waiters, ...holds.map((lock) => lock.release()) ])
+    assert.equal(await readsIn(10_000), 0)
+})
+
+test("a manager's own interrupt needs no poll, and of a burst only the last call runs", async (t) => {
+    const { locks } = setUp(t), lock = await locks.lock("a", NEWEST)
+    const dropped = [ 1, 2, 3 ].map(() => rejection(locks.withLock("a", NEWEST, never))), last = locks.withLock("a", NEWEST, () => "ran")
+    await aborted(lock.stopping)
+    await lock.release()
+    const errors = await Promise.all(dropped)
+    assert.deepEqual([ errors.map(({ code, finished }) => [ code, finished ]), await last ], [ Array(3).fill([ "ERR_INTERRUPTED", undefined ]), "ran" ])
+})
+
+test("a plain call, a job and a call with interruptible: false are never interrupted, and signal does not abort", async (t) => {
+    const { locks, other, advance } = setUp(t), end = deferred(), begun = deferred()
+    const holds = [ await locks.lock("plain"), await locks.lock("firm", { interrupt: true, interruptible: false }) ], meant = await locks.lock("meant", QUEUED)
+    const job = locks.once("job", { every: 1000 }, (lock) => begun.resolve(lock) ?? end.promise)
+    holds.push(await begun.promise)
+    await Promise.all([ locks, other ].flatMap((each) => [ "plain", "firm", "job", "meant" ].map((name) => each.interrupt(name))))
+    await advance(200)
+    assert.deepEqual([ ...holds, meant ].map((lock) => [ lock.stopping.aborted, lock.signal.aborted ]), [ ...Array(3).fill([ false, false ]), [ true, false ] ])
+    end.resolve()
+    await job
+})
+
+test("an interrupt stands if its call times out, but a signal that had aborted interrupts nobody", async (t) => {
+    const { locks, other, advance } = setUp(t), lock = await locks.lock("a", QUEUED)
+    for (const each of [ locks, other ])
+        await assert.rejects(each.withLock("a", { ...NEWEST, signal: AbortSignal.abort() }, never), { name: "AbortError" })
+    await advance(200)
+    assert.equal(lock.stopping.aborted, false)
+    const late = assert.rejects(other.withLock("a", { ...NEWEST, timeout: 50 }, never), { code: "ERR_TIMEOUT", message: /lock "a" .* within 50 ms/ })
+    await advance(200)
+    await late
+    assert.equal(lock.stopping.aborted, true)
+})
+
+test("a waiter obeys its signal and close(), and shutdown() waits for a call that has yet to request its lock", async (t) => {
+    const { server, locks, other, settle } = setUp(t), stop = new AbortController()
+    await server.hold("a")
+    const cancelled = assert.rejects(other.lock("a", { ...QUEUED, signal: stop.signal }), { name: "AbortError" })
+    const closed = assert.rejects(other.lock("a", QUEUED), { code: "ERR_CLOSED" })
+    await settle()
+    stop.abort()
+    await Promise.all([ cancelled, closed, other.close() ])
+    await assert.rejects(other.interrupt("a"), { code: "ERR_CLOSED" })
+    const call = locks.withLock("b", NEWEST, (lock) => settle().then(() => [ lock.stopping.reason.code, lock.signal.aborted ]))
+    await locks.shutdown()
+    assert.deepEqual(await call, [ "ERR_CLOSED", false ])
+})
+
+test("in an outage, interrupt() rejects, and calls wait up to their timeout and maxPending", async (t) => {
+    const { server, locks, advance } = setUp(t, { maxPending: 2 })
+    await locks.open()
+    server.disconnect()
+    await assert.rejects(locks.interrupt("a"), { code: "ERR_CONNECT" })
+    const brief = assert.rejects(locks.withLock("b", { ...NEWEST, timeout: 1000 }, never), { code: "ERR_TIMEOUT" })
+    const waiting = [ 1, 2 ].map(() => assert.rejects(locks.withLock("a", QUEUED, never), INTERRUPTED))
+    await assert.rejects(locks.withLock("a", QUEUED, never), { code: "ERR_QUEUE_FULL" })
+    const newest = locks.withLock("a", NEWEST, () => "ran")
+    await Promise.all([ advance(1000), brief, ...waiting ])
+    server.reconnect()
+    await advance(1000)
+    assert.equal(await newest, "ran")
+})
+
+for (const [ title, options ] of Object.entries({ "by default": {}, "with detectDeadlocks": { detectDeadlocks: true } }))
+    test(`${title}, a call inside its own hold is refused, and interrupts nobody`, async (t) => {
+        const locks = manager(t, world, options), other = manager(t, world), name = fresh(), REFUSED = { code: "ERR_DEADLOCK", message: /interrupt itself/ }
+        await locks.withLock(name, QUEUED, async (lock) => {
+            await assert.rejects(locks.withLock(name, NEWEST, never), REFUSED)
+            await assert.rejects(other.lock(name, NEWEST), REFUSED)
+            await locks.withLock(fresh(), NEWEST, () => assert.rejects(locks.withLock(name, NEWEST, never), REFUSED))
+            assert.equal(lock.stopping.aborted, false)
+        })
+    })
+
+test("a holder may press the stop button, interrupt other names, and start a call for after its release", async (t) => {
+    const locks = manager(t, world), name = fresh(), inner = fresh(), released = deferred()
+    let next
+    await locks.withLock(name, NEWEST, async (lock) => {
+        next = released.promise.then(() => locks.withLock(name, NEWEST, () => "ran"))
+        const first = await locks.lock(inner, NEWEST), second = locks.withLock(inner, NEWEST, () => {})
+        await aborted(first.stopping)
+        await Promise.all([ first.release(), second, locks.interrupt(name) ])
+        assert.equal(lock.stopping.aborted, true)
+    })
+    released.resolve()
+    assert.equal(await next, "ran")
+})
+
+test("with reentrant, a nested call interrupts nobody, and stops with the outer one", async (t) => {
+    const locks = manager(t, world, { reentrant: true }), other = manager(t, world, { interruptInterval: 10 }), name = fresh(), begun = deferred()
+    const outer = locks.withLock(name, NEWEST, () => begun.promise.then(() => locks.withLock(name, NEWEST, async (lock) => {
+        const before = [ lock.stopping.aborted, (await other.query()).pending.length ]
+        await other.interrupt(name)
+        return [ ...before, (await aborted(lock.stopping)).code ]
+    })))
+    await locks.reservation(name)
+    const waiter = assert.rejects(other.withLock(name, QUEUED, never), INTERRUPTED)
+    await queued(other, name)
+    begun.resolve()
+    assert.deepEqual([ await outer, await waiter ], [ [ false, 1, "ERR_INTERRUPTED" ], undefined ])
+})
+
+test("a subclass whose lock() renames is interrupted under the new name", async (t) => {
+    class Tenant extends LockManager {
+        lock (name, options) { return super.lock(`tenant:${name}`, options) }
+    }
+    const locks = new Tenant(shared.url), name = fresh()
+    t.after(() => locks.close())
+    await locks.withLock(name, NEWEST, async (lock) => {
+        await assert.rejects(locks.withLock(name, NEWEST, never), { code: "ERR_DEADLOCK" })
+        await locks.interrupt(name)
+        assert.equal(lock.stopping.aborted, false)
+        await locks.interrupt(`tenant:${name}`)
+        assert.equal(lock.stopping.aborted, true)
+    })
+})
+
+test("bad input gets an error that names the cause, and interrupts nobody", async (t) => {
+    const locks = manager(t, { url: () => "spm:" }), name = fresh(), lock = await locks.lock(name, QUEUED), mutex = new Mutex(`spm:${name}`)
+    const semaphore = locks.semaphore(name, { permits: 2 }), [ TYPE, VALUE ] = [ "ERR_INVALID_ARG_TYPE", "ERR_INVALID_ARG_VALUE" ]
+    await mutex.open()
+    t.after(() => mutex.close())
+    for (const option of [ "interrupt", "interruptible" ]) {
+        const set = { [option]: true }, elsewhere = [ VALUE, new RegExp(`"${option}": only a manager's lock\\(\\) and withLock`) ]
+        const wrong = [
+            [ name, { [option]: "yes" }, TYPE, /must be a boolean/ ], [ [ name ], set, VALUE, /need one name/ ],
+            [ name, { ...set, shared: true }, VALUE, /combined with "options.shared"/ ], [ name, { ...set, steal: true }, VALUE, /combined with "options.steal"/ ],
+            [ "x".repeat(4090), set, "ERR_INVALID_URL", /too long/ ]
+        ]
+        for (const [ names, options, code, message ] of wrong)
+            for (const call of [ locks.lock(names, options), locks.withLock(names, options, never) ].map(rejection))
+                assert.deepEqual(await call.then((error) => [ error.code, message.test(error.message) ]), [ code, true ])
+        for (const call of [ () => locks.tryLock(name, set), () => semaphore.lock(set), () => semaphore.withLock(set, never), () => mutex.lock(set) ])
+            await assert.rejects(call, { code: elsewhere[0], message: elsewhere[1] })
+    }
+    await assert.rejects(locks.interrupt([ name ]), { code: TYPE })
+    await assert.rejects(locks.interrupt(name, { timeout: 1 }), { code: VALUE })
+    assert.equal(await locks.withLock([ fresh() ], { interrupt: false, interruptible: false, shared: true }, () => lock.stopping.aborted), false)
+    assert.throws(() => new LockManager("spm:", { interruptInterval: "1s" }), { code: TYPE })
+    for (const interruptInterval of [ 0, 1, NaN, 60_001, Infinity ])
+        assert.throws(() => new LockManager("spm:", { interruptInterval }), { code: "ERR_OUT_OF_RANGE", message: /interruptInterval/ })
+})
+
+test("a program that uses neither interrupts nor stopping loads none of their modules", () => {
+    const program = `const locks = new (require("./index.js").LockManager)("spm:")
+        locks.withLock("a", { timeout: 1000 }, (lock) => lock.signal).then(() => locks.shutdown())
+            .then(() => console.log(Object.keys(require.cache).filter((path) => /interrupts.\\w+\\.js|stopping\\.js|process-stop\\.js/.test(path)).length))`
+    assert.equal(execFileSync(process.execPath, [ "-e", program ], { cwd: new URL("../../", import.meta.url), encoding: "utf8" }).trim(), "0")
+})

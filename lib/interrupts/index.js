@@ -1,0 +1,207 @@
+// @ts-check
+"use strict"
+
+/*
+ * Implements `interrupt()`, and the options `interrupt` and `interruptible`.
+ *
+ * An interrupt rewrites a record beside the name's lock (record.js). An interruptible call notes the record's token when it arrives, and is interrupted
+ * once it sees a larger one (watcher.js). So the store orders the calls, an interrupt concerns only those before it, and a killed caller leaves nothing
+ * that could stop a later call. The lock alone excludes: a missed interrupt gives no second holder. enclosing.js keeps a call from interrupting itself.
+ */
+
+const aborts = require("../core/aborts.js")
+const realm = require("../host/realm.js")
+const { withWarning } = require("../diagnostics/long-hold.js")
+const { MutexError, retraced } = require("../errors.js")
+const { checkName } = require("../input/limits.js")
+const { INTERRUPT } = require("../input/names.js")
+const { check, holdOf } = require("../lock.js")
+const { wrongValue } = require("../messages/argument-errors.js")
+const { checkNotHeld, claimFrame, inFrame } = require("./enclosing.js")
+const { interruption, readToken } = require("./record.js")
+const { Watcher } = require("./watcher.js")
+
+/** @typedef {import("../reservations/turn.js").Turn} Turn */
+/** @typedef {import("../input/call-options.js").Given} Given */
+
+/**
+ * The records among the reservations.
+ * @typedef {object} Records
+ * @property {<T>(id: string, call: (turn: Turn) => Promise<T>) => Promise<T>} run runs `call` after the manager's earlier calls for this record
+ * @property {(name: string, timeout: number | undefined, expiry: string) => import("../reservations/wait.js").Wait} wait
+ */
+
+/** The default of the option `interruptInterval`, in milliseconds. It suits all stores, because each sends the reads of one poll together. */
+const INTERVAL = 200
+
+/**
+ * @param {unknown} name
+ * @returns {asserts name is string}
+ */
+function checkOneName (name) {
+    if (typeof name !== "string")
+        throw wrongValue("\"options.interrupt\" and \"options.interruptible\" need one name, as a string")
+}
+
+class Interrupts {
+    #setup
+    #connection
+    #records
+    #watcher
+    /** @type {Map<string, number>} by the record's id, how many calls wait for the record, and have yet to request their lock */
+    #arriving = new Map()
+
+    /**
+     * @param {import("../manager/setup.js").Setup} setup
+     * @param {import("../connection/connection.js").Connection} connection the manager's
+     * @param {Records} records
+     */
+    constructor (setup, connection, records) {
+        this.#setup      = setup
+        this.#connection = connection
+        this.#records    = records
+        this.#watcher    = new Watcher(setup, setup.options.interruptInterval ?? INTERVAL, (id) => records.run(id, readToken))
+    }
+
+    /** @param {string} name */
+    async interrupt (name) {
+        const { id } = this.#recordOf(name)
+        this.#watcher.stop(id)
+        try {
+            await this.#setup.shutdown.work.during(() => this.#records.run(id, interruption()))
+        }
+        catch (error) {
+            throw retraced(error)
+        }
+    }
+
+    /**
+     * @param {unknown} name
+     * @param {() => Promise<unknown>} call an ordinary `withLock()`, whose request comes to `lock()` below
+     */
+    withLock (name, call) {
+        checkOneName(name)
+        return inFrame(call)
+    }
+
+    /**
+     * @param {unknown} name
+     * @param {Given} given
+     * @returns {Promise<object>} the lock
+     */
+    async lock (name, given) {
+        checkOneName(name)
+        const { options: { maxPending, warnAfter }, errors, shutdown } = this.#setup, { id, url } = this.#recordOf(name), frame = claimFrame(url)
+        if (given.signal?.aborted)
+            throw aborts.reasonOf(given.signal)
+        if (given.interrupt)
+            checkNotHeld(url, name)
+        // The lock's queue does not count these calls yet, and in an outage they would pile up. If the newest call wins, it replaces them.
+        const arriving = this.#arriving.get(id) ?? 0
+        if (arriving >= maxPending && !(given.interrupt && given.interruptible))
+            throw errors.queueFull(name, arriving)
+        if (given.interrupt)
+            this.#watcher.stop(id)
+        const lock = await shutdown.work.during(() => this.#lock(name, id, withWarning(given, warnAfter)))
+        if (frame !== undefined)
+            frame.hold = /** @type {import("../core/hold.js").Hold} */ (holdOf(lock))
+        return lock
+    }
+
+    /**
+     * @param {string} name
+     * @param {string} id
+     * @param {Given} given
+     */
+    async #lock (name, id, given) {
+        const { place: { clock }, shutdown } = this.#setup, { timeout, interrupt, interruptible } = given, watcher = this.#watcher
+        const precedesShutdown = shutdown.isServing, end = clock.now() + (timeout ?? 0), waiting = new realm.AbortController()
+        const timeLeft = () => timeout && Math.max(0, end - clock.now())
+        /** @type {any} */
+        let lock
+        /** @type {Error | undefined} */
+        let interrupted
+        /** Ends the wait, or tells the holder. */
+        let tell = (/** @type {Error} */ reason) => waiting.abort(reason)
+        /** @type {import("./watcher.js").Call} */
+        const call = { stop: () => tell(interrupted = new MutexError("ERR_INTERRUPTED", `a later call has interrupted this call for lock "${name}"`)) }
+        /**
+         * Like a request for a lock, a step outlasts an outage, and obeys the call's timeout and signal.
+         * @param {(turn: Turn) => Promise<unknown>} attempt
+         */
+        const step = (attempt) => {
+            const wait = this.#records.wait(name, timeLeft(), `lock "${name}" was not acquired within ${timeout} ms`)
+            return wait.run(() => this.#records.run(id, attempt).then(() => wait.grant(/** @type {any} */ (undefined))), waiting.signal)
+        }
+        const write = interrupt ? interruption() : undefined, leave = () => watcher.delete(id, call)
+        const unlisten = given.signal && aborts.listen(given.signal, (reason) => waiting.abort(reason))
+        if (interruptible)
+            watcher.add(id, call)
+        try {
+            await this.#arrive(id, step(async (turn) => {
+                // If a later call of this manager has stopped this one already, its write serves for both.
+                if (interrupted !== undefined)
+                    return
+                const written = await write?.(turn), latest = written?.latest ?? await readToken(turn)
+                watcher.arrived(id, call, written?.own ?? latest)
+                watcher.saw(id, latest)
+            }))
+            const answer = this.#connection.request(name, "LOCK", { ...given, timeout: timeLeft(), total: timeout, signal: waiting.signal })
+            if (precedesShutdown)
+                this.#connection.countForShutdown(answer)
+            lock = await answer
+            // The lock may have come before the next poll. Without this read, an interrupted call could run after the one that interrupted it.
+            if (interruptible)
+                await step(async (turn) => watcher.saw(id, await readToken(turn)))
+            waiting.signal.throwIfAborted()
+            check(lock)
+        }
+        catch (error) {
+            leave()
+            await lock?.release().catch(() => {})
+            throw error === interrupted ? retraced(error) : error
+        }
+        finally {
+            unlisten?.()
+        }
+        const hold = /** @type {import("../core/hold.js").Hold} */ (holdOf(lock))
+        tell = (reason) => hold.stop(reason)
+        hold.watchEnd(leave)
+        return lock
+    }
+
+    /**
+     * Counts a call in `#arriving` until its first step has ended.
+     * @param {string} id
+     * @param {Promise<unknown>} step
+     */
+    async #arrive (id, step) {
+        const arriving = this.#arriving
+        arriving.set(id, (arriving.get(id) ?? 0) + 1)
+        try {
+            await step
+        }
+        finally {
+            const left = /** @type {number} */ (arriving.get(id)) - 1
+            if (left === 0)
+                arriving.delete(id)
+            else
+                arriving.set(id, left)
+        }
+    }
+
+    /**
+     * @param {string} name
+     * @returns {{ id: string, url: string }} the id of the name's record, and the URL of its lock
+     */
+    #recordOf (name) {
+        const { place, shutdown } = this.#setup
+        if (shutdown.isClosed)
+            throw shutdown.error()
+        const { id, url } = place.lockOf(name)
+        checkName(url + INTERRUPT)
+        return { id: id + INTERRUPT, url }
+    }
+}
+
+module.exports = { Interrupts }
