@@ -27,7 +27,7 @@ import { HEAD, cells, table } from "../benches/harness/table.mjs"
 
 const GROUPS = [
     "route", "calls", "network", "records", "reservations", "spm", "names", "permits", "mpm", "lpm", "redis", "pgsql", "etcd", "consul", "rpm",
-    "standbys", "jobs", "schedules", "mongodb", "costs", "features", "callers", "lookups", "package", "first"
+    "standbys", "jobs", "schedules", "mongodb", "costs", "features", "callers", "lookups", "patterns", "package", "first"
 ]
 
 const flag = { type: "boolean" }

@@ -7,11 +7,12 @@ import { test } from "node:test"
 import { calls, inThread, steady } from "../../benches/harness/alone.mjs"
 import { connector } from "../../benches/harness/connector.mjs"
 import { order } from "../../benches/harness/contended.mjs"
+import { takeOver } from "../../benches/harness/handover.mjs"
 import { batches, measure } from "../../benches/harness/rounds.mjs"
 import { takeTurns } from "../../benches/harness/slices.mjs"
 import { finishSteady, prepareSteady, steadySlice } from "../../benches/workloads/steady.mjs"
 
-const NO_LOCK = "export const none = () => ({ lock: () => ({ acquire () {}, release () {} }), under: (...args) => args.at(-1)() })"
+const NO_LOCK = "export const none = () => ({ lock: () => ({ acquire () {}, release () {} }), under: (...args) => args.at(-1)(AbortSignal.any([])) })"
 
 /** A contender that lets everybody in. */
 function withoutLock (t) {
@@ -32,6 +33,10 @@ for (const [ name, load ] of Object.entries(LOADS))
     test(`${name}: a contender that lets everybody in fails the run`, async (t) => {
         await assert.rejects(takeTurns([ { load, contender: withoutLock(t), target: { permits: 1 } } ], { quick: true }), /holders/)
     })
+
+test("an interrupting call that does not wait for the holder fails the run", async (t) => {
+    await assert.rejects(takeTurns([ { load: takeOver, contender: withoutLock(t), target: {} } ], { quick: true }), /before the holder let go/)
+})
 
 test("steady callers stay queued between slices, and all end with the round", async () => {
     let calls = 0, last

@@ -56,6 +56,32 @@ export const handOver = {
     }
 }
 
+/** A `Load`: one process holds the lock until the call of another stops it. Its times are nanoseconds from that call to the start of its function. */
+export const takeOver = {
+    processes: 2, slices: 15,
+    async start ([ holder, newcomer ], contender) {
+        const name = freshId("takeover"), times = []
+        const swap = async () => {
+            await holder.call("takeOver", { name })
+            // A holder polls every 200 ms, and the call must come at any point of that interval.
+            await sleep(200 * Math.random())
+            const { asked, entered } = await newcomer.call("takeOver", { name }), left = await holder.call("endTurn")
+            if (entered < left)
+                throw new Overlap(`${contender.name}: granted ${left - entered} ns before the holder let go`)
+            await newcomer.call("endTurn")
+            return entered - asked
+        }
+        await swap()
+        return {
+            async slice () {
+                times.push(await swap())
+                return 1
+            },
+            values: () => latency(times)
+        }
+    }
+}
+
 /** @returns nanoseconds from the SIGKILL of a holder to the end of acquire() in the process that waited; the median of several */
 export async function killed (contender, target, { quick }) {
     const times = []
