@@ -69,6 +69,21 @@ for (const url of [ "spm:", "mpm:", `lpm:?dir=${encodeURIComponent(lockFolder())
         unheard(worker, "giveBack")
     })
 
+for (const url of [ "spm:", "mpm:", `lpm:?dir=${encodeURIComponent(lockFolder())}` ])
+    test(`${url.slice(0, 4)} a holder that has waited for its own thread sees a theft that it has not heard of`, url === "mpm:" ? onLinux : {}, async (t) => {
+        const worker = await thread(t, url), locks = manager(t, { url: () => url })
+        const first = await locks.lock(fresh())
+        const call = locks.withLock(first.name, (lock) => {
+            const before = lock.aborted
+            unheard(worker, "rob", lock.name)
+            return [ before, lock.aborted ]
+        })
+        await first.release()
+        const error = await rejection(call)
+        assert.deepEqual([ error.code, error.finished.value ], [ "ERR_LOCK_LOST", [ false, true ] ])
+        unheard(worker, "giveBack")
+    })
+
 /** Lets this thread hear all that another one has done: its next grant comes behind that. */
 async function hear (worker, locks) {
     const name = fresh()

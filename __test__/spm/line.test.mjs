@@ -150,7 +150,8 @@ test("a handle of a free lock asks no table, and other threads see its token and
         return (await once(worker, "message"))[0].query.held[0]
     }
     const { mock } = t.mock.method(native, "localRequest")
-    await mutex.withLock({ token: false, timeout: 60_000 }, async () => assert.equal((await holder()).token, undefined))
+    const unfenced = await mutex.withLock({ token: false, timeout: 60_000 }, async ({ token }) => [ token, typeof (await holder()).token ])
+    assert.deepEqual(unfenced, [ undefined, "bigint" ])
     const lock = await mutex.lock(), seen = await holder()
     assert.equal(mock.callCount(), 0)
     assert.equal(seen.token, lock.token)

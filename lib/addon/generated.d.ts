@@ -233,6 +233,9 @@ export declare function localSnapshots(): string
 /** The stamps of a chunk. Undefined wherever `localWords` is. */
 export declare function localStamps(chunk: number): Stamps | undefined
 
+/** The number of `localLossEpoch` in shared memory. Undefined wherever `localWords` is. */
+export declare function localThefts(): ArrayBuffer | undefined
+
 /** The words of a chunk. Undefined where the runtime allows no memory that is not its own; then JavaScript asks the table each time. */
 export declare function localWords(chunk: number): ArrayBuffer | undefined
 
@@ -268,6 +271,9 @@ export declare function machineLeave(session: number): void
 
 /** As `machineChangeMarks`, for calls with only a `number`, which later receives the marks of the folder as JSON. */
 export declare function machineListMarks(session: number, calls: string): boolean | Failure
+
+/** The words that show whether `machineHear` has anything to tell; undefined wherever `machineWords` is. See `lib/models/machine/news-flag.js`. */
+export declare function machineNewsFlag(session: number): ArrayBuffer | undefined
 
 /** Where the session's table is. */
 export declare function machinePath(session: number): string | undefined

@@ -89,14 +89,13 @@ entry! {
     /// `clusterIsCut()`: whether the channel is closed, which a thread that computes has not heard yet. On Windows, only whether the main thread has heard it.
     is_cut(0) |js, _args| {
         let (descriptor, file) = *CHANNEL.lock();
-        js.flag(descriptor == CLOSED || is_hung_up(descriptor) || file_at(descriptor) != file)
+        js.flag(descriptor == CLOSED || descriptor >= 0 && (is_hung_up(descriptor) || file_at(descriptor) != file))
     }
 }
 
 #[cfg(unix)]
 fn is_hung_up(descriptor: i32) -> bool {
     let mut request = libc::pollfd {
-        // Of a negative one, nothing is said.
         fd: descriptor,
         // Linux tells this anyway, macOS nothing to who asks for nothing.
         events: libc::POLLHUP,

@@ -12,7 +12,7 @@ use super::failure::{Failure, or_failure};
 use super::guard;
 use super::memberships::{PRIVATE, is_off, member_at};
 use super::raw::{Export, Js, Value, entry};
-use super::table::{outcome_number, ticket};
+use super::table::{outcome_answer, ticket};
 use super::wakeup::Wakeup;
 use ipc_mutex_core::error::{Error, Kind, Result};
 use ipc_mutex_core::ids::Ticket;
@@ -22,8 +22,9 @@ use napi::bindgen_prelude::{Either, Undefined};
 use napi::{Env, sys};
 use napi_derive::napi;
 use parking_lot::Mutex;
-use std::collections::HashMap;
+use rustc_hash::FxHashMap;
 use std::ptr;
+use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, LazyLock};
 
 /// A manager with many names joins, opens and closes for each lock.
@@ -49,7 +50,7 @@ struct Joined {
 
 #[derive(Default)]
 struct Sessions {
-    all: HashMap<u32, Arc<Joined>>,
+    all: FxHashMap<u32, Arc<Joined>>,
     last: u32,
 }
 
@@ -153,34 +154,33 @@ entry! {
 /// The words of the locks; undefined where there can be no view of them.
 #[napi(ts_return_type = "ArrayBuffer | undefined")]
 pub fn machine_words(js: Env, session: u32) -> guard::Result<Value> {
-    guard::run(|| {
-        let Ok(joined) = find_session(session) else {
-            return ptr::null_mut();
-        };
-        if is_off() {
-            return ptr::null_mut();
-        }
-        let words = joined.session.words();
-        let mut buffer = ptr::null_mut();
-        // `ArrayBuffer::from_external` would copy the words where the runtime refuses foreign memory.
-        // SAFETY: the memory stays in place as long as the process lives. All sides use atomic operations only.
-        let status = unsafe {
-            let data = words.as_ptr().cast_mut().cast();
-            sys::napi_create_external_arraybuffer(
-                js.raw(),
-                data,
-                size_of_val(words),
-                None,
-                ptr::null_mut(),
-                &mut buffer,
-            )
-        };
-        if status == sys::Status::napi_ok {
-            buffer
-        } else {
-            ptr::null_mut()
-        }
-    })
+    guard::run(|| view(js, session, |session| Some(session.words())))
+}
+
+/// The words that show whether `machineHear` has anything to tell; undefined wherever `machineWords` is. See `lib/models/machine/news-flag.js`.
+#[napi(ts_return_type = "ArrayBuffer | undefined")]
+pub fn machine_news_flag(js: Env, session: u32) -> guard::Result<Value> {
+    guard::run(|| view(js, session, Session::sign_to_news))
+}
+
+/// An ArrayBuffer over words of a session's table; undefined where there can be none.
+fn view(js: Env, session: u32, choose: fn(&Session) -> Option<&'static [AtomicU32]>) -> Value {
+    let joined = find_session(session).ok().filter(|_| !is_off());
+    let Some(words) = joined.and_then(|joined| choose(&joined.session)) else {
+        return ptr::null_mut();
+    };
+    let mut buffer = ptr::null_mut();
+    // `ArrayBuffer::from_external` would copy the words where the runtime refuses foreign memory.
+    // SAFETY: the memory stays in place as long as the process lives. All sides use atomic operations only.
+    let status = unsafe {
+        let data = words.as_ptr().cast_mut().cast();
+        sys::napi_create_external_arraybuffer(js.raw(), data, size_of_val(words), None, ptr::null_mut(), &mut buffer)
+    };
+    if status == sys::Status::napi_ok {
+        buffer
+    } else {
+        ptr::null_mut()
+    }
 }
 
 /// Where the words say whose requests are served, and what they say there as long as this thread's are. See `lib/models/machine/word.js`.
@@ -217,11 +217,12 @@ entry! {
 }
 
 entry! {
-    /// `machineRequest(session, handle, flags)`: the ticket if granted, minus the ticket if queued, 0 if neither, or an error as an object.
-    request(3) |js, args| {
+    /// `machineRequest(session, handle, flags, cell)`: the ticket if granted, minus the ticket if queued, 0 if neither, or an error as an object.
+    /// The fencing token of a grant goes into `cell`.
+    request(4) |js, args| {
         let RequestFlags { mode, attempt, .. } = RequestFlags::decode(js.u32(args[2]));
         match find_session(js.u32(args[0])).and_then(|joined| joined.session.request(Handle(js.u32(args[1])), mode, attempt)) {
-            Ok(outcome) => js.number(outcome_number(outcome)),
+            Ok(outcome) => outcome_answer(js, outcome, args[3]),
             Err(error) => js.error(&error),
         }
     }
@@ -233,8 +234,21 @@ fn with_ticket<R>(js: Js, args: [Value; 2], act: impl FnOnce(&Session, Ticket) -
 }
 
 entry! {
-    /// `machineFinish(session, ticket)`: releases or withdraws. News, false if there is no such request any more, or an error as an object.
-    finish(2) |js, args| ended(js, with_ticket(js, args, |session, ticket| session.finish(ticket)))
+    /// `machineFinish(session, ticket, cell)`: releases or withdraws. News, false if there is no such request any more, or an error as an object.
+    /// If the only news is a grant, the answer is its ticket, and its fencing token goes into `cell`: an array would cost more than the release.
+    finish(3) |js, args| {
+        let answer = with_ticket(js, [args[0], args[1]], |session, ticket| {
+            let news = session.finish(ticket)?;
+            if let Some([News::Granted(next)]) = news.as_deref()
+                && let Some(token) = session.token(*next)
+            {
+                js.carry(args[2], token);
+                return Ok(js.number(next.to_u64() as f64));
+            }
+            Ok(ended(js, Ok(news)))
+        });
+        answer.unwrap_or_else(|error| js.error(&error))
+    }
 }
 
 entry! {

@@ -4,6 +4,7 @@
 use super::failure::Failure;
 use super::guard;
 use ipc_mutex_core::error::Error;
+use ipc_mutex_core::ids::Token;
 use napi::bindgen_prelude::ToNapiValue;
 use napi::{Env, JsError, Status, sys};
 use std::ptr;
@@ -198,6 +199,13 @@ impl Js {
                 return &mut [];
             }
             std::slice::from_raw_parts_mut(data.cast::<T>(), length)
+        }
+    }
+
+    /// Writes a fencing token into the `BigUint64Array` of `lib/addon/carried-token.js`. Does nothing for `undefined`.
+    pub fn carry(self, cell: Value, token: Token) {
+        if let Some(first) = unsafe { self.slice::<u64>(cell) }.first_mut() {
+            *first = token.0;
         }
     }
 

@@ -4,6 +4,7 @@
 //!
 //! A call that lets in waiters of the calling thread returns them as *grants*: 0 for none, the cookie for a single one of the calling owner,
 //! and otherwise owner, cookie and ticket of each in one array. Other threads get theirs through their inboxes.
+//! A call that takes a `cell` writes the fencing token of a single grant there.
 
 use super::codes::RequestFlags;
 use super::codes::table::{GRANTED_ALREADY, UNKNOWN};
@@ -114,7 +115,7 @@ fn new_table(scope: impl Scope) -> LocalTable {
 }
 
 /// Counts thefts, each before its thief learns of the grant.
-static THEFTS: AtomicU32 = AtomicU32::new(0);
+static THEFTS: LazyLock<Arc<AtomicU32>> = LazyLock::new(Arc::default);
 
 /// The call that is running on this thread. The lists are empty between calls, and kept for their memory.
 #[derive(Default)]
@@ -157,6 +158,15 @@ impl<S: Scope> Deliver for Router<S> {
 
 /// Runs a call of `owner` that may let waiters in. Returns the grants, or the call's error code.
 fn granting<S: Scope>(js: Js, owner: u32, call: impl FnOnce(OwnerId, &mut Vec<Granted>) -> Result<(), i32>) -> Value {
+    granting_with_token::<S>(js, owner, None, call)
+}
+
+fn granting_with_token<S: Scope>(
+    js: Js,
+    owner: u32,
+    cell: Option<Value>,
+    call: impl FnOnce(OwnerId, &mut Vec<Granted>) -> Result<(), i32>,
+) -> Value {
     let owner = OwnerId(owner);
     CALLER.with(|caller| {
         let mut own = caller.own_grants.borrow_mut();
@@ -167,7 +177,12 @@ fn granting<S: Scope>(js: Js, owner: u32, call: impl FnOnce(OwnerId, &mut Vec<Gr
         let answer = match (result, served.as_slice(), own.as_slice()) {
             (Err(code), ..) => js.int(code),
             (Ok(()), [], []) => js.int(0),
-            (Ok(()), [], [grant]) if grant.cookie.cast_signed() > 0 => js.int(grant.cookie.cast_signed()),
+            (Ok(()), [], [grant]) if grant.cookie.cast_signed() > 0 => {
+                if let Some(cell) = cell {
+                    js.carry(cell, grant.token);
+                }
+                js.int(grant.cookie.cast_signed())
+            }
             (Ok(()), served, own) => js.array(served.iter().chain(own).flat_map(|grant| {
                 [grant.owner.0.into(), grant.cookie.into(), ticket_number(grant.ticket)].map(|number| js.number(number))
             })),
@@ -201,8 +216,16 @@ fn ticket_number(ticket: Ticket) -> f64 {
     ticket.to_u64() as f64
 }
 
+/// [`outcome_number`] as the answer of a call, which writes the token of a grant into `cell`.
+pub(super) fn outcome_answer(js: Js, outcome: Outcome, cell: Value) -> Value {
+    if let Outcome::Granted(_, token) = outcome {
+        js.carry(cell, token);
+    }
+    js.number(outcome_number(outcome))
+}
+
 /// The ticket if granted, minus the ticket if queued, 0 if neither.
-pub(super) fn outcome_number(outcome: Outcome) -> f64 {
+fn outcome_number(outcome: Outcome) -> f64 {
     match outcome {
         Outcome::Granted(ticket, _) => ticket_number(ticket),
         Outcome::Queued(ticket) => -ticket_number(ticket),
@@ -238,12 +261,12 @@ entry! {
 }
 
 entry! {
-    /// `…Request(handle, flags, cookie, label)`: see [`outcome_number`]. A label replaces that of the handle.
-    request<S: Scope>(4) |js, args| {
+    /// `…Request(handle, flags, cookie, label, cell)`: see [`outcome_number`]. A label replaces that of the handle.
+    request<S: Scope>(5) |js, args| {
         let RequestFlags { mode, attempt, .. } = RequestFlags::decode(js.u32(args[1]));
         let since = Some(clock::coarse_wall_ms());
         let outcome = S::table().request(Handle(js.u32(args[0])), mode, attempt, js.u32(args[2]), since, js.shared_string(args[3]));
-        js.number(outcome.map_or(0.0, outcome_number))
+        outcome_answer(js, outcome.unwrap_or(Outcome::Busy), args[4])
     }
 }
 
@@ -265,8 +288,8 @@ entry! {
 }
 
 entry! {
-    /// `…Release(owner, ticket)`: grants, or [`UNKNOWN`].
-    release<S: Scope>(2) |js, args| granting::<S>(js, js.u32(args[0]), |owner, own| {
+    /// `…Release(owner, ticket, cell)`: grants, or [`UNKNOWN`].
+    release<S: Scope>(3) |js, args| granting_with_token::<S>(js, js.u32(args[0]), Some(args[2]), |owner, own| {
         S::table().release(ticket(js, args[1]).ok_or(UNKNOWN)?, owner, own).map_err(|_| UNKNOWN)
     })
 }
@@ -363,6 +386,12 @@ entry! {
 entry! {
     /// `localLossEpoch()`: a number that changes with each theft.
     loss_epoch(0) |js, _args| js.number(f64::from(THEFTS.load(Ordering::SeqCst)))
+}
+
+/// The number of `localLossEpoch` in shared memory. Undefined wherever `localWords` is.
+#[napi(ts_return_type = "ArrayBuffer | undefined")]
+pub fn local_thefts(js: Env) -> guard::Result<Either<Value, Undefined>> {
+    guard::run(|| shared(js, Arc::clone(&THEFTS)).into())
 }
 
 entry! {

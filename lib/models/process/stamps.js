@@ -29,13 +29,12 @@ class Stamps {
      * than this lost hold now gets. So the caller must verify the hold before its token is used.
      * @param {number} offset of the word
      * @param {number} handle the addon's number of the mutex that holds the lock
-     * @param {boolean} fenced whether to draw a fencing token
-     * @returns {bigint | undefined} the token
+     * @returns {bigint} the fencing token
      */
-    write (offset, handle, fenced) {
+    write (offset, handle) {
         const at = offset * FIELDS
-        const token = fenced ? BigInt.asUintN(64, Atomics.add(this.#lastToken, 0, 1n) + 1n) : undefined
-        this.#tokens[at + TOKEN]   = token ?? 0n
+        const token = BigInt.asUintN(64, Atomics.add(this.#lastToken, 0, 1n) + 1n)
+        this.#tokens[at + TOKEN]   = token
         // eslint-disable-next-line no-restricted-properties -- `query()` shows this time to people, so it is the wall clock's
         this.#numbers[at + SINCE]  = Date.now()
         this.#numbers[at + HANDLE] = handle

@@ -25,7 +25,7 @@ const BUCKETS: usize = 16_384;
 #[cfg(loom)]
 const BUCKETS: usize = 1;
 
-/// How many places a block has, and how many words a place: the length of the name, then its bytes.
+/// How many places a block has, and how many words a place: the length of the name, then its bytes. The block ends with a time for each place.
 #[cfg(not(loom))]
 pub const PLACES: usize = 64;
 #[cfg(not(loom))]
@@ -34,6 +34,9 @@ pub const PLACE: usize = 32;
 pub const PLACES: usize = 1;
 #[cfg(loom)]
 pub const PLACE: usize = 2;
+
+/// The words of a time: when the hold began, as an `f64` of milliseconds since 1970, or 0. Only snapshots show it.
+const TIME: usize = 2;
 
 /// Where a thread writes which name it takes. Counted from 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -121,7 +124,7 @@ impl Names {
             self.blocks.push(None);
             self.blocks.len() - 1
         });
-        let words = zeros(PLACES * PLACE);
+        let words = zeros(PLACES * (PLACE + TIME));
         self.blocks[free] = Some(Block {
             handle,
             words: words.clone(),
@@ -164,6 +167,15 @@ impl Names {
             .flat_map(|word| word.load(Ordering::Relaxed).to_ne_bytes());
         let name: Vec<u8> = bytes.take(length).collect();
         (length > 0).then(|| (block.handle, String::from_utf8_lossy(&name).into_owned()))
+    }
+
+    /// When the hold at a place began, if its thread has written that.
+    pub(super) fn since(&self, place: Place) -> Option<u64> {
+        let at = PLACES * PLACE + place.position() % PLACES * TIME;
+        let words = self.block(place)?.words[at..].first_chunk::<TIME>()?;
+        let bytes = words.each_ref().map(|word| word.load(Ordering::Relaxed).to_ne_bytes());
+        let since = f64::from_ne_bytes(*bytes.as_flattened().as_array()?) as u64;
+        (since != 0).then_some(since)
     }
 
     /// The hold that was taken at a place is in the table now.

@@ -430,7 +430,7 @@ impl State {
         let tag = Tag {
             handle,
             cookie: 0,
-            since: None,
+            since: self.names.as_ref().and_then(|names| names.since(place)),
             who: open.map(|open| open.who.clone()).unwrap_or_default(),
         };
         let owner = open.map_or(NOBODY, |open| open.owner);

@@ -1,6 +1,6 @@
 //! What a JavaScript thread has with one table: its slot, and the event that wakes it.
 
-use super::layout::{REQUESTS, SLOT_SIGN};
+use super::layout::{REQUESTS, SLOT_NEWS, SLOT_SIGN};
 use super::looks::Crowd;
 use super::member::Member;
 use super::memory::{self, Fault};
@@ -87,6 +87,13 @@ impl Session {
     /// Where the memory says whose requests are served: the [`Opened::sign`] of all its mutexes.
     pub fn sign(&self) -> Option<u32> {
         u32::try_from(slot_at(self.slot).ok()? + SLOT_SIGN).ok()
+    }
+
+    /// The words of this thread's slot, from its sign to the first entry of its news. JavaScript reads the last and then the first: with no news and the
+    /// [`owner`](Self::owner)'s sign, [`hear`](Self::hear) would tell nothing. A theft enters the news, and an eviction clears the sign, before anybody else holds.
+    pub fn sign_to_news(&self) -> Option<&'static [AtomicU32]> {
+        let at = slot_at(self.slot).ok()?;
+        self.words().get(at + SLOT_SIGN..=at + SLOT_NEWS)
     }
 
     /// What the memory says where a sign is, as long as the table serves this process.
