@@ -127,6 +127,26 @@ for (const [ title, options ] of Object.entries({ "by default": {}, "with detect
         })
     })
 
+test("detectDeadlocks finds an awaited call inside a hold or a handle, and spares one that is not awaited", async (t) => {
+    const locks = manager(t, { url: () => "spm:" }, { detectDeadlocks: true }), FOUND = { code: "ERR_DEADLOCK", message: /would wait forever/ }
+    for (const [ outer, inner ] of [ [ {}, NEWEST ], [ QUEUED, QUEUED ], [ NEWEST, {} ] ]) {
+        const name = fresh()
+        await assert.rejects(locks.withLock(name, outer, async () => { await locks.withLock(name, inner, never) }), FOUND)
+        const end = deferred(), later = []
+        const running = locks.withLock(name, outer, async () => {
+            later.push(locks.withLock(name, inner, () => "ran"))
+            await end.promise
+        })
+        await queued(locks, name).then(turn).then(turn)
+        end.resolve()
+        assert.deepEqual([ await running, await later[0] ], [ undefined, "ran" ])
+    }
+    await assert.rejects(async () => {
+        await using lock = await locks.lock(fresh(), NEWEST)
+        await locks.withLock(lock.name, NEWEST, never)
+    }, FOUND)
+})
+
 test("a holder may press the stop button, interrupt other names, and start a call for after its release", async (t) => {
     const locks = manager(t, world), name = fresh(), inner = fresh(), released = deferred()
     let next

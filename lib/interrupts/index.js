@@ -31,6 +31,13 @@ const { Watcher } = require("./watcher.js")
  * @property {(name: string, timeout: number | undefined, expiry: string) => import("../reservations/wait.js").Wait} wait
  */
 
+/**
+ * What must learn of a call's hold: its frame if it is a `withLock()`, and the report to `detectDeadlocks`.
+ * @typedef {object} Trackers
+ * @property {import("./enclosing.js").Frame | undefined} frame
+ * @property {ReturnType<NonNullable<import("../manager/setup.js").Setup["detector"]>["group"]> | undefined} group
+ */
+
 /** The default of the option `interruptInterval`, in milliseconds. It suits all stores, because each sends the reads of one poll together. */
 const INTERVAL = 200
 
@@ -88,10 +95,11 @@ class Interrupts {
      * @param {unknown} name
      * @param {Given} given
      * @returns {Promise<object>} the lock
+     * @throws {Error} if the call is refused before it begins
      */
-    async lock (name, given) {
+    lock (name, given) {
         checkOneName(name)
-        const { options: { maxPending, warnAfter }, errors, shutdown } = this.#setup, { id, url } = this.#recordOf(name), frame = claimFrame(url)
+        const { options: { maxPending, warnAfter }, detector, errors, shutdown } = this.#setup, { id, url } = this.#recordOf(name), frame = claimFrame(url)
         if (given.signal?.aborted)
             throw aborts.reasonOf(given.signal)
         if (given.interrupt)
@@ -100,20 +108,22 @@ class Interrupts {
         const arriving = this.#arriving.get(id) ?? 0
         if (arriving >= maxPending && !(given.interrupt && given.interruptible))
             throw errors.queueFull(name, arriving)
-        if (given.interrupt)
-            this.#watcher.stop(id)
-        const lock = await shutdown.work.during(() => this.#lock(name, id, withWarning(given, warnAfter)))
-        if (frame !== undefined)
-            frame.hold = /** @type {import("../core/hold.js").Hold} */ (holdOf(lock))
-        return lock
+        // The deadlock detector must follow the caller's promise, and not the request that the package awaits. It does so for a group.
+        const group = detector?.group(), options = withWarning(given, warnAfter)
+        const call = () => shutdown.work.during(() => this.#lock(name, id, options, { frame, group }))
+        if (group === undefined)
+            return call()
+        this.#connection.connect()
+        return group.run(call, new Set(given.timeout === undefined ? [ url ] : []), false)
     }
 
     /**
      * @param {string} name
      * @param {string} id
      * @param {Given} given
+     * @param {Trackers} trackers
      */
-    async #lock (name, id, given) {
+    async #lock (name, id, given, { frame, group }) {
         const { place: { clock }, shutdown } = this.#setup, { timeout, interrupt, interruptible } = given, watcher = this.#watcher
         const precedesShutdown = shutdown.isServing, end = clock.now() + (timeout ?? 0), waiting = new realm.AbortController()
         const timeLeft = () => timeout && Math.max(0, end - clock.now())
@@ -135,8 +145,11 @@ class Interrupts {
         }
         const write = interrupt ? interruption() : undefined, leave = () => watcher.delete(id, call)
         const unlisten = given.signal && aborts.listen(given.signal, (reason) => waiting.abort(reason))
+        if (interrupt)
+            watcher.stop(id)
         if (interruptible)
             watcher.add(id, call)
+        group?.began((error) => waiting.abort(error), given.signal !== undefined)
         try {
             await this.#arrive(id, step(async (turn) => {
                 // If a later call of this manager has stopped this one already, its write serves for both.
@@ -146,7 +159,8 @@ class Interrupts {
                 watcher.arrived(id, call, written?.own ?? latest)
                 watcher.saw(id, latest)
             }))
-            const answer = this.#connection.request(name, "LOCK", { ...given, timeout: timeLeft(), total: timeout, signal: waiting.signal })
+            const request = () => this.#connection.request(name, "LOCK", { ...given, timeout: timeLeft(), total: timeout, signal: waiting.signal })
+            const answer = group === undefined ? request() : group.ask(request)
             if (precedesShutdown)
                 this.#connection.countForShutdown(answer)
             lock = await answer
@@ -155,6 +169,13 @@ class Interrupts {
                 await step(async (turn) => watcher.saw(id, await readToken(turn)))
             waiting.signal.throwIfAborted()
             check(lock)
+            const hold = /** @type {import("../core/hold.js").Hold} */ (holdOf(lock))
+            tell = (reason) => hold.stop(reason)
+            hold.watchEnd(leave)
+            group?.held([ hold ])
+            if (frame !== undefined)
+                frame.hold = hold
+            return lock
         }
         catch (error) {
             leave()
@@ -162,12 +183,9 @@ class Interrupts {
             throw error === interrupted ? retraced(error) : error
         }
         finally {
+            group?.settled()
             unlisten?.()
         }
-        const hold = /** @type {import("../core/hold.js").Hold} */ (holdOf(lock))
-        tell = (reason) => hold.stop(reason)
-        hold.watchEnd(leave)
-        return lock
     }
 
     /**
