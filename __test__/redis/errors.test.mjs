@@ -15,6 +15,7 @@ import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { redis, tlsFiles } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
+import { NO_LANE } from "./topology.mjs"
 
 watchLeaks()
 
@@ -331,7 +332,8 @@ test("a system without CA certificates has those of Node.js", async (t) => {
 for (const hasRoom of [ true, false ])
     test(`out of memory, a waiting reader takes the lock that it is granted, ${hasRoom ? "with" : "without"} a connection for renewals`, async (t) => {
         const server = await redis(t)
-        const [ writer, reader ] = [ await opened(t, server.url("foo", { ttl: 9, grace: 0 })), await opened(t, server.url("foo", { ttl: 10, grace: 0 })) ]
+        const writer = await opened(t, server.url("foo", { ttl: 9, grace: 0 }))
+        const reader = await opened(t, server.url("foo", { ttl: 10, grace: 0, ...NO_LANE }))
         const lock = await writer.lock()
         await waitFor(async () => (await server.admin.clients()).length >= 4, { what: "the writer's connection for renewals" })
         if (!hasRoom)

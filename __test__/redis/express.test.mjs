@@ -26,7 +26,7 @@ async function split (t, params = {}) {
     const proxy = await startProxy(server, t)
     const far = await opened(t, server.url("foo", params, proxy.port))
     await warm(far)
-    // Shared requests and queries never go by the lane, and another server's name has locks of its own in this process.
+    // Steals and queries never go by the lane, and another server's name has locks of its own in this process.
     const near = await opened(t, server.url("foo", { ...params, connect_timeout: 30 }))
     return { server, proxy, far, near }
 }

@@ -24,7 +24,8 @@ const lockByLane = (mutex) => waitFor(async () => {
 async function refusesOtherNode (t, first, second, params) {
     const proxy = await startProxy(first, t)
     const mutex = await opened(t, first.url("foo", { ...PATIENT, ...params }, proxy.port))
-    await mutex.withLock({ shared: true }, () => {})
+    // A steal opens no lane.
+    await mutex.withLock({ steal: true }, () => {})
     await waitFor(async () => (await first.admin.clients()).length === 2, { what: "the connection for renewals" })
     proxy.turnTo(second.port, { keep: true })
     const before = proxy.accepted

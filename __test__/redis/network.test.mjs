@@ -12,6 +12,7 @@ import { startProxy } from "../support/proxy.mjs"
 import { redis } from "../support/servers.mjs"
 import { LATE, assertInTime, hasCode, retryAfterStall } from "../support/stalls.mjs"
 import { waitFor } from "../support/waiting.mjs"
+import { NO_LANE } from "./topology.mjs"
 
 watchLeaks()
 
@@ -49,7 +50,7 @@ test("connections that all go silent at once cost no hold, if new ones work: the
     await retryAfterStall(t, async () => {
         const server = await redis(t)
         const proxy = await startProxy(server, t)
-        const far = await opened(t, server.url("foo", { ttl: 3, connect_timeout: 1 }, proxy.port))
+        const far = await opened(t, server.url("foo", { ttl: 3, connect_timeout: 1, ...NO_LANE }, proxy.port))
         const lock = await far.lock({ shared: true })
         await waitFor(() => proxy.connections() === 2 || lock.signal.aborted, { what: "the connection for renewals" })
         proxy.forget()
@@ -79,7 +80,7 @@ test("a connection that was given up is ended at the server, so that nothing on 
 test("a connection that has the number of an earlier one of this process, before the server was restarted, is not ended for that", async (t) => {
     const server = await redis(t)
     // Two clients in the eyes of the server, in one process.
-    const mutexes = [ await opened(t, server.url("foo", { ttl: 60, grace: 0 })), await opened(t, server.url("foo", { ttl: 90 })) ]
+    const mutexes = [ await opened(t, server.url("foo", { ttl: 60, grace: 0, ...NO_LANE })), await opened(t, server.url("foo", { ttl: 90, ...NO_LANE })) ]
     let back = 0
     for (const mutex of mutexes)
         mutex.on("reconnect", () => back++)

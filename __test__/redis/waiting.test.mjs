@@ -7,6 +7,7 @@ import { contender, holder, opened, pending } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { redis } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
+import { NO_LANE } from "./topology.mjs"
 
 watchLeaks()
 
@@ -55,10 +56,9 @@ test("waiters that have died are passed over once, not by every script", async (
 })
 
 test("a subscription that a waiter asked for before it gave up is there for the next", async (t) => {
-    const all = await split(t, redis, { connect_timeout: 60 })
+    const all = await split(t, redis, { connect_timeout: 60, ...NO_LANE })
     const { proxy, far, near } = all
     const lock = await near.lock(), stop = new AbortController()
-    // Counted at the proxy, because the holder's express lane subscribes too, at a time of its own.
     let subscriptions = 0
     proxy.screen((bytes) => { subscriptions += bytes.toString().split("\nSUBSCRIBE\r").length - 1 })
     proxy.delay(250)
@@ -76,7 +76,7 @@ test("a subscription that a waiter asked for before it gave up is there for the 
 
 test("a script that the server has forgotten is sent with the first repetition, each time", async (t) => {
     const server = await redis(t)
-    const mutex = await opened(t, server.url("foo", { ttl: 3600, grace: 0 }))
+    const mutex = await opened(t, server.url("foo", { ttl: 3600, grace: 0, ...NO_LANE }))
     for (let time = 0; time < 3; time++) {
         await server.admin.command("SCRIPT", "FLUSH")
         await server.admin.command("CONFIG", "RESETSTAT")

@@ -11,7 +11,7 @@ use redis::Value;
 const LARGEST: (usize, usize) = (64, 8192);
 
 /// What a call does. Releases go first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Step {
     Release,
     Acquire,

@@ -1,4 +1,4 @@
--- For the express lane: takes permits of a semaphore that nobody uses; else does nothing. Put behind first_reader.lua.
+-- For the express lane: takes permits of a semaphore, or a shared lock, that nobody uses; else does nothing. Put behind first_reader.lua.
 --
 -- KEYS     as in words.lua
 -- ARGV and the answer as in express_acquire.lua

@@ -2,9 +2,10 @@
 //! a few processes, the server and time may take their steps, up to a bound. `world/rules.rs` has what must be true after each step.
 //!
 //! A bound such as `XSx12` is a letter for each process, how many things may go wrong (a connection that breaks, a process that dies, a server's clock that is set
-//! back), and how often time passes, by half a time to live. `X` wants the lock exclusively, `S` shared, `T` steals it, `O` is a process of 1.1.2. The messages of a small
+//! back), and how often time passes, by half a time to live. `X` wants the lock exclusively, `S` shared, `T` steals it, `O` is a process of 1.1.2.
+//! `W` and `R` are a writer and a reader that begin on the express lane. The messages of a small
 //! letter take as long as they like; others are answered at once. `IPC_MUTEX_MODEL` has other bounds than [`BOUNDS`]:
-//! "XXX12 XSX12 XST12 xX12 xSX11 XSXO02" takes some minutes.
+//! "XXX12 XSX12 XST12 xX12 xSX11 XSXO02 rW02 -rW02" takes some minutes.
 //!
 //! Behind a `-`, the server evicts keys: any key with an expiry may go, which counts as one thing that goes wrong. The clock is then not set back.
 
@@ -26,12 +27,13 @@ use std::sync::Arc;
 /// Seconds, also where nothing is optimized.
 const BOUNDS: &str = "XSX10 XXT10 XX11 XS11 SS11 SSX10 xO11 xX01 xX10 xS10 tX10";
 const EVICTING_BOUNDS: &str = "-XX21 -XS11 -XS20 -SS20 -SSX10 -XSX10 -XXT10 -xX10 -xS10";
+const LANE_BOUNDS: &str = "RW11 RR11 RWX10 RSW10 RWT10 RO11 rW10 -RW20 -RW11 -RR20 -RWX10 -RRW10 -rW10";
 
 fn cast(letters: &str, has_ledger: bool) -> Cast {
     let (evicts, letters) = (letters.starts_with('-'), letters.trim_start_matches('-'));
     let role = |letter: char| match letter.to_ascii_uppercase() {
-        'X' => Role::Exclusive,
-        'S' => Role::Shared,
+        'X' | 'W' => Role::Exclusive,
+        'S' | 'R' => Role::Shared,
         'T' => Role::Thief,
         'O' => Role::Old,
         _ => panic!("{letter} plays no role"),
@@ -70,6 +72,7 @@ fn cast(letters: &str, has_ledger: bool) -> Cast {
         asks: roles.iter().enumerate().map(ask).collect(),
         roles,
         is_slow,
+        has_lane: letters.chars().map(|letter| "WRwr".contains(letter)).collect(),
         calls,
         evicts,
         interpreter: Interpreter::new(),
@@ -77,9 +80,8 @@ fn cast(letters: &str, has_ledger: bool) -> Cast {
 }
 
 /// Tries everything that these may do while `faults` things go wrong and time passes `ticks` times; gives the number of states.
-fn explore(roles: &str, has_ledger: bool, faults: u8, ticks: u8) -> usize {
-    let cast = cast(roles, has_ledger);
-    let start = World::new(&cast, faults, ticks);
+fn explore(cast: &Cast, faults: u8, ticks: u8) -> usize {
+    let start = World::new(cast, faults, ticks);
     let mut seen = HashSet::from([start.fingerprint()]);
     // How each state was reached: the step, and the state before.
     let mut history: Vec<(usize, Option<Step>)> = vec![(0, None)];
@@ -91,12 +93,12 @@ fn explore(roles: &str, has_ledger: bool, faults: u8, ticks: u8) -> usize {
             at = history[at].0;
         }
         let steps: Vec<Step> = steps.into_iter().rev().flatten().collect();
-        panic!("{roles}: {error}, after {steps:?}");
+        panic!("{error}, after {steps:?}");
     };
     while let Some((number, world)) = open.pop_front() {
-        for step in world.steps(&cast) {
+        for step in world.steps(cast) {
             let mut next = world.clone();
-            if let Err(error) = next.take(&cast, step) {
+            if let Err(error) = next.take(cast, step) {
                 fail(&history, number, Some(step), &error);
             }
             if seen.insert(next.fingerprint()) {
@@ -113,8 +115,9 @@ fn explore_all(bounds: &str) {
         let (roles, limits) = bound.split_at(bound.len() - 2);
         let (faults, ticks) = (limits.as_bytes()[0] - b'0', limits.as_bytes()[1] - b'0');
         let begun = std::time::Instant::now();
-        let states = explore(roles, roles.starts_with('-'), faults, ticks);
-        println!("{bound}: {states} states, {:?}", begun.elapsed());
+        print!("{bound}: ");
+        let states = explore(&cast(roles, roles.starts_with('-')), faults, ticks);
+        println!("{states} states, {:?}", begun.elapsed());
     }
 }
 
@@ -131,5 +134,29 @@ fn no_eviction_gives_the_lock_to_two_or_leaves_a_key_without_an_expiry() {
 #[test]
 #[should_panic(expected = "believes in")]
 fn without_the_ledger_an_eviction_frees_a_lock_under_its_holder() {
-    explore("-XX", false, 1, 0);
+    explore(&cast("-XX", false), 1, 0);
+}
+
+#[test]
+fn no_order_of_steps_on_the_express_lane_gives_the_lock_to_two_or_to_nobody() {
+    explore_all(LANE_BOUNDS);
+}
+
+/// Explores a release that takes the readers' key for proof of a hold, without the check of the main key.
+fn explore_unguarded_release(roles: &str, faults: u8, ticks: u8) {
+    let mut cast = cast(roles, roles.starts_with('-'));
+    cast.interpreter.mistake = Some(("and redis.call('GET', KEYS[1]) == 'ipc-mutex:s'", ""));
+    explore(&cast, faults, ticks);
+}
+
+#[test]
+#[should_panic(expected = "1 believes in")]
+fn without_its_guard_the_release_of_a_robbed_reader_frees_a_writer() {
+    explore_unguarded_release("RW", 1, 0);
+}
+
+#[test]
+#[should_panic(expected = "1 believes in")]
+fn without_its_guard_the_release_of_a_late_reader_frees_a_writer_also_with_the_ledger() {
+    explore_unguarded_release("-rW", 0, 2);
 }

@@ -270,6 +270,8 @@ pub struct Interpreter {
     lua: Lua,
     server: Rc<RefCell<Server>>,
     scripts: RefCell<HashMap<Text, Function>>,
+    /// A part of the scripts and its wrong replacement, to show that the model notices.
+    pub mistake: Option<(&'static str, &'static str)>,
 }
 
 impl Interpreter {
@@ -288,6 +290,7 @@ impl Interpreter {
             lua,
             server,
             scripts: RefCell::default(),
+            mistake: None,
         }
     }
 
@@ -305,6 +308,10 @@ impl Interpreter {
         let load = || {
             let command = call.command(true);
             let text = self::words(&command).nth(1).unwrap();
+            let text = match self.mistake {
+                Some((right, wrong)) => text.replace(right, wrong),
+                None => text.to_owned(),
+            };
             lua.load(text).into_function().unwrap()
         };
         let script = self

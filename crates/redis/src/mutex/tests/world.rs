@@ -66,6 +66,8 @@ pub struct Cast {
     pub roles: Vec<Role>,
     /// What goes from these to the server and back takes as long as it likes; for others it is there at once.
     pub is_slow: Vec<bool>,
+    /// These begin on the express lane.
+    pub has_lane: Vec<bool>,
     pub asks: Vec<Rc<LockRequest>>,
     pub calls: Calls,
     /// Whether the server evicts keys that have an expiry.
@@ -75,7 +77,8 @@ pub struct Cast {
 
 impl Cast {
     fn is_alike(&self, one: usize, other: usize) -> bool {
-        (self.roles[one], self.is_slow[one]) == (self.roles[other], self.is_slow[other])
+        let traits = |at: usize| (self.roles[at], self.is_slow[at], self.has_lane[at]);
+        traits(one) == traits(other)
     }
 }
 
@@ -118,7 +121,7 @@ impl World {
                 ..Server::default()
             },
             now: Moment(1_000_000_000_000_000_000),
-            clients: vec![Client::new(); cast.roles.len()],
+            clients: cast.has_lane.iter().copied().map(Client::new).collect(),
             last_token: 0,
             was_deleted: false,
             has_evicted: false,
@@ -289,6 +292,7 @@ impl World {
                 self.disconnect(at);
                 let client = &mut self.clients[at];
                 client.requests.clear();
+                client.is_on_lane = false;
                 client.wait.ask_by(now);
             }
             Step::Connect(at) => {

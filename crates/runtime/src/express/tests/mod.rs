@@ -31,20 +31,21 @@ fn an_answer_that_nobody_asked_for_ends_the_connection() {
 }
 
 #[test]
-fn shared_requests_have_no_need_of_a_connection() {
+fn only_thieves_have_no_need_of_a_connection() {
     let world = World::new();
     let mutex = world.mutexes[&(1, 0)].mutex;
     let call = Call { env: 1, cookie: 1 };
-    let way = |mode, cookie| {
+    let way = |mode, attempt, cookie| {
         world.express.request(
             mutex.into(),
             Call { cookie, ..call },
-            crate::Ask::plain(mode, Attempt::Wait),
+            crate::Ask::plain(mode, attempt),
             None,
         )
     };
-    assert_eq!(way(Mode::Shared, 1), Way::Runtime);
-    assert_eq!(way(Mode::Exclusive, 2), Way::NoLine);
+    assert_eq!(way(Mode::Shared, Attempt::Wait, 1), Way::NoLine);
+    assert_eq!(way(Mode::Exclusive, Attempt::Wait, 2), Way::NoLine);
+    assert_eq!(way(Mode::Exclusive, Attempt::Steal, 3), Way::Runtime);
 }
 
 #[test]

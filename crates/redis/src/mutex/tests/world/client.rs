@@ -2,12 +2,14 @@
 
 use super::{Cast, TERMS, World, channel};
 use crate::mutex::answer::{self, Message, Micros, Standing};
+use crate::mutex::groups::Step;
 use crate::mutex::waiting::{Next, Wait};
 use ipc_mutex_backend::{Attempt, Grant};
 use ipc_mutex_core::mode::Mode;
 use ipc_mutex_core::time::Moment;
 use redis::Value;
 use std::collections::VecDeque;
+use std::mem::take;
 use std::rc::Rc;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -27,12 +29,18 @@ pub enum Phase {
 pub enum Request {
     Ask(Moment),
     Release,
+    /// The express lane's first call for a step.
+    Simply(Step, Moment),
+    /// The express lane's call for a place in the queue.
+    Join(Moment),
 }
 
 #[derive(Debug, Clone, Hash)]
 pub enum Reply {
     Standing(Moment, Micros, Standing),
     Released,
+    /// The express lane's first call has left its step undone.
+    Undone(Step),
     Message(Rc<str>),
 }
 
@@ -43,6 +51,8 @@ pub struct Client {
     /// The number of its connection.
     pub line: u8,
     pub is_connected: bool,
+    /// The runtime has not adopted its request, and the express lane has not found the lock taken.
+    pub is_on_lane: bool,
     pub requests: VecDeque<Request>,
     pub replies: VecDeque<Reply>,
     /// The answer to a renewal: when that was sent, and whether it was about a hold.
@@ -55,12 +65,13 @@ pub struct Client {
 }
 
 impl Client {
-    pub fn new() -> Self {
+    pub fn new(is_on_lane: bool) -> Self {
         Self {
             phase: Phase::Idle,
             wait: Wait::default(),
             line: 0,
             is_connected: false,
+            is_on_lane,
             requests: VecDeque::new(),
             replies: VecDeque::new(),
             renewal: None,
@@ -75,15 +86,24 @@ impl World {
     pub(super) fn ask(&mut self, at: usize) {
         let now = self.now;
         let client = &mut self.clients[at];
+        client.is_on_lane &= client.phase == Phase::Idle;
         client.wait.asks();
         client.phase = Phase::Asking;
-        client.requests.push_back(Request::Ask(now));
+        client.requests.push_back(match client.is_on_lane {
+            true => Request::Simply(Step::Acquire, now),
+            false => Request::Ask(now),
+        });
     }
 
     pub(super) fn leave(&mut self, at: usize) {
         let client = &mut self.clients[at];
+        // Also after the end of the lease, because a release that was sent in time can arrive late.
+        let is_simple = take(&mut client.is_on_lane) && matches!(client.phase, Phase::Held(_));
         client.phase = Phase::Leaving;
-        client.requests.push_back(Request::Release);
+        client.requests.push_back(match is_simple {
+            true => Request::Simply(Step::Release, self.now),
+            false => Request::Release,
+        });
     }
 
     /// A waiter does what follows from what it knows, and a holder whose lease is over leaves.
@@ -160,10 +180,12 @@ impl World {
         };
         let ask = &cast.asks[at];
         let reply = match request {
-            Request::Ask(sent) => {
-                let (call, steals) = match ask.attempt {
-                    Attempt::Steal => (cast.calls.steal(ask), true),
-                    _ => (cast.calls.acquire(ask, Some(&channel(at, client.line))), false),
+            Request::Ask(sent) | Request::Join(sent) => {
+                let channel = channel(at, client.line);
+                let (call, steals) = match (ask.attempt, request) {
+                    (Attempt::Steal, _) => (cast.calls.steal(ask), true),
+                    (_, Request::Join(_)) => (cast.calls.join(ask, &channel), false),
+                    _ => (cast.calls.acquire(ask, Some(&channel)), false),
                 };
                 let value = self.run(cast, at, steals, &call)?;
                 let (asked, standing) = answer::stands(&value).ok_or("no answer to a question")?;
@@ -173,12 +195,28 @@ impl World {
                 self.run(cast, at, false, &cast.calls.release(ask))?;
                 Reply::Released
             }
+            Request::Simply(step, sent) => self.serve_simply(cast, at, step, sent)?,
         };
         let client = &mut self.clients[at];
         if client.phase != Phase::Dead {
             client.replies.push_back(reply);
         }
         Ok(())
+    }
+
+    fn serve_simply(&mut self, cast: &Cast, at: usize, step: Step, sent: Moment) -> Result<Reply, String> {
+        let (calls, ask) = (&cast.calls, &cast.asks[at]);
+        let call = match ask.mode {
+            Mode::Exclusive => calls.together(step, &[calls.member(step, ask)]),
+            Mode::Shared | Mode::Permits(_) => calls.shared_simply(step, ask),
+        };
+        let value = self.run(cast, at, false, &call)?;
+        let standing = answer::taken(&value).or_else(|| Some(answer::stands(&value)?.1));
+        Ok(match (step, standing) {
+            (Step::Acquire, Some(held @ Standing::Held { .. })) => Reply::Standing(sent, 0, held),
+            (Step::Release, _) if answer::released(&value) == Some(true) => Reply::Released,
+            _ => Reply::Undone(step),
+        })
     }
 
     pub(super) fn read(&mut self, at: usize) {
@@ -196,6 +234,11 @@ impl World {
                     self.look(at);
                 }
             },
+            (Some(Reply::Undone(Step::Acquire)), Phase::Asking) => {
+                client.is_on_lane = false;
+                client.requests.push_back(Request::Join(now));
+            }
+            (Some(Reply::Undone(Step::Release)), Phase::Leaving) => self.leave(at),
             (Some(Reply::Released), Phase::Leaving) => self.end(at, Phase::Done),
             (Some(Reply::Message(text)), phase) => match (answer::message(&text), phase) {
                 (Some((_, Message::Stolen)), Phase::Held(_)) => self.leave(at),

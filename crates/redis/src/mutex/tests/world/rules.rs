@@ -30,7 +30,15 @@ impl World {
                 .replies
                 .push_back(Reply::Message(text));
         }
-        let (after, left) = (self.holders(), self.queue());
+        let (mut after, left) = (self.holders(), self.queue());
+        let place_of = |name: &str| {
+            queue
+                .iter()
+                .position(|(other, _)| **other == *name)
+                .unwrap_or(queue.len())
+        };
+        // Readers that one script admits get their tokens in the order of the queue.
+        after.sort_by_key(|(name, _)| place_of(name));
         for (name, token) in &after {
             if before.iter().any(|(other, _)| other == name) {
                 continue;
@@ -47,7 +55,7 @@ impl World {
                 }
                 self.last_token = token;
             }
-            let place = queue.iter().position(|(other, _)| other == name).unwrap_or(queue.len());
+            let place = place_of(name);
             // The server cannot tell a waiter that listens from one whose host has vanished.
             if **name != *owner(caller) && self.end_of_hold(name) > lives.get(place).copied().flatten() {
                 return Err(format!("the grant to {name} outlasts its life as a waiter"));
