@@ -20,7 +20,9 @@ const UNANSWERED = nanoseconds(30_000)
 const sortedBy = (list, time) => [ ...list ].sort((a, b) => Number(time(a) - time(b)))
 const earliest = (times) => times.reduce((a, b) => a < b ? a : b)
 const latest = (times) => times.reduce((a, b) => a > b ? a : b)
-const describe = ({ owner, token }) => `${owner} (token ${token})`
+const describe = ({ owner, token }) => `${owner || "a stand-in"} (token ${token})`
+/** A stand-in keeps the name of an evicted reservation taken. It has the empty owner, and a token that nobody was granted. */
+const findsStandIn = ({ call, found }) => call === "look" && found?.owner === ""
 
 function groupBy (list, key) {
     const groups = new Map()
@@ -47,14 +49,16 @@ export function callsOf (lines) {
  * @param {object} promised
  * @param {boolean} promised.isDurable whether the store kept its writes and its time. Otherwise, only the tokens of new reservations are judged
  * @param {number} [promised.lateness] how late the store may end a reservation (milliseconds). Without it, ends are not judged
+ * @param {boolean} [promised.mayLoseOwners] whether a look may find a stand-in, as after Redis has evicted a reservation of 3.0.0
  * @returns {{ violations: string[], counts: object }}
  */
-export function judgeBookings (calls, { isDurable, lateness }) {
+export function judgeBookings (calls, { isDurable, lateness, mayLoseOwners = false }) {
     const violations = []
     for (const [ name, all ] of groupBy(sortedBy(calls, ({ asked }) => asked), (call) => call.name)) {
         const writes = groupBy(all.filter(({ ms }) => ms !== undefined), ({ owner }) => owner)
+        const owned = mayLoseOwners ? all.filter((call) => !findsStandIn(call)) : all
         const found = isDurable
-            ? [ ...overlaps(all, writes), ...oldTokens(all), ...lateness === undefined ? [] : overstays(all, writes, nanoseconds(lateness)) ]
+            ? [ ...overlaps(owned, writes), ...oldTokens(owned), ...lateness === undefined ? [] : overstays(all, writes, nanoseconds(lateness)) ]
             : [ ...oldTokens(all.filter(({ call }) => call === "take")) ]
         violations.push(...found.map((text) => `reservation "${name}" ${text}`))
     }
@@ -109,14 +113,20 @@ function* oldTokens (calls) {
 /** A reservation that a refused caller finds has not been released, and is no older than the `ms` of its last write. */
 function* overstays (calls, writes, lateness) {
     const sights = groupBy(calls.filter(({ found }) => found), ({ found }) => found.token)
-    for (const { asked, answered, found } of calls.filter((each) => each.call === "look" && each.found)) {
+    const firstSight = ({ token }) => earliest(sights.get(token).map((sight) => sight.answered))
+    const longest = (list) => nanoseconds(list.reduce((most, { ms = 0 }) => Math.max(most, ms), 0))
+    const endOfOwner = ({ answered, found }) => {
         const before = writes.get(found.owner).filter((write) => write.asked < answered), last = before.at(-1)
         const settled = last.answered ?? last.asked + UNANSWERED
         // A request can arrive after its call has ended. Its reservation has a token that the call never saw, and counts from its first sight.
-        const end = last.answered !== undefined && (last.found?.token ?? last.token) === found.token
+        return last.answered !== undefined && (last.found?.token ?? last.token) === found.token
             ? settled + (last.call === "release" ? 0n : nanoseconds(last.ms) + lateness)
-            : latest([ settled, earliest(sights.get(found.token).map((sight) => sight.answered)) ])
-                + nanoseconds(Math.max(...before.map(({ ms }) => ms))) + lateness
+            : latest([ settled, firstSight(found) ]) + longest(before) + lateness
+    }
+    // A stand-in may be that of any earlier write.
+    const endOfStandIn = ({ answered, found }) => firstSight(found) + longest(calls.filter((write) => write.asked < answered)) + lateness
+    for (const look of calls.filter((each) => each.call === "look" && each.found)) {
+        const { asked, found } = look, end = findsStandIn(look) ? endOfStandIn(look) : endOfOwner(look)
         if (asked > end)
             yield `was blocked by ${describe(found)} ${(asked - end) / 1_000_000n} ms after its end`
     }

@@ -16,7 +16,7 @@ function lines (details, asked, answered, found) {
 const take = (owner, token, at) => lines({ call: "take", owner, ms: 100 }, at, at + 1, [ owner, token, at + 100 ])
 const extend = (owner, token, at, ms) => lines({ call: "extend", owner, token, ms, by: "9" }, at, at + 1, [ owner, token, at + ms ])
 const release = (owner, token, at) => lines({ call: "release", owner, token, ms: 0, by: "9" }, at, at + 1)
-const look = (at, owner, token) => lines({ call: "look" }, at, at + 1, owner && [ owner, token, at + 1 ])
+const look = (at, owner, token) => lines({ call: "look" }, at, at + 1, owner === undefined ? undefined : [ owner, token, at + 1 ])
 const judged = (history, promised) => judgeBookings(callsOf(history.flat()), { isDurable: true, lateness: 5, ...promised })
 
 function assertCaught (history, pattern, promised) {
@@ -59,4 +59,12 @@ test("a request that arrives late may block a name for its length, and no longer
     const late = [ take("1", 1, 0), release("1", 1, 10), look(500, "1", 2), look(600, "1", 2) ]
     assert.deepEqual(judged(late).violations, [])
     assertCaught([ ...late, look(700, "1", 2) ], /was blocked/)
+})
+
+test("a stand-in may block a name for the length of a reservation, but only where owners may be lost, and excuses no second owner", () => {
+    const evicted = [ take("1", 5, 0), look(50, "", 1), look(90, "", 1) ], mixed = { mayLoseOwners: true }
+    assert.deepEqual(judged([ ...evicted, take("2", 6, 100) ], mixed).violations, [])
+    assertCaught(evicted, /was seen with a stand-in/)
+    assertCaught([ ...evicted, take("2", 6, 95) ], /had two owners .*: 1 \(token 5\) and 2 \(token 6\)/, mixed)
+    assertCaught([ ...evicted, look(200, "", 1) ], /was blocked by a stand-in/, mixed)
 })

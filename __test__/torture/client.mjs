@@ -11,6 +11,7 @@ import { History, now } from "../support/history.mjs"
 import { randomness } from "../model/reference.mjs"
 import { Booker } from "./booker.mjs"
 import { Register, Use } from "./guarded.mjs"
+import { onLanedReader } from "./laned-readers.mjs"
 import { Named } from "./named.mjs"
 import { PERMITS, PERMIT_FLOWS, Permits } from "./permits.mjs"
 import { Scoped } from "./scoped.mjs"
@@ -24,6 +25,7 @@ const register = new Register(settings.register)
 /** Calls that took long, losses, and errors that nobody announced, a line each. */
 const log = openSync(`${settings.history}-${name}.log`, "a")
 const say = (kind, details) => writeSync(log, `${JSON.stringify({ kind, at: String(now()), ...details })}\n`)
+onLanedReader(() => say("laned reader"))
 
 /** How long a client that was cut off from its parent goes on (milliseconds). */
 const ORPHANED = 2000

@@ -46,9 +46,10 @@ const overlaps = ({ from, to = now() }, begin, end, grace) => begin <= to + grac
  * @param {number} found.ttl
  * @param {string} found.target
  * @param {boolean} found.timed whether the time that something takes is judged
+ * @param {boolean} [found.isMixed] whether some clients run another release
  * @returns {{ violations: string[], counts: object, recovery: Map<string, number[]> }} see `recoveries`
  */
-export function judge ({ histories, lines, accesses, calls, schedule, ttl, target, timed }) {
+export function judge ({ histories, lines, accesses, calls, schedule, ttl, target, timed, isMixed }) {
     const register = judgeRegister(accesses)
     const served = calls.length
     const violations = []
@@ -88,10 +89,11 @@ export function judge ({ histories, lines, accesses, calls, schedule, ttl, targe
     if (!schedule.some(({ name }) => LOSES_MARKS.test(name)))
         violations.push(...repeated.map((period) => `once() ran the period ${period} twice`))
     Object.assign(counts, { terms: count("term"), runs: periods.length, repeatedRuns: repeated.length, expired: count("expired"), extended: count("extended") })
-    Object.assign(counts, { unfenced: count("unfenced"), queried: count("queried") })
+    Object.assign(counts, { unfenced: count("unfenced"), queried: count("queried"), lanedReaders: count("laned reader") })
     const bookings = judgeBookings(callsOf(lines), {
         isDurable: !schedule.some(({ name }) => LOSES_MARKS.test(name) || name.includes("clock")),
-        lateness: timed ? (LATENESS[target] ?? 0) + ROUNDING : undefined
+        lateness: timed ? (LATENESS[target] ?? 0) + ROUNDING : undefined,
+        mayLoseOwners: isMixed
     })
     violations.push(...bookings.violations)
     Object.assign(counts, bookings.counts)
