@@ -84,7 +84,8 @@ let round
 
 /** @param {{ callers?: number, names?: number, milliseconds: number }} argument the callers are spread over `names`. `milliseconds` is that of a slice */
 export async function prepareSteady ({ client, callers: length = 1, names = 1, milliseconds }) {
-    const callers = new Callers(client, Array.from({ length }, (_, at) => `order:${at % names}`))
+    // The contenders of a row may share a store, and a paused holder must not block those of another process.
+    const callers = new Callers(client, Array.from({ length }, (_, at) => `order:${process.pid}:${at % names}`))
     const warm = spent() + WARM_UP
     while (spent() < warm || callers.count < 2 * length)
         await callers.run(milliseconds)
