@@ -1,6 +1,6 @@
 //! What a server must offer for an express lane: its requests as bytes and its answers from bytes, without any I/O.
 //!
-//! The lane itself, and what it is for, is in `runtime/express`. It carries questions for an exclusive lock and for its release, over a
+//! The lane itself, and what it is for, is in `runtime/express`. It carries questions for a lock or permits and for its release, over a
 //! connection that somebody else owns, and hears there when a lock that was waited for is handed over.
 //!
 //! Only Redis has a lane: its holds belong to no connection, so the runtime can adopt them. A PostgreSQL hold belongs to its connection; on etcd
@@ -111,7 +111,7 @@ pub trait Wire: Send {
     /// Whether an ask can wait here: the server brings news to this connection.
     fn listens(&self) -> bool;
 
-    /// Takes the lock if it is free; for an exclusive ask. Else it takes nothing, unless the lock `is_crowded` and the ask may wait at the server. `Backend::acquire` and
+    /// Takes the lock if it is free. Else it takes nothing, unless the lock `is_crowded` and the ask may wait at the server. `Backend::acquire` and
     /// `Backend::release` of the same owner must find what this has taken.
     fn ask(&mut self, ask: &LockRequest, is_crowded: bool, out: &mut Vec<u8>) -> usize;
 
