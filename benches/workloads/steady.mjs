@@ -4,7 +4,7 @@ import { Overlap } from "../harness/exclusion.mjs"
 import { spent } from "./local.mjs"
 
 /** Nanoseconds of CPU time until everything is compiled. */
-const WARM_UP = 400e6
+const WARM_UP = 2e9
 /** Readings of the clock per slice. A reading takes as long as a fast call. */
 const READINGS = 20
 
