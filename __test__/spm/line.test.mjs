@@ -2,7 +2,7 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import { once } from "node:events"
 import { Worker } from "node:worker_threads"
-import native from "../../lib/addon/native.js"
+import { SpmModel } from "../../lib/models/process/spm.js"
 import { Mutex, freshId, main, opened, rejection } from "../support/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 
@@ -149,7 +149,7 @@ test("a handle of a free lock asks no table, and other threads see its token and
         worker.postMessage("query")
         return (await once(worker, "message"))[0].query.held[0]
     }
-    const { mock } = t.mock.method(native, "localRequest")
+    const { mock } = t.mock.method(SpmModel.prototype, "ask")
     const unfenced = await mutex.withLock({ token: false, timeout: 60_000 }, async ({ token }) => [ token, typeof (await holder()).token ])
     assert.deepEqual(unfenced, [ undefined, "bigint" ])
     const lock = await mutex.lock(), seen = await holder()

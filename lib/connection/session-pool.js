@@ -54,6 +54,11 @@ class SessionPool {
         return this.#all.get(name)
     }
 
+    /** Whether a name has a session. An empty pool spares a new name its hash. */
+    has (name) {
+        return this.#all.size > 0 && this.#all.has(name)
+    }
+
     /** @returns {number} how many calls wait for a name */
     waiting (name) {
         const session = this.#all.get(name)

@@ -17,6 +17,10 @@ class ChurnMap {
     #map = new Map()
     #deletions = 0
 
+    get size () {
+        return this.#map.size
+    }
+
     /** @param {Key} key */
     has (key) {
         return this.#map.has(key)
