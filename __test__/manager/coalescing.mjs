@@ -90,10 +90,4 @@ export function coalescing (world) {
         first.end("half")
         assert.deepEqual(await outcomes([ first.call, ...others, finished ]), [ "half", "whole", "whole", undefined ])
     })
-
-    test("a call inside the function that it would join is refused", async (t) => {
-        const locks = manager(t, world), name = fresh(), inner = () => locks.withLock(name, JOIN, assert.fail)
-        for (const fn of [ inner, () => locks.withLock(fresh(), JOIN, inner), () => [ new Promise(setImmediate).then(inner) ] ])
-            await assert.rejects(locks.withLock(name, JOIN, fn), { code: "ERR_DEADLOCK", message: /held by the caller/ })
-    })
 }

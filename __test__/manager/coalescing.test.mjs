@@ -85,6 +85,54 @@ test("with reentrant, a nested call runs its own function", async (t) => {
         assert.equal(await locks.withLock(name, options, () => locks.withLock(name, JOIN, () => "inner")), "inner")
 })
 
+test("a call inside the function that it joins is refused after 10 s", async (t) => {
+    t.mock.timers.enable({ apis: [ "setTimeout", "Date" ] })
+    const locks = served(t, { fakeTimers: true }), asked = []
+    const inner = () => {
+        asked.push(locks.withLock("a", JOIN, assert.fail))
+        return asked.at(-1)
+    }
+    for (const fn of [ inner, () => locks.withLock("b", JOIN, inner), () => turn().then(inner) ]) {
+        const refused = watch(assert.rejects(locks.withLock("a", JOIN, fn), { code: "ERR_DEADLOCK", message: /held by the caller/ }))
+        while (asked.length === 0)
+            await turn()
+        t.mock.timers.tick(9999)
+        const call = watch(outcomes(asked.splice(0)))
+        await turn()
+        assert.equal(call.settled, false)
+        t.mock.timers.tick(1)
+        await refused.promise
+    }
+})
+
+test("a call that only has the function's context, as from a pool's connection, gets the result", async (t) => {
+    const locks = manager(t, spm), name = fresh(), calls = []
+    const first = await locks.withLock(name, JOIN, async () => {
+        calls.push(locks.withLock(name, JOIN, assert.fail))
+        await new Promise((resolve) => setImmediate(() => resolve(calls.push(locks.withLock(name, JOIN, assert.fail)))))
+        return "value"
+    })
+    assert.deepEqual([ first, ...await outcomes(calls) ], [ "value", "value", "value" ])
+})
+
+test("such a call waits without that limit once another caller has taken over", async (t) => {
+    t.mock.timers.enable({ apis: [ "setTimeout", "Date" ] })
+    const locks = served(t, { fakeTimers: true }), stop = new AbortController(), go = Promise.withResolvers()
+    let joined
+    const first = locks.withLock("a", { ...JOIN, signal: stop.signal }, async () => {
+        await go.promise
+        joined = outcomes([ locks.withLock("a", JOIN, assert.fail) ])
+        stop.abort()
+    })
+    const next = running(locks, "a")
+    go.resolve()
+    await first
+    const second = await next
+    t.mock.timers.tick(10_000)
+    second.end("second")
+    assert.deepEqual(await joined, [ "second" ])
+})
+
 test("a call from the function's context is not refused once the lock is released", async (t) => {
     const locks = manager(t, spm), name = fresh(), inner = () => locks.withLock(name, JOIN, () => "inner"), go = Promise.withResolvers()
     assert.equal(await locks.withLock(name, JOIN, (lock) => lock.release().then(inner)), "inner")

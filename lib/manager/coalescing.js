@@ -27,6 +27,12 @@ const { wrongType, wrongValue } = require("../messages/argument-errors.js")
 /** @type {AsyncLocalStorage<Runner[]>} the runners whose functions enclose the running code, of all managers */
 const enclosing = new AsyncLocalStorage()
 
+/**
+ * For how many milliseconds a call from a runner's own context waits for that runner. It is not refused at once, because the runner may not await it,
+ * and because a connection or queue that the runner has used runs the callbacks of unrelated callers in that context.
+ */
+const NESTED_WAIT = 10_000
+
 /** A reader's or a thief's call cannot stand in for another call, and an interrupt would have to stop the runner that it joins. */
 const EXCLUDED = [ "shared", "steal", "interrupt", "interruptible" ]
 
@@ -78,6 +84,10 @@ function isReadOnce (value) {
  */
 const failure = (error) => ({ error, finished: error instanceof MutexError ? Reflect.get(error, "finished") : undefined })
 
+/** @param {string} name */
+const waitsForItself = (name) =>
+    new MutexError("ERR_DEADLOCK", `lock "${name}" is held by the caller, whose result this call has awaited for ${NESTED_WAIT} ms: use another name`)
+
 class Coalescing {
     #setup
     #runLocked
@@ -100,13 +110,11 @@ class Coalescing {
             throw shutdown.error()
         if (joiners === undefined)
             return shutdown.work.during(() => this.#run(call, new Set()))
-        // A call inside the runner's function would wait for itself.
+        // A call inside the runner's function may wait for itself.
         const outer = enclosing.getStore()?.find((runner) => runner.joiners === joiners && !runner.isOver)
-        if (outer === undefined)
-            return shutdown.work.during(() => this.#join(call, joiners))
-        if (/** @type {{ isHeld?: boolean } | undefined} */ (holdOf(outer.lock))?.isHeld === false)
+        if (outer !== undefined && /** @type {{ isHeld?: boolean } | undefined} */ (holdOf(outer.lock))?.isHeld === false)
             return this.#runLocked(call)
-        throw new MutexError("ERR_DEADLOCK", `lock "${call.name}" is held by the caller, whose result this call would wait for: use another name`)
+        return shutdown.work.during(() => this.#join(call, joiners, outer))
     }
 
     /**
@@ -164,9 +172,10 @@ class Coalescing {
     /**
      * @param {Call} call
      * @param {Joiners} joiners
+     * @param {Runner | undefined} outer the runner, if the call comes from its context
      */
-    async #join (call, joiners) {
-        const { clock } = this.#setup.place, { timeout = Infinity } = call.given, end = clock.now() + timeout, outcome = await this.#wait(call, joiners)
+    async #join (call, joiners, outer) {
+        const { clock } = this.#setup.place, { timeout = Infinity } = call.given, end = clock.now() + timeout, outcome = await this.#wait(call, joiners, outer)
         if (outcome === undefined)
             return await this.#run({ ...call, given: { ...call.given, timeout: Math.max(0, end - clock.now()) } }, joiners, timeout)
         if ("value" in outcome)
@@ -179,9 +188,10 @@ class Coalescing {
      * Waits for the runner's outcome, until the call's `timeout` or `signal`.
      * @param {Call} call
      * @param {Joiners} joiners
+     * @param {Runner | undefined} outer
      * @returns {Promise<Outcome | undefined>}
      */
-    #wait ({ name, given: { timeout = Infinity, signal } }, joiners) {
+    #wait ({ name, given: { timeout = Infinity, signal } }, joiners, outer) {
         const { clock } = this.#setup.place
         return new Promise((resolve, reject) => {
             if (signal?.aborted)
@@ -189,6 +199,7 @@ class Coalescing {
             const leave = () => {
                 joiners.delete(tell)
                 clock.clearTimeout(timer)
+                clock.clearTimeout(nestedTimer)
                 unlisten?.()
             }
             /** @param {Outcome | undefined} outcome */
@@ -203,6 +214,7 @@ class Coalescing {
             }
             const expire = () => fail(new MutexError("ERR_TIMEOUT", `lock "${name}": the call that this one joined did not end within ${timeout} ms`))
             const unlisten = signal && aborts.listen(signal, fail), timer = timeout > MAX_DELAY ? undefined : clock.setTimeout(expire, timeout)
+            const nestedTimer = outer && clock.setTimeout(() => outer.isOver || fail(waitsForItself(name)), NESTED_WAIT)
             joiners.add(tell)
         })
     }
