@@ -1,5 +1,6 @@
 // Interrupts on the test server: the suite of all stores, and the rules that no store can change.
 import assert from "node:assert/strict"
+import { AsyncResource } from "node:async_hooks"
 import { execFileSync } from "node:child_process"
 import { after, describe, test } from "node:test"
 import { LockManager, Mutex } from "ipc-mutex"
@@ -158,6 +159,17 @@ test("a holder may press the stop button, interrupt other names, and start a cal
         assert.equal(lock.stopping.aborted, true)
     })
     released.resolve()
+    assert.equal(await next, "ran")
+})
+
+test("a holder starts the next turn through a function that was bound outside, as the refusal says", async (t) => {
+    const locks = manager(t, world), name = fresh(), start = () => locks.withLock(name, NEWEST, () => "ran"), bound = AsyncResource.bind(start)
+    const { refused, next } = await locks.withLock(name, NEWEST, async ({ stopping }) => {
+        const calls = { refused: rejection(start()), next: bound() }
+        await aborted(stopping)
+        return calls
+    })
+    assert.match((await refused).message, /AsyncResource\.bind\(\)/)
     assert.equal(await next, "ran")
 })
 

@@ -47,7 +47,8 @@ function claimFrame (url) {
  */
 function checkNotHeld (url, name) {
     if (frames.getStore()?.some((frame) => frame.url === url && frame.hold?.isHeld))
-        throw new MutexError("ERR_DEADLOCK", `lock "${name}" is held by the caller, which would interrupt itself: make this call after the outer one`)
+        throw new MutexError("ERR_DEADLOCK", `lock "${name}" is held by the caller, which would interrupt itself: make this call after the outer one. ` +
+            "If the holder does not await it, wrap the calling function in AsyncResource.bind() outside the lock")
 }
 
 module.exports = { checkNotHeld, claimFrame, inFrame, outsideFrames }
