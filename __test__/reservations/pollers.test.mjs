@@ -1,7 +1,7 @@
 // More calls of reserve() wait for one name than may poll it.
 import assert from "node:assert/strict"
 import { test } from "node:test"
-import { MAX_POLLERS } from "../../lib/reservations/pollers.js"
+import { MAX_POLLERS, Pollers } from "../../lib/reservations/pollers.js"
 import rules from "../../lib/reservations/rules.js"
 import { watchLeaks } from "../support/leaks.mjs"
 import { fresh, manager } from "../support/manager/world.mjs"
@@ -59,4 +59,27 @@ test("a call that does not poll times out, and its cause names the reservation",
     const { locks, name } = await crowd(t), error = await locks.reserve(name, HOUR, { timeout: 50 }).then(assert.fail, (thrown) => thrown)
     assert.equal(error.code, "ERR_TIMEOUT")
     assert.match(String(error.cause), /is reserved until/)
+})
+
+test("an owner that always has a waiting call passes its place on when one of its calls ends", async (t) => {
+    const stop = new AbortController(), last = COUNT - 1
+    // The owners that poll have several calls each, and only the last call is of another owner.
+    const { locks, attempts } = await crowd(t, (at) => at === last ? {} : { owner: String(at % MAX_POLLERS), signal: at === 0 ? stop.signal : undefined })
+    await waitFor(() => attempts()[0].length > 3 * COUNT / MAX_POLLERS, { what: "three polls of one call" })
+    assert.equal(attempts()[last].length, 1)
+    stop.abort()
+    await waitFor(() => attempts()[last].length > 1, { what: "a poll of the last owner" })
+    await locks.close()
+})
+
+test("the name's present owner polls without a place, so a place that is given up goes to the next owner", async () => {
+    const pollers = new Pollers(), admitted = new Set(), [ next, present ] = [ MAX_POLLERS, MAX_POLLERS + 1 ]
+    for (let owner = 0; owner <= present + 1; owner++) {
+        pollers.join(owner)
+        pollers.admission(owner).then(() => admitted.add(owner))
+    }
+    pollers.admit(present)
+    pollers.leave(0)
+    await new Promise(setImmediate)
+    assert.deepEqual([ ...admitted ].slice(MAX_POLLERS), [ present, next ])
 })

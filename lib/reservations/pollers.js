@@ -25,39 +25,47 @@ class Pollers {
     #entries = new Map()
     /** The entries that do not poll yet, in their order of arrival. */
     #parked = new Line()
-    #polling = 0
+    /** @type {Set<Entry>} the entries that count towards the limit */
+    #placed = new Set()
 
     get isEmpty () {
         return this.#entries.size === 0
     }
 
-    /**
-     * @param {string} owner of a call that has not got the name. The call must `leave()` at its end
-     * @returns {Promise<void>} resolves when the call may poll
-     */
+    /** @param {string} owner of a call that has not got the name. The call must `leave()` at its end */
     join (owner) {
         const entry = this.#entries.getOrInsertComputed(owner, () => ({ calls: 0, isPolling: false, admission: Promise.withResolvers() }))
         if (++entry.calls === 1)
             this.#parked.push(entry)
         this.#fill()
-        return entry.admission.promise
     }
 
-    /** @param {string} owner */
+    /**
+     * @param {string} owner of a call that has joined
+     * @returns {Promise<void>} resolves when the call may poll
+     */
+    admission (owner) {
+        return /** @type {Entry} */ (this.#entries.get(owner)).admission.promise
+    }
+
+    /**
+     * The owner gives up its place, and its other calls line up again. Otherwise owners that always have a waiting call would keep all places.
+     * @param {string} owner
+     */
     leave (owner) {
         const entry = /** @type {Entry} */ (this.#entries.get(owner))
-        if (--entry.calls > 0)
-            return
-        this.#entries.delete(owner)
-        if (entry.isPolling)
-            this.#polling--
-        else
+        if (--entry.calls === 0)
+            this.#entries.delete(owner)
+        this.#placed.delete(entry)
+        if (entry.isPolling && entry.calls > 0)
+            this.#parked.push(Object.assign(entry, { isPolling: false, admission: Promise.withResolvers() }))
+        else if (!entry.isPolling && entry.calls === 0)
             this.#parked.delete(entry)
         this.#fill()
     }
 
     /**
-     * Lets the calls of the name's present owner poll, whatever the limit. They can have the name at once.
+     * Lets the calls of the name's present owner poll, because they can have the name at once. They take no place from the owners that wait for one.
      * @param {string} owner
      */
     admit (owner) {
@@ -69,13 +77,15 @@ class Pollers {
     }
 
     #fill () {
-        while (this.#polling < MAX_POLLERS && this.#parked.length > 0)
-            this.#start(/** @type {Entry} */ (this.#parked.shift()))
+        while (this.#placed.size < MAX_POLLERS && this.#parked.length > 0) {
+            const entry = /** @type {Entry} */ (this.#parked.shift())
+            this.#placed.add(entry)
+            this.#start(entry)
+        }
     }
 
     /** @param {Entry} entry */
     #start (entry) {
-        this.#polling++
         entry.isPolling = true
         entry.admission.resolve()
     }
