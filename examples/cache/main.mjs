@@ -23,7 +23,7 @@ async function fill (key, signal) {
 
 app.get("/reports/:id", async ({ params }, response) => {
     // The key has all that the result depends on. Another instance may have filled it while this one waited for the lock.
-    const key = `report:${params.id}`, options = { coalesce: true, timeout: 20_000, maxHold: 15_000 }
+    const key = `report:${params.id}`, options = { coalesce: true, timeout: 15_000, maxHold: 10_000 }
     const report = await cache.get(key) ?? await locks.withLock(key, options, async (lock) => await cache.get(key) ?? fill(key, lock.signal))
     response.json({ report })
 })
