@@ -13,23 +13,24 @@ watchLeaks()
 const WITHHELD = { grace: 600 }
 
 const keysOf = (server) => server.admin.command("KEYS", "*/lock.IPC-Mutex-rpm")
-const untilKeys = (server, count) => waitFor(async () => (await keysOf(server)).length === count, { what: `${count} locks` })
+const namesOn = async (server) => (await keysOf(server)).map((key) => key.split("/")[0]).sort()
+const untilLocks = (server, ...names) => waitFor(async () => assert.deepEqual(await namesOn(server), names) ?? true, { what: `the locks ${names}`, retryAssertions: true })
 
 test("calls whose work has not begun end with the shutdown, and leave no lock and no mark", async (t) => {
     const server = await redis(t), locks = processOf(t, server, WITHHELD), never = () => assert.fail("the work has begun")
     processOf(t, server, WITHHELD).lock("foreign").catch(() => {})
-    await untilKeys(server, 1)
+    await untilLocks(server, "foreign")
     const rejected = [
         locks.withLock("a", never), locks.withLock("a", never), locks.tryLock("b"), locks.withLock([ "c", "d" ], never),
         locks.semaphore("e", { permits: 2 }).withLock(never), locks.withLock("foreign", never), locks.tryLock("foreign")
     ].map((call) => assert.rejects(call, { code: "ERR_CLOSED" }))
     const job = locks.once("f", { every: 3_600_000 }, never), schedule = locks.schedule("g", { cron: "* * * * * *" }, never)
     const leader = locks.lead("h", (_term) => never())
-    await untilKeys(server, 8)
+    await untilLocks(server, "%permits%e", "a", "b", "c", "d", "f", "foreign", "g", "h")
     await locks.shutdown()
     await Promise.all([ ...rejected, schedule, leader ])
     assert.deepEqual(await job, { ran: false, reason: "closing" })
-    await untilKeys(server, 1)
+    await untilLocks(server, "foreign")
     assert.deepEqual(await server.admin.command("KEYS", "*:period"), [])
 })
 
@@ -52,7 +53,7 @@ test("a call goes on while work under another lock may wait for it", async (t) =
     await locks.open()
     await backdate(former, 600_000)
     const outer = await locks.lock("outer")
-    await untilKeys(next, 1)
+    await untilLocks(next, "outer")
     await next.promote(0)
     proxy.turnTo(next.port)
     await timesOutInGrace({ lock: (options) => locks.lock("probe", options) })
