@@ -14,7 +14,7 @@ const WITHHELD = { grace: 600 }
 
 const keysOf = (server) => server.admin.command("KEYS", "*/lock.IPC-Mutex-rpm")
 const namesOn = async (server) => (await keysOf(server)).map((key) => key.split("/")[0]).sort()
-const untilLocks = (server, ...names) => waitFor(async () => assert.deepEqual(await namesOn(server), names) ?? true, { what: `the locks ${names}`, retryAssertions: true })
+const untilLocks = (server, ...names) => waitFor(async () => `${await namesOn(server)}` === `${names}`, { what: `the locks ${names}` })
 
 test("calls whose work has not begun end with the shutdown, and leave no lock and no mark", async (t) => {
     const server = await redis(t), locks = processOf(t, server, WITHHELD), never = () => assert.fail("the work has begun")
