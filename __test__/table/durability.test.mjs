@@ -177,14 +177,14 @@ for (const [ shape, count ] of Object.entries({ "singly": 1, "in a batch": 4 }))
         const rival = new PgClient({ host: "127.0.0.1", port: primary.port }, { user: primary.user, database: "postgres" })
         const stored = (await many(count, (at) => perform({ id: `raced-${count}-${at}`, body: "old" }))).map(({ records: [ record ] }) => record)
         await rival.query(`BEGIN; UPDATE ipc_mutex.records SET version = version + 1, body = 'rival' WHERE key LIKE 'reservation/raced-${count}-%'`)
-        // On a slow machine, the swap stops waiting for the row before this test sees it wait.
-        let hasGivenUp = false, answers
-        proxy.screen((request) => { hasGivenUp ||= request.includes("SKIP LOCKED") })
+        // On a slow machine, the swap would stop waiting for the row. Its next try has the barrier, which does wait for the standby.
+        proxy.screen((request) => request.write(request.toString("latin1").replace("lock_timeout = 500", "lock_timeout = 000"), "latin1"))
+        let answers
         replication.freeze()
         const losing = Promise.all(stored.map(({ id, version }) => perform({ id, expect: version, body: "new" }))).then((all) => { answers = all })
         try {
             const blocked = "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'transactionid'"
-            await waitFor(async () => hasGivenUp || (await admin.query(blocked)).length > 0, { ...LONG, what: "the wait for the row" })
+            await waitFor(async () => (await admin.query(blocked)).length > 0, { ...LONG, what: "the wait for the row" })
             await rival.query("COMMIT")
             await waitFor(async () => answers ?? (await stalled()).some((swap) => swap.includes("raced")), { ...LONG, what: "the end of the swap" })
             assert.deepEqual(answers?.map(({ swapped, records: [ { body } ] }) => [ swapped, body ]), stored.map(() => [ false, "rival" ]))
