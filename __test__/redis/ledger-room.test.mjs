@@ -5,7 +5,7 @@ import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { redis, redisCluster } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
-import { HOUR, LEDGER, VOLATILE, configure, hiding, limited, members } from "./evicting.mjs"
+import { HOUR, LEDGER, VOLATILE, configure, evictAll, hiding, limited, members } from "./evicting.mjs"
 import { processOf } from "./topology.mjs"
 
 watchLeaks()
@@ -138,6 +138,9 @@ test("the cap counts the bytes of what is stored, whatever the next name is like
 test("the first call after the operator has followed the error succeeds", async (t) => {
     const server = await redis(t, SMALL), [ one, other ] = [ processOf(t, server), processOf(t, server) ]
     await reserveAll(one, LONG)
+    // The keys of the reservations fill the other half, so that the server would be out of memory without eviction.
+    await evictAll(server)
+    await configure(server, "volatile-lru", "4mb")
     await assert.rejects(other.tryReserve("a", HOUR), FULL)
     await configure(server, "noeviction", "4mb")
     assert.ok(await one.tryReserve("a", HOUR))
