@@ -18,9 +18,10 @@ export async function configure ({ admin }, policy, limit = "64mb") {
 
 /** Has the server evict every key with an expiry. */
 export async function evictAll ({ admin }) {
+    const [ , limit ] = await admin.command("CONFIG", "GET", "maxmemory")
     await admin.command("CONFIG", "SET", "maxmemory", 1)
     await waitFor(async () => !/expires=[1-9]/.test(await admin.command("INFO", "keyspace")), { what: "the eviction" })
-    await admin.command("CONFIG", "SET", "maxmemory", "64mb")
+    await admin.command("CONFIG", "SET", "maxmemory", limit)
 }
 
 /** The same server behind a proxy that hides these `fields` of `INFO`. Scripts still see them. */

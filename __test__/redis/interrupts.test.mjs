@@ -11,6 +11,7 @@ import { worldOf } from "../jobs/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { aborted, fresh, manager } from "../support/manager/world.mjs"
 import { redis } from "../support/servers.mjs"
+import { evictAll } from "./evicting.mjs"
 
 watchLeaks()
 const server = await redis(after), world = worldOf(server)
@@ -116,6 +117,9 @@ test("the ledger keeps an evicted interrupt, and interrupts leave the applicatio
     }
     assert.deepEqual([ refusal.code, /half of the memory/.test(refusal.message) ], [ "ERR_SERVER", true ])
     assert.equal(await admin.command("SET", "cached", "x".repeat(100_000), "EX", "600"), "OK")
+    assert.ok(await locks.tryLock("tried"))
+    // A full server could evict the next lock before its release. The ledger keeps its size.
+    await evictAll(own)
     assert.equal(await locks.withLock("plain", () => "ran"), "ran")
     await Promise.all([ locks.close(), other.close() ])
 })

@@ -40,11 +40,8 @@ async function assertHalf (server) {
     const forData = await field(server, "maxmemory") - await field(server, "used_memory_startup")
     const share = await server.admin.command("MEMORY", "USAGE", LEDGER, "SAMPLES", 0) / forData
     assert.ok(share > 0.3 && share < 0.7, `the ledger takes ${share}`)
-    const pages = Array.from({ length: 20 }, (_, at) => `page:${at}`)
-    for (const page of pages)
-        assert.equal(await cache(server, page), "OK")
-    // A full server could evict the next lock.
-    await server.admin.command("DEL", ...pages)
+    for (let at = 0; at < 20; at++)
+        assert.equal(await cache(server, `page:${at}`), "OK")
 }
 
 test("on a server that ended entries have filled, a lock and a reservation each trim a batch, and succeed", async (t) => {
@@ -117,6 +114,8 @@ test("at half of the memory, only new reservations are refused", async (t) => {
     await assert.rejects(processOf(t, server).reserve("new", HOUR), FULL)
     assert.equal(await locks.reservation("new"), null)
 
+    // A full server could evict the lock. The ledger keeps its size.
+    await evictAll(server)
     assert.equal(await locks.withLock("a", () => "granted"), "granted")
     assert.equal(await locks.tryReserve(first.name, HOUR), null)
     assert.equal((await locks.tryReserve(first.name, HOUR, { owner: first.owner })).token, first.token)
@@ -140,7 +139,6 @@ test("the first call after the operator has followed the error succeeds", async 
     await reserveAll(one, LONG)
     // The keys of the reservations fill the other half, so that the server would be out of memory without eviction.
     await evictAll(server)
-    await configure(server, "volatile-lru", "4mb")
     await assert.rejects(other.tryReserve("a", HOUR), FULL)
     await configure(server, "noeviction", "4mb")
     assert.ok(await one.tryReserve("a", HOUR))
