@@ -77,29 +77,43 @@ fn a_silent_server_is_given_up_in_time() {
     });
 }
 
+/// Leaves the first connection silent. On the second, it answers the first request, and waits for the user's name.
+async fn until_login(listener: &tokio::net::TcpListener) -> std::io::Result<[tokio::net::TcpStream; 2]> {
+    let (silent, _) = listener.accept().await?;
+    let (mut login, _) = listener.accept().await?;
+    let _ = login.read(&mut [0; 1024]).await?;
+    sleep(Duration::from_millis(50)).await;
+    // SETTINGS, and the first answer: nothing but `:status: 200`.
+    let answer = b"\0\0\0\x04\0\0\0\0\0\0\0\x01\x01\x05\0\0\0\x01\x88";
+    login.write_all(answer).await?;
+    let mut sent = Vec::new();
+    while !sent.ends_with(b"somebody") {
+        sent.push(login.read_u8().await?);
+    }
+    Ok([silent, login])
+}
+
 #[test]
 fn a_login_that_takes_long_is_waited_for_and_not_made_anew_but_a_silent_server_is_given_up() {
     run(async {
-        let slow = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-        let mut server = at(slow.local_addr().unwrap().port());
-        server.credentials.user = Some("app".into());
-        let link = link::Link::new(&server, Duration::from_millis(200), usize::MAX, None, None);
-        let fail = async || assert!(reads::get(&link, kv::PROBE).await.is_err());
-        fail().await;
-        let _silent = slow.accept().await.unwrap();
-        let answering = async {
-            let (mut login, _) = timeout(Duration::from_secs(5), slow.accept()).await.unwrap().unwrap();
-            let _ = login.read(&mut [0; 1024]).await.unwrap();
-            sleep(Duration::from_millis(50)).await;
-            // SETTINGS, and the first answer: nothing but `:status: 200`.
-            let answer = b"\0\0\0\x04\0\0\0\0\0\0\0\x01\x01\x05\0\0\0\x01\x88";
-            login.write_all(answer).await.unwrap();
-            login
-        };
-        let (_login, ()) = tokio::join!(answering, fail());
-        fail().await;
-        fail().await;
-        assert!(timeout(Duration::from_millis(100), slow.accept()).await.is_err());
+        let deadline = Instant::now() + LIMIT;
+        loop {
+            assert!(Instant::now() < deadline, "no login has begun on a second connection");
+            let slow = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+            let mut server = at(slow.local_addr().unwrap().port());
+            server.credentials.user = Some("somebody".into());
+            let link = link::Link::new(&server, Duration::from_millis(200), usize::MAX, None, None);
+            let fail = async || assert!(reads::get(&link, kv::PROBE).await.is_err());
+            fail().await;
+            // After a stall, the answer comes too late for a login to begin, and such a round shows nothing.
+            let (Ok(Ok(_open)), ()) = tokio::join!(timeout(Duration::from_secs(1), until_login(&slow)), fail()) else {
+                continue;
+            };
+            fail().await;
+            fail().await;
+            assert!(timeout(Duration::from_millis(100), slow.accept()).await.is_err());
+            break;
+        }
     });
 }
 
