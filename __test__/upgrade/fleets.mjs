@@ -15,7 +15,7 @@ import { movesToScheduled } from "./nestjs.mjs"
 import { RELEASES, mutexes as fleet } from "./releases.mjs"
 import { startStore } from "./recordings/stores.mjs"
 import { leavesReservations, sharesCarts, sweepsBesideReservations } from "./reservations.mjs"
-import { DEPLOYS, roll } from "./roll.mjs"
+import { ROLLS, roll } from "./roll.mjs"
 import { besidePlan, besideRun } from "./runs.mjs"
 import { sharesInterval, sharesSchedule } from "./schedules.mjs"
 import { SEMAPHORES, contendForPermits } from "./semaphores.mjs"
@@ -143,8 +143,8 @@ for (const name of only.length > 0 ? only : STORES)
         if ([ "redis", "pgsql+table" ].includes(name))
             await t.test("NestJS moves from @Cron with @Once to @Scheduled, and each night runs once", (t) =>
                 movesToScheduled(t, place(), RELEASES.earlier, name === "redis" ? {} : { retry: true, record: true }))
-        if (name in DEPLOYS)
-            await t.test("a busy fleet is upgraded and rolled back, process by process", (t) => roll(t, name))
+        for (const each of ROLLS.filter(({ store }) => store === name))
+            await t.test(`a busy fleet is upgraded and rolled back, process by process, on ${each.on}`, (t) => roll(t, each))
         if (!hasRecords(name))
             return
         await t.test("reservations, runs and plans: the earlier release's sweep leaves them alone", (t) =>
