@@ -1,6 +1,6 @@
 // Interrupts on the test server: the suite of all stores, and the rules that no store can change.
 import assert from "node:assert/strict"
-import { AsyncResource } from "node:async_hooks"
+import { AsyncLocalStorage, AsyncResource } from "node:async_hooks"
 import { execFileSync } from "node:child_process"
 import { after, describe, test } from "node:test"
 import { LockManager, Mutex } from "ipc-mutex"
@@ -186,6 +186,26 @@ test("with reentrant, a nested call interrupts nobody, and stops with the outer 
     begun.resolve()
     assert.deepEqual([ await outer, await waiter ], [ [ false, 1, "ERR_INTERRUPTED" ], undefined ])
 })
+
+for (const [ cause, stop ] of Object.entries({
+    "another manager's interrupt": ({ other }, name) => other.interrupt(name),
+    "its own manager's interrupt": ({ locks }, name) => locks.interrupt(name),
+    "a steal": ({ other }, name) => void other.withLock(name, { steal: true }, () => {}),
+    "a shutdown": ({ locks }) => void locks.shutdown()
+}))
+    test(`at ${cause}, a listener of stopping runs in its own holder's context`, async (t) => {
+        const managers = { locks: manager(t, world, { interruptInterval: 10 }), other: manager(t, world) }, tenant = new AsyncLocalStorage()
+        const names = [ fresh(), fresh() ], heard = []
+        for (const name of names)
+            await tenant.run(name, async () => {
+                const lock = await managers.locks.lock(name, QUEUED)
+                heard.push(new Promise((resolve) => lock.stopping.addEventListener("abort", () => resolve([ tenant.getStore(), lock ]))))
+            })
+        await tenant.run("a stranger", () => Promise.all(names.map((name) => stop(managers, name))))
+        const results = await Promise.all(heard)
+        await Promise.allSettled(results.map(([ , lock ]) => lock.release()))
+        assert.deepEqual(results.map(([ store ]) => store), names)
+    })
 
 test("a subclass whose lock() renames is interrupted under the new name", async (t) => {
     class Tenant extends LockManager {

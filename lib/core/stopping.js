@@ -11,6 +11,8 @@ const { processStop } = require("../host/process-stop.js")
 /** Asks one holder to finish. Each hold has its own signal, so that listeners which nobody removes do not pile up on a manager's. */
 class Stopping {
     #controller = new AbortController()
+    /** That of the holder, who reads the signal. Otherwise a listener would run as a part of the request that interrupts, or that started the polls. */
+    #context = new notify.Context()
     /** @type {unknown} the first reason. The signal aborts a little later, because its listeners must not run within a transition */
     #reason
     #unlisten
@@ -44,7 +46,7 @@ class Stopping {
 
     /** @param {unknown} reason */
     abort (reason) {
-        notify.abort(this.#controller, this.#reason ??= reason)
+        notify.abort(this.#controller, this.#reason ??= reason, this.#context)
     }
 
     /** Stops following the shutdown, once the lock is gone. */
