@@ -171,8 +171,18 @@ test("returned work is awaited or refused for all callers", async (t) => {
 test("a result that can be read only once is not shared", async (t) => {
     const locks = manager(t, spm), name = fresh()
     t.mock.method(process, "emitWarning", () => {})
-    for (const [ make, read ] of [ [ () => Readable.from([ "a", "b" ]), text ], [ () => new Response("ab"), (response) => response.text() ] ])
+    for (const [ make, read ] of [
+        [ () => Readable.from([ "a", "b" ]), text ],
+        [ () => new Response("ab"), (response) => response.text() ],
+        [ () => new Set("ab").values(), (letters) => [ ...letters ].join("") ]
+    ])
         assert.deepEqual(await Promise.all([ 0, 1, 2 ].map(() => locks.withLock(name, JOIN, make).then(read))), [ "ab", "ab", "ab" ])
+})
+
+test("a collection, and a page with a link to the next one, are shared", async (t) => {
+    const locks = manager(t, spm), name = fresh()
+    for (const make of [ () => new Set("ab"), () => ({ next: () => "page 2" }) ])
+        assert.equal(new Set(await Promise.all([ 0, 1, 2 ].map(() => locks.withLock(name, JOIN, make)))).size, 1)
 })
 
 test("after a failed release, each caller has its own error with `finished`", async (t) => {

@@ -65,12 +65,13 @@ function isRunnersOwn (error, { lock }, { timeout = Infinity }) {
 }
 
 /**
- * Whether a result is a stream or a `Response`. Callers who shared it would each get a part of its data.
+ * Whether a result is a stream, an iterator or a `Response`. Callers who shared it would each get a part of its data.
  * @param {any} value
  */
 function isReadOnce (value) {
     try {
-        return value?.[Symbol.asyncIterator] !== undefined || value?.[Symbol.toStringTag] === "Response"
+        const isIterator = value?.[Symbol.iterator] !== undefined && typeof value.next === "function"
+        return isIterator || value?.[Symbol.asyncIterator] !== undefined || value?.[Symbol.toStringTag] === "Response"
     }
     catch {
         // A proxy may refuse any property.
