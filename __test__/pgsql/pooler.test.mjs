@@ -168,6 +168,13 @@ test("steal, a pooler in statement mode and a replica are refused", async (t) =>
     await assert.rejects(manager(t, await postgres(t, { standby: true }), POOLED).open(), { code: "ERR_SERVER", message: /replica/ })
 })
 
+test("interruptible calls are refused, because their holds could fill the pool before they have read their interrupts", async (t) => {
+    const locks = pooled(t), refusal = { code: "ERR_SERVER", message: /interrupts .*pooler=transaction.*postgres\+table:/ }
+    await assert.rejects(locks.lock("foo", { interruptible: true }), refusal)
+    await assert.rejects(locks.withLock("foo", { interrupt: true }, assert.fail), refusal)
+    assert.equal(await locks.withLock("foo", { interruptible: false }, () => "ran"), "ran")
+})
+
 test("without the option, the refusal names it; Prisma's pgbouncer=true means the same", async (t) => {
     await assert.rejects(manager(t, pooler).open(), { code: "ERR_SERVER", message: /pooler=transaction/ })
     const locks = new Mutex.LockManager(`postgres+advisory://${pooler.user}@127.0.0.1:${pooler.port}/postgres?pgbouncer=true&connect_timeout=30&ttl=60`)

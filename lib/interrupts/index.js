@@ -100,6 +100,9 @@ class Interrupts {
     lock (name, given) {
         checkOneName(name)
         const { options: { maxPending, warnAfter }, detector, errors, shutdown } = this.#setup, { id, url } = this.#recordOf(name), frame = claimFrame(url)
+        // A holder reads its record before it begins. That needs a session of the pool, which such holders could fill for good.
+        if (given.interruptible && (this.#setup.place.target.maxHolds ?? Infinity) < Infinity)
+            throw new MutexError("ERR_SERVER", `lock "${name}" cannot be interruptible: interrupts do not work with pooler=transaction; see postgres+table://`)
         if (given.signal?.aborted)
             throw aborts.reasonOf(given.signal)
         if (given.interrupt)
