@@ -62,6 +62,15 @@ test("a confined user without INFO can look and release, and each remedy in its 
     }
 })
 
+test("a confined user whose INFO has no policy is not told to add +info, and the remedy in its error lets it lock", async (t) => {
+    const server = await redis(t, VOLATILE), rule = (...rules) => server.admin.command("ACL", "SETUSER", "default", ...rules)
+    await rule("resetkeys", "~shop*", "~{shop*", "~{/lock.IPC-Mutex-rpm}:token")
+    const locks = processOf(t, await hiding(t, server, "maxmemory_policy"))
+    await assert.rejects(locks.lock("shop"), { code: "ERR_SERVER", message: /: add ~\*lock\.IPC-Mutex-rpm\*:ledger to the ACL user.*accept_eviction=true/ })
+    await rule("~*lock.IPC-Mutex-rpm*:ledger")
+    assert.equal(await locks.withLock("shop", () => "granted"), "granted")
+})
+
 test("once a proxy keeps the ledger on another shard, holds and reservations go on, and new ones need accept_eviction", async (t) => {
     const server = await redis(t, VOLATILE), proxy = await startShardingProxy(server, { shards: 1 })
     t.after(proxy.close)
