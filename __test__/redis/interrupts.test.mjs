@@ -7,10 +7,12 @@ import { fileURLToPath } from "node:url"
 import { promisify } from "node:util"
 import { MutexError } from "../../index.mjs"
 import { RpmModel } from "../../lib/models/server/rpm.js"
+import { Turn } from "../../lib/reservations/turn.js"
 import { worldOf } from "../jobs/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { aborted, fresh, manager } from "../support/manager/world.mjs"
 import { redis } from "../support/servers.mjs"
+import { waitFor } from "../support/waiting.mjs"
 import { evictAll } from "./evicting.mjs"
 
 watchLeaks()
@@ -23,6 +25,18 @@ async function isStopped (locks, lock) {
     await assert.rejects(locks.lock(lock.name, { ...QUEUED, timeout: 0 }), { code: "ERR_TIMEOUT" })
     return lock.stopping.aborted
 }
+
+test("a poll that fails is not repeated before the next one, which finds the interrupt", async (t) => {
+    const locks = manager(t, world, QUICK), name = fresh(), lock = await locks.lock(name, QUEUED)
+    const polls = t.mock.method(Turn.prototype, "read").mock
+    const requests = t.mock.method(RpmModel.prototype, "reservations", () => Promise.reject(new MutexError("ERR_CONNECT", "too many clients"))).mock
+    await waitFor(() => requests.callCount() >= 6, { what: "six requests" })
+    // A poll may have begun before the count.
+    assert.ok(requests.callCount() <= polls.callCount() + 1, `${requests.callCount()} requests in ${polls.callCount()} polls`)
+    requests.restore()
+    await manager(t, world).interrupt(name)
+    assert.equal((await aborted(lock.stopping)).code, "ERR_INTERRUPTED")
+})
 
 test("the record has its documented key and value, expires by itself, and is no reservation for status", async (t) => {
     const locks = manager(t, world), bin = fileURLToPath(new URL("../../bin/ipc-mutex.js", import.meta.url))

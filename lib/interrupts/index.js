@@ -28,6 +28,7 @@ const { Watcher } = require("./watcher.js")
  * The records among the reservations.
  * @typedef {object} Records
  * @property {<T>(id: string, call: (turn: Turn) => Promise<T>) => Promise<T>} run runs `call` after the manager's earlier calls for this record
+ * @property {<T>(id: string, call: (turn: Turn) => Promise<T>) => Promise<T>} poll runs `call` beside those calls, and retries none of its reads
  * @property {(name: string, timeout: number | undefined, expiry: string) => import("../reservations/wait.js").Wait} wait
  */
 
@@ -38,8 +39,8 @@ const { Watcher } = require("./watcher.js")
  * @property {ReturnType<NonNullable<import("../manager/setup.js").Setup["detector"]>["group"]> | undefined} group
  */
 
-/** The default of the option `interruptInterval`, in milliseconds. It suits all stores, because each sends the reads of one poll together. */
-const INTERVAL = 200
+/** The defaults of the option `interruptInterval`, in milliseconds. */
+const INTERVAL = 200, INTERVAL_OF_COSTLY_READS = 1000
 
 /**
  * @param {unknown} name
@@ -64,10 +65,11 @@ class Interrupts {
      * @param {Records} records
      */
     constructor (setup, connection, records) {
+        const { interruptInterval = setup.place.target.hasCostlyReads ? INTERVAL_OF_COSTLY_READS : INTERVAL } = setup.options
         this.#setup      = setup
         this.#connection = connection
         this.#records    = records
-        this.#watcher    = new Watcher(setup, setup.options.interruptInterval ?? INTERVAL, (id) => records.run(id, readToken))
+        this.#watcher    = new Watcher(setup, interruptInterval, (id) => records.poll(id, readToken))
     }
 
     /** @param {string} name */
