@@ -1,6 +1,7 @@
 // interrupt(), the options `interrupt` and `interruptible`, and lock.stopping, on every store. interrupts.test.mjs has what no store can change.
 import assert from "node:assert/strict"
 import { it } from "node:test"
+import { REAL_TIME } from "../../lib/host/clock.js"
 import { aborted, deferred, fresh, manager } from "../support/manager/world.mjs"
 import { waitFor } from "../support/waiting.mjs"
 
@@ -83,6 +84,13 @@ export function interrupts (given) {
         // This call reads the record that the holder polls.
         await assert.rejects(one.lock(base, { ...QUEUED, timeout: 0 }), { code: "ERR_TIMEOUT" })
         assert.equal(spared.stopping.aborted, false)
+    })
+
+    it("by default, a holder polls every 200 ms, but MongoDB and Kubernetes only every second", async (t) => {
+        const locks = manager(t, world), timers = t.mock.method(REAL_TIME, "setTimeout").mock
+        const asked = locks.lock(fresh(), QUEUED), [ , pause ] = timers.calls[0].arguments
+        await (await asked).release()
+        assert.equal(pause, /^(rpm\+)?(mongodb|kubernetes)/.test(world.url("")) ? 1000 : 200)
     })
 
     it("stopping aborts at shutdown(), while the lock stays", async (t) => {

@@ -78,6 +78,8 @@ export interface UrlTarget {
     hasTwoKeys?: boolean
     /** Whether a new primary may withhold grants for a grace period. */
     hasGrace?: boolean
+    /** Whether polling burdens the server. */
+    hasCostlyReads?: boolean
     /** How many locks the process can hold at a time. */
     maxHolds?: number
     usesTls?: boolean

@@ -31,6 +31,8 @@ pub struct Capabilities {
     pub forgets_holds: bool,
     /// Whether the store asks DNS itself, and so reads [`crate::url::Variables::name_servers`].
     pub needs_name_servers: bool,
+    /// Whether polling burdens the server, because a read of a record is a write there, or a request to a control plane.
+    pub has_costly_reads: bool,
     /// How many locks a process can hold at a time.
     pub max_holds: Option<usize>,
     /// How long the first login may take on top of `connect_timeout`.

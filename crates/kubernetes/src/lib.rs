@@ -18,6 +18,7 @@ use ipc_mutex_records::store::{Channel, Store};
 pub static STORE: Descriptor = Descriptor {
     scheme: &scheme::SCHEME,
     capabilities: |server| Capabilities {
+        has_costly_reads: true,
         login_time: config::login_time(server),
         ..Capabilities::default()
     },

@@ -25,6 +25,7 @@ pub static STORE: Descriptor = Descriptor {
     scheme: &scheme::SCHEME,
     capabilities: |server| Capabilities {
         needs_name_servers: options::Options::of(&server.options).is_srv,
+        has_costly_reads: true,
         ..Capabilities::default()
     },
     connect: |server, context| Box::pin(connect(server, context)),
