@@ -10,7 +10,7 @@ import { waiting } from "../../support/world.mjs"
 import { waitFor } from "../../support/waiting.mjs"
 import { RELEASES, startFleet } from "../releases.mjs"
 import { STORES, startStore } from "./stores.mjs"
-import { LEASE, LONG, PERMITS, PLANS, RESERVATIONS, RUNS, STEERED, day, survey } from "./subjects.mjs"
+import { CART, INTERRUPTED, LEASE, LONG, PERMITS, PLANS, RESERVATIONS, RUNS, STEERED, day, survey } from "./subjects.mjs"
 
 os.hostname = () => "web-1"
 const require = createRequire(import.meta.url)
@@ -18,7 +18,8 @@ const [ , , release, ...only ] = process.argv
 const Mutex = require(RELEASES.earlier), { version, bin } = require(join(release, "package.json"))
 const [ hasReservations, hasRuns, hasPlans, hasStatus ] = [ "tryReserve", "lastRun", "nextRun", "jobStatus" ]
     .map((method) => method in Mutex.LockManager.prototype)
-const hasFirstRuns = version.localeCompare("2.7", "en", { numeric: true }) > 0
+const [ hasFirstRuns, hasCarts, hasInterrupts ] = [ "2.7", "4", "4" ].map((first) => version.localeCompare(first, "en", { numeric: true }) > 0)
+const features = { hasReservations, hasRuns, hasPlans, hasStatus, hasFirstRuns, hasCarts, hasInterrupts }
 
 async function untilAwaited (url, name) {
     const observer = new Mutex(url, { name })
@@ -27,7 +28,7 @@ async function untilAwaited (url, name) {
 }
 
 async function populate (t, url) {
-    const calls = [ "ask", "granted", "lock", "release", "once", "reserve", "run", "plan", "steer", "failFirstRun" ]
+    const calls = [ "ask", "granted", "lock", "release", "once", "reserve", "run", "plan", "steer", "failFirstRun", "interrupt" ]
     const user = async (label) => (await startFleet(t, "recordings/user.mjs", calls, url, [ "earlier" ], label))[0]
     const [ first, second, victim ] = await Promise.all([ "café #1", "nightly job", "victim" ].map(user))
     for (const name of [ "job/é", `job ${LONG}`, "reset" ])
@@ -35,6 +36,10 @@ async function populate (t, url) {
     execFileSync(process.execPath, [ join(release, bin["ipc-mutex"]), "reset", "--name", "reset", url ])
     for (const reservation of hasReservations ? RESERVATIONS : [])
         await first.reserve(reservation)
+    if (hasCarts)
+        await first.reserve(CART)
+    if (hasInterrupts)
+        await first.interrupt(INTERRUPTED)
     for (const [ name, ends ] of hasRuns ? Object.entries(RUNS) : [])
         for (const [ index, end ] of ends.entries())
             await (end === "hangs" ? victim : first).run({ name, end, ...day(index + 1) })
@@ -76,7 +81,7 @@ for (const name of only.length > 0 ? only : Object.keys(STORES))
         await populate(t, url)
         if (heartbeats)
             await waitFor(async () => heartbeats(await dump(server)).length >= 2, { timeout: 300_000, every: 500, what: "the heartbeats of both users" })
-        const recording = { stored: await dump(server), seen: await survey(Mutex, url, { hasReservations, hasRuns, hasPlans, hasStatus, hasFirstRuns }) }
+        const recording = { stored: await dump(server), seen: await survey(Mutex, url, features) }
         mkdirSync(new URL(version, import.meta.url), { recursive: true })
         writeFileSync(new URL(`${version}/${name}.json`, import.meta.url), `${JSON.stringify(recording, null, 2)}\n`, { flag: "wx" })
     })

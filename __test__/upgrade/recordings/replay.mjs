@@ -28,7 +28,8 @@ export function testRecordings (...names) {
                 await restore(server, stored, t)
                 const refused = await refusedNames?.(server, Object.keys({ ...seen.locks, ...seen.jobs })) ?? []
                 const features = { hasReservations: "reservations" in seen, hasRuns: "runs" in seen, hasPlans: "plans" in seen, hasStatus: "statuses" in seen }
-                const surveyed = await survey(Mutex, server.url("", LEASE), { ...features, hasFirstRuns: "firstRun" in seen }, refused)
+                const later = { hasFirstRuns: "firstRun" in seen, hasCarts: "cart" in seen, hasInterrupts: "interrupt" in seen }
+                const surveyed = await survey(Mutex, server.url("", LEASE), { ...features, ...later }, refused)
                 assert.deepEqual(comparable(surveyed, notRestored), comparable(seen, [ ...notRestored, ...refused ]))
             })
     }

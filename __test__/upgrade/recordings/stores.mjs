@@ -28,11 +28,12 @@ const redis = {
         atEnd(t, () => listener.destroy())
         listener.write(`SUBSCRIBE ${channels.join(" ")}\r\n`)
         await waitFor(async () => (await admin.command("PUBSUB", "CHANNELS")).length === channels.length, { what: "the subscriptions" })
+        const age = Date.now() - at
         for (const { key, type, expires, value } of keys) {
             if (type === "zset")
                 for (let index = 0; index < value.length; index += 2) {
                     const score = Number(value[index + 1]), isLeaseEnd = !key.endsWith(":queue") && score > 0
-                    await admin.command("ZADD", key, isLeaseEnd ? score + Date.now() - at : score, value[index])
+                    await admin.command("ZADD", key, isLeaseEnd ? score + age : score, value[index])
                 }
             else
                 await admin.command(type === "hash" ? "HSET" : "SET", key, ...[ value ].flat())
@@ -42,12 +43,12 @@ const redis = {
     }
 }
 
-/** A server under `volatile-lru` that has evicted one held lock, of which only the ledger knows. */
+/** A server under `volatile-lru` that has evicted one held lock and one reservation, of which only the ledger knows. */
 const evicting = {
     ...redis,
     start: () => contractStores.redis.start({ config: [ "maxmemory 1gb", "maxmemory-policy volatile-lru" ] }),
     async dump (server) {
-        assert.equal(await server.admin.command("DEL", `${LONG}/lock.IPC-Mutex-rpm`), 1)
+        assert.equal(await server.admin.command("DEL", `${LONG}/lock.IPC-Mutex-rpm`, "{extended/lock.IPC-Mutex-rpm}:reservation"), 2)
         return await redis.dump(server)
     }
 }

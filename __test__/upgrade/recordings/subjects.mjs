@@ -14,6 +14,11 @@ export const RESERVATIONS = [
     { name: "released", owner: "worker", ms: 9e11, isReleased: true }
 ]
 
+export const CART = { name: [ "seat 2", "seat/é", "seat 1" ], owner: "cart", ms: 9e11 }
+
+/** The record of its interrupt must not count as a reservation or a lock. */
+export const INTERRUPTED = "chat/é"
+
 /** Jobs with `record`, and how their runs end, day by day. The process of a run that hangs is killed, and its lock stolen. */
 export const RUNS = { "run/é": [ "returns" ], [`run-${LONG}`]: [ "returns", "throws" ], "run-killed": [ "hangs" ] }
 
@@ -38,12 +43,23 @@ async function surveyReservation (locks, { name, owner }) {
     return { ...seen, keepsToken: again.token === found?.token, isReleased: await again.release() }
 }
 
+async function surveyCart (locks, { name: names, owner }) {
+    const found = await locks.reservation(names, { owner }), admitsAnother = await isGranted(locks.tryReserve([ names[0], "free seat" ], 600_000))
+    return { tokens: [ ...found.tokens ].map(([ name, token ]) => ({ name, token })), admitsAnother, isReleased: await found.release() }
+}
+
+/** A stored interrupt stops no later call. */
+async function surveyInterrupt (locks) {
+    const isStopped = await locks.withLock(INTERRUPTED, { interruptible: true }, ({ stopping }) => stopping.aborted)
+    return { isStopped, reservation: await locks.reservation(INTERRUPTED), next: await locks.withLock(INTERRUPTED, { interrupt: true }, () => "ran") }
+}
+
 /**
  * Queries, tries and runs each name with the package `Mutex`. Resolves to the results, as JSON has them.
- * @param {{ hasReservations: boolean, hasRuns: boolean, hasPlans: boolean, hasStatus: boolean, hasFirstRuns: boolean }} features of the recorded release
+ * @param {Record<string, boolean>} features of the recorded release
  * @param {string[]} [refused] the locks and jobs to leave out, because the server refuses their names
  */
-export async function survey (Mutex, url, { hasReservations, hasRuns, hasPlans, hasStatus, hasFirstRuns }, refused = []) {
+export async function survey (Mutex, url, { hasReservations, hasRuns, hasPlans, hasStatus, hasFirstRuns, hasCarts, hasInterrupts }, refused = []) {
     const isAccepted = (name) => !refused.includes(name)
     const locks = new Mutex.LockManager(url), seen = { locks: {}, semaphores: {}, jobs: {} }
     try {
@@ -76,6 +92,10 @@ export async function survey (Mutex, url, { hasReservations, hasRuns, hasPlans, 
             (seen.statuses ??= {})[name] = await locks.jobStatus(name)
         if (hasFirstRuns)
             seen.firstRun = await locks.jobStatus("first-run")
+        if (hasCarts)
+            seen.cart = await surveyCart(locks, CART)
+        if (hasInterrupts)
+            seen.interrupt = await surveyInterrupt(locks)
         return plain(seen)
     }
     finally {

@@ -51,6 +51,7 @@ const calls = {
         const stop = new AbortController(), options = { cron: "@every 365d", immediately: true, retry: true, signal: stop.signal, onError: () => stop.abort() }
         return locks.schedule(name, options, () => Promise.reject(new Error("failed")))
     },
+    interrupt: (name) => locks.interrupt(name),
     once: ({ name, ...options }) => locks.once(name, options, () => {})
 }
 process.on("message", async ({ name, options }) => process.send({ name, result: await calls[name](options) }))
