@@ -190,15 +190,18 @@ test("with reentrant, a nested call interrupts nobody, and stops with the outer 
 for (const [ cause, stop ] of Object.entries({
     "another manager's interrupt": ({ other }, name) => other.interrupt(name),
     "its own manager's interrupt": ({ locks }, name) => locks.interrupt(name),
+    "an interrupt whose caller reads the signal": ({ locks, held }, name) => Promise.all([ locks.interrupt(name), held.get(name).stopping ]),
     "a steal": ({ other }, name) => void other.withLock(name, { steal: true }, () => {}),
     "a shutdown": ({ locks }) => void locks.shutdown()
 }))
-    test(`at ${cause}, a listener of stopping runs in its own holder's context`, async (t) => {
-        const managers = { locks: manager(t, world, { interruptInterval: 10 }), other: manager(t, world) }, tenant = new AsyncLocalStorage()
+    test(`at ${cause}, a listener of stopping runs in the context of its lock's call`, async (t) => {
+        const managers = { locks: manager(t, world, { interruptInterval: 10 }), other: manager(t, world), held: new Map() }, tenant = new AsyncLocalStorage()
         const names = [ fresh(), fresh() ], heard = []
         for (const name of names)
             await tenant.run(name, async () => {
                 const lock = await managers.locks.lock(name, QUEUED)
+                managers.held.set(name, lock)
+                tenant.run("the first reader", () => lock.stopping)
                 heard.push(new Promise((resolve) => lock.stopping.addEventListener("abort", () => resolve([ tenant.getStore(), lock ]))))
             })
         await tenant.run("a stranger", () => Promise.all(names.map((name) => stop(managers, name))))

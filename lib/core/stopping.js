@@ -11,8 +11,8 @@ const { processStop } = require("../host/process-stop.js")
 /** Asks one holder to finish. Each hold has its own signal, so that listeners which nobody removes do not pile up on a manager's. */
 class Stopping {
     #controller = new AbortController()
-    /** That of the holder, who reads the signal. Otherwise a listener would run as a part of the request that interrupts, or that started the polls. */
-    #context = new notify.Context()
+    /** Of the listeners. Otherwise they would run as a part of the request that interrupts, or that started the polls. */
+    #context
     /** @type {unknown} the first reason. The signal aborts a little later, because its listeners must not run within a transition */
     #reason
     #unlisten
@@ -20,9 +20,11 @@ class Stopping {
     /**
      * @param {import("../connection/shutdown.js").Shutdown} [shutdown] the manager's
      * @param {unknown} [reason] why the hold is over already
+     * @param {InstanceType<typeof notify.Context>} [context] of the call for the lock. A free `withLock()` may have none, and its function's serves
      */
-    constructor (shutdown, reason) {
-        this.#reason = reason
+    constructor (shutdown, reason, context = new notify.Context()) {
+        this.#reason  = reason
+        this.#context = context
         /** @param {string} who */
         const stopOf = (who) => () => this.abort(new MutexError("ERR_CLOSED", `${who} is shutting down`))
         this.#unlisten = [ aborts.listen(processStop().signal, stopOf("the process")) ]
@@ -32,7 +34,7 @@ class Stopping {
 
     /** @param {import("./hold.js").Hold} hold */
     static of (hold) {
-        const { session, reason } = hold, stopping = new Stopping(session.shutdown, reason)
+        const { session, reason } = hold, stopping = new Stopping(session.shutdown, reason, hold.context)
         if (reason === undefined && hold.isHeld && !session.takesRequests)
             stopping.abort(session.closed())
         if (!hold.watchEnd(() => stopping.end()))
@@ -41,7 +43,8 @@ class Stopping {
     }
 
     get signal () {
-        return this.#reason === undefined ? this.#controller.signal : notify.abortOnRead(this.#controller, this.#reason)
+        const controller = this.#controller, reason = this.#reason
+        return reason === undefined ? controller.signal : this.#context.runInAsyncScope(notify.abortOnRead, undefined, controller, reason)
     }
 
     /** @param {unknown} reason */
