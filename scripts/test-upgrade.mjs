@@ -1,6 +1,6 @@
 // Runs processes of the previous release and of this tree on the same locks, on lpm: and on every server:
 //   npm run test:upgrade                          builds that release in target/upgrade/, where it stays for the next run
-//   npm run test:upgrade -- <commit or folder>    takes that commit, or a release that is built or installed in the folder
+//   npm run test:upgrade -- <commit or folder>    takes that commit, or a clone that is built in the folder
 //   ... --only <store>                            may be repeated
 // The stores are lpm, redis, pgsql, pgsql+table, mysql (MariaDB), oracle-mysql, mongodb, consul, etcd and kubernetes.
 import "./not-a-test.mjs"

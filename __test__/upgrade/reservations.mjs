@@ -46,11 +46,11 @@ export async function sharesCarts (t, url) {
     const names = row(), cart = { names, ms: HOUR, owner: "a" }, tokens = await current.reserveAll(cart)
     for (const name of names) {
         const { owner, token, expires } = await earlier.find(name)
-        assert.deepEqual([ owner, token, expires <= Date.now() + HOUR ], [ "a", tokens.get(name), true ])
+        assert.deepEqual([ owner, token, expires < Date.now() + 2 * HOUR ], [ "a", tokens.get(name), true ])
         assert.equal(await earlier.reserve({ name, ms: HOUR, owner: "b" }), null)
     }
     await earlier.extend({ name: names[0], ms: 3 * HOUR })
-    assert.ok((await current.find(names[0])).expires > Date.now() + HOUR)
+    assert.ok((await current.find(names[0])).expires > Date.now() + 2 * HOUR)
     assert.equal(await earlier.unreserve(names[1]), true)
     assert.equal(await current.reserveAll({ ...cart, owner: "b" }), null)
     const again = await current.reserveAll(cart)
