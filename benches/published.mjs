@@ -32,7 +32,7 @@ export const ROUTE = [
     ...busy("busyredis", "Redis", "redis-semaphore", { headlines: [ "wait" ] }),
     ...busy("busyredis", "Redis", "simple-redis-mutex"),
     ...busy("busytable", "PostgreSQL table", "@verrou/core", { headlines: [ "wait" ] }),
-    ...busy("busytable", "PostgreSQL table", "pg_advisory_lock", { headlines: [ "wait" ] }),
+    ...busy("busytable", "PostgreSQL table", "pg_advisory_lock", { headlines: [ "perSecond", "wait" ] }),
     ...busy("busypg", "PostgreSQL advisory locks, `token: false`", "pg_advisory_lock", { token: false })
 ]
 

@@ -124,7 +124,7 @@ test("a run of some scenarios rewrites only their rows, and the pages name both 
     writePages(root, ...runs)
     const after = lines(), changed = after.filter((text, at) => text !== before[at])
     const rows = changed.filter((text) => text.startsWith("|")), origins = changed.filter((text) => !rows.includes(text))
-    assert.deepEqual(rows.map((text) => text.split(",")[0]), [ ...Array(6).fill("| PostgreSQL table"), "| MariaDB" ])
+    assert.deepEqual(rows.map((text) => text.split(",")[0]), [ ...Array(7).fill("| PostgreSQL table"), "| MariaDB" ])
     assert.match(origins.join("\n"), /^Version [^9].* route busytable --rounds 2.* 9\.0\.0.*\nVersion [^9].* records mysqlfree --rounds 2.*$/)
     writePages(root, ...runs)
     assert.deepEqual(lines(), after)
