@@ -57,6 +57,25 @@ test("a server that the run excludes is refused, also if it is installed", async
     await assert.rejects(ensureServers([ "mariadb" ]), /mariadb is for the extended tests only/)
 })
 
+test("files that run alone come after all others, one at a time, and are counted", async (t) => {
+    const folder = mkdtempSync(join(tmpdir(), "ipc-mutex-runner-")), log = join(folder, "log")
+    t.after(() => rmSync(folder, { recursive: true }))
+    const paths = [ "alone1", "other1", "alone2", "other2" ].map((name) => {
+        const path = join(folder, `${name}.test.mjs`)
+        writeFileSync(path, `${name.startsWith("alone") ? "// runs alone" : ""}
+            import { appendFileSync } from "node:fs"
+            import test from "node:test"
+            appendFileSync(process.env.LOG, "${name} begins\\n")
+            process.on("exit", () => appendFileSync(process.env.LOG, "${name} ends\\n"))
+            test("passes", () => {})`)
+        return path
+    })
+    t.mock.method(console, "log", () => {})
+    const { passed } = await runFiles(paths, () => ({ LOG: log }))
+    assert.equal(passed, 4)
+    assert.deepEqual(readFileSync(log, "utf8").trim().split("\n").slice(4), [ "alone1 begins", "alone1 ends", "alone2 begins", "alone2 ends" ])
+})
+
 test("a test that hangs is ended at its time limit", async (t) => {
     const folder = mkdtempSync(join(tmpdir(), "ipc-mutex-runner-"))
     t.after(() => rmSync(folder, { recursive: true, force: true }))

@@ -1,4 +1,5 @@
 // The short form of `npm run torture -- --packets`: each fault once, with a fixed seed, and only the checks that hold on any machine, however slow.
+// runs alone
 import { describe, test } from "node:test"
 import assert from "node:assert/strict"
 import { spawnSync } from "node:child_process"

@@ -1,4 +1,5 @@
 // The short torture of each target but Sentinel, Redis Cluster, MongoDB and Kubernetes.
+// runs alone
 import { describe } from "node:test"
 import { testBriefly } from "./brief.mjs"
 
