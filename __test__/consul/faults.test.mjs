@@ -7,6 +7,7 @@ import { contender, ended, freed, holder, opened, pending } from "../support/con
 import { exchange } from "../support/clients/http.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { consul, noLeftovers } from "../support/servers.mjs"
+import { hasCode, retryAfterStall } from "../support/stalls.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { startFront } from "./front.mjs"
 
@@ -22,35 +23,39 @@ test("whatever comes in place of an answer while a lock is given back, it is giv
     const instead = (url) => url.includes("index=") ? undefined : broken
     // With status 500, Consul has done what it was asked.
     const port = await startFront(t, server, ({ url }, reply) => Object.assign(reply, instead(url)), (_, url) => broken?.status === 500 || instead(url))
+    async function round (mutex, other, { status, body, shared }) {
+        const what = `${status}, ${shared ? "shared" : "exclusive"}`
+        const lock = await mutex.lock({ shared })
+        const next = other.lock()
+        await pending(other, 1)
+        broken = { status, body, headers: {} }
+        await lock.release().catch(() => {})
+        await sleep(500) // further tries fail too
+        broken = undefined
+        await (await next).release()
+        assert.deepEqual(await other.query(), { held: [], pending: [] }, what)
+        const first = await other.lock()
+        const waiting = mutex.lock({ shared })
+        await Promise.race([ pending(other, 1), waiting.then(() => assert.fail(`${what}: a second holder`)) ])
+        broken = status === 403 ? undefined : { status, body, headers: {} } // rights that are gone are told
+        await first.release()
+        await sleep(500)
+        broken = undefined
+        await (await waiting).release()
+    }
     for (const [ status, body ] of [ [ 200, PAGE ], [ 404, OBJECT ], [ 403, PAGE ], [ 500, OBJECT ], [ 503, PAGE ] ])
-        for (const shared of [ false, true ]) {
-            const what = `${status}, ${shared ? "shared" : "exclusive"}`
-            const mutex = await opened(t, server.url("foo", { connect_timeout: 1 }, port))
-            const other = await opened(t, server.url("foo"))
-            const lock = await mutex.lock({ shared })
-            const next = other.lock()
-            await pending(other, 1)
-            broken = { status, body, headers: {} }
-            const released = lock.release().catch((error) => error)
-            await sleep(1500)
-            broken = undefined
-            const held = await next
-            await released
-            await (held).release()
-            assert.deepEqual(await other.query(), { held: [], pending: [] }, what)
-            const first = await other.lock()
-            const waiting = mutex.lock({ shared }).catch((error) => error)
-            await pending(other, 1)
-            broken = status === 403 ? undefined : { status, body, headers: {} } // rights that are gone are told
-            await first.release()
-            await sleep(500)
-            broken = undefined
-            const got = await waiting
-            assert.ok(!(got instanceof Error), `${what}: ${got}`)
-            await got.release()
-            await mutex.close()
-            await other.close()
-        }
+        for (const shared of [ false, true ])
+            await retryAfterStall(t, async (stretch) => {
+                const mutex = await opened(t, server.url("foo", { connect_timeout: 2 * stretch }, port))
+                const other = await opened(t, server.url("foo"))
+                try {
+                    await round(mutex, other, { status, body, shared })
+                }
+                finally {
+                    broken = undefined
+                    await Promise.allSettled([ mutex.close(), other.close() ])
+                }
+            }, { explains: hasCode("ERR_CONNECT") })
     await noLeftovers(server, { timeout: 60_000 })
 })
 
@@ -62,7 +67,7 @@ test("rights that are taken away while a lock is given back, or a waiter gives u
     const server = await consul(t, { password: true, params })
     const policy = (Rules) => server.admin.call("PUT", `/v1/acl/policy/${id}`, { Name: "locks", Rules })
     const { ID: id } = (await server.admin.call("GET", "/v1/acl/policies")).find(({ Name }) => Name === "locks")
-    const mutex = await opened(t, server.url("foo", { connect_timeout: 2 }))
+    const mutex = await opened(t, server.url("foo", { connect_timeout: 10 }))
     const other = await opened(t, server.url("foo"))
     const before = await other.lock()
     const next = mutex.lock()

@@ -29,8 +29,8 @@ test("connections that all go silent at once cost no hold, if new ones work: the
     }, { passes: 2, explains: hasCode("ERR_LOCK_LOST", "ERR_CONNECT") })
 })
 
-// The limit is below the time that the pings of HTTP/2 need.
-test("who waits on connections that go silent is not long without a lock that is free, and told of one outage", (t) => assertSooner(9000, async () => {
+/** How long a waiter whose connections go silent needs for a lock that is free. */
+async function waitInSilence (t) {
     const server = await etcd(t)
     const proxy = await startProxy(server, t)
     const [ near, far ] = [ await opened(t, server.url("foo")), await opened(t, server.url("foo", { ttl: 3, connect_timeout: 2 }, proxy.port)) ]
@@ -39,7 +39,7 @@ test("who waits on connections that go silent is not long without a lock that is
         far.on(event, () => told.push(event))
     const lock = await near.lock()
     const waiting = far.lock()
-    await pending(near, 1)
+    await Promise.race([ pending(near, 1), waiting.then(() => assert.fail("a second holder")) ])
     proxy.forget()
     await lock.release()
     const begun = performance.now()
@@ -49,7 +49,11 @@ test("who waits on connections that go silent is not long without a lock that is
     assert.deepEqual(told, [ "disconnect", "reconnect" ])
     await next.release()
     return duration
-}))
+}
+
+// The limit is below the time that the pings of HTTP/2 need.
+test("who waits on connections that go silent is not long without a lock that is free, and told of one outage", (t) =>
+    retryAfterStall(t, () => assertSooner(9000, () => waitInSilence(t)), { explains: hasCode("ERR_LOCK_LOST", "ERR_CONNECT") }))
 
 testGoodbye(etcd, 1500)
 

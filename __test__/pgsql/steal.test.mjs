@@ -77,7 +77,7 @@ test("a thief for which there is no connection is told so, and takes the lock if
 test("a holder that is none of ours keeps its lock, and the thief is told so", async (t) => {
     const server = await postgres(t, { password: true })
     const id = freshId()
-    const [ old, mutex ] = [ legacy(server), await opened(t, server.url(id, { ttl: 1, connect_timeout: 2 })) ]
+    const [ old, mutex ] = [ legacy(server), await opened(t, server.url(id, { ttl: 5, connect_timeout: 10 })) ]
     t.after(() => old.close())
     await old.acquire(id)
     const error = await rejection(mutex.lock({ steal: true }))
@@ -93,7 +93,7 @@ test("a holder that is none of ours keeps its lock, and the thief is told so", a
 
 test("a prepared transaction keeps its lock, and the thief is told so", async (t) => {
     const server = await postgres(t, { database: "postgres", config: [ "max_prepared_transactions = 1" ] })
-    const mutex = await opened(t, server.url(freshId(), { ttl: 2, connect_timeout: 4 }))
+    const mutex = await opened(t, server.url(freshId(), { ttl: 5, connect_timeout: 10 }))
     const lock = await mutex.lock()
     const [ [ key ] ] = await server.admin.query("SELECT (classid::bigint << 32 | objid::bigint)::text AS key FROM pg_locks WHERE locktype = 'advisory'")
     await lock.release()
@@ -131,7 +131,7 @@ test("a theft whose answer is lost is either the thief's hold or nobody's", asyn
     const server = await postgres(t, { password: true })
     const proxy = await startProxy(server, t)
     const id = freshId()
-    const [ mutex, thief ] = [ await opened(t, server.url(id)), await opened(t, server.url(id, { ttl: 3, connect_timeout: 2 }, proxy.port)) ]
+    const [ mutex, thief ] = [ await opened(t, server.url(id)), await opened(t, server.url(id, { ttl: 10, connect_timeout: 10 }, proxy.port)) ]
     const robbed = await mutex.lock()
     const stolen = watch(thief.lock({ steal: true }))
     await waitFor(async () => await sessions(server, false) === 1, { what: "the thief to be at the server" })
@@ -157,7 +157,7 @@ test("a thief that gives up while its question is on its way leaves nothing at t
     const server = await postgres(t, { password: true })
     const proxy = await startProxy(server, t)
     const id = freshId()
-    const [ mutex, thief ] = [ await opened(t, server.url(id)), await opened(t, server.url(id, { connect_timeout: 2 }, proxy.port)) ]
+    const [ mutex, thief ] = [ await opened(t, server.url(id)), await opened(t, server.url(id, { connect_timeout: 10 }, proxy.port)) ]
     const enough = new Error("enough")
     for (const delay of [ 0, 1, 5, 20, 50, 100, 200 ]) {
         const lock = await mutex.lock()

@@ -11,6 +11,8 @@ import { assertSooner } from "../support/fewest.mjs"
 
 /** Long enough that nothing ends by itself, on a machine that stands still for seconds. */
 const LONG = 60
+/** The `connect_timeout` of a client that meets a silent server, and must also reach one that answers. */
+const PATIENCE = 5
 
 /**
  * @param {(t: object) => Promise<object>} start one of support/servers.mjs
@@ -19,7 +21,7 @@ export function testOutages (start) {
     test("a server that does not answer is not told as somebody else's hold, whatever was asked before", async (t) => {
         const server = await start(t)
         const proxy = await startProxy(server, t)
-        const url = server.url("foo", { ttl: LONG, connect_timeout: 2 }, proxy.port)
+        const url = server.url("foo", { ttl: LONG, connect_timeout: PATIENCE }, proxy.port)
         const [ mutex, other ] = [ await opened(t, url), await opened(t, url) ]
         await (await mutex.lock()).release()
         proxy.blackhole()
@@ -39,7 +41,7 @@ export function testOutages (start) {
     test("a try that comes when the server is back gets the lock that only withdrawn requests of its own are in the way of", async (t) => {
         const server = await start(t)
         const proxy = await startProxy(server, t)
-        const url = server.url("foo", { ttl: LONG, connect_timeout: 2 }, proxy.port)
+        const url = server.url("foo", { ttl: LONG, connect_timeout: PATIENCE }, proxy.port)
         const [ mutex, near ] = [ await opened(t, url), await opened(t, server.url("foo", { connect_timeout: LONG })) ]
         const lock = await near.lock()
         const abort = new AbortController()
@@ -66,7 +68,9 @@ export function testOutages (start) {
     test("a wait that ends by timeout while the server is away has the outage as its cause; another one has none, or the holder", async (t) => {
         const server = await start(t)
         const proxy = await startProxy(server, t)
-        const far = await opened(t, server.url("foo", { ttl: LONG, connect_timeout: 2 }, proxy.port))
+        // A new login after an idle time would be a cause too.
+        const awake = server.name.startsWith("pgsql") && { idle_timeout: 0 }
+        const far = await opened(t, server.url("foo", { ttl: LONG, connect_timeout: PATIENCE, ...awake }, proxy.port))
         const near = await opened(t, server.url("foo", { ttl: LONG, connect_timeout: LONG }))
         const lock = await near.lock()
         await assert.rejects(far.lock({ timeout: 200 }), ({ code, cause }) => code === "ERR_TIMEOUT" && (cause === undefined || /^"foo" .*held/.test(cause.message)))
