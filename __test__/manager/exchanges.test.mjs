@@ -9,7 +9,7 @@ import { waitFor } from "../support/waiting.mjs"
 import { managerOf } from "../support/world.mjs"
 import { fewest } from "../support/fewest.mjs"
 import { LockManager } from "../support/manager/world.mjs"
-import { Tries } from "../../lib/sets/several.js"
+import { Tries } from "../../lib/calls/sets/several.js"
 
 watchLeaks({ grace: 120_000 })
 

@@ -10,7 +10,7 @@
  */
 
 const { AsyncLocalStorage } = require("node:async_hooks")
-const { settleResult } = require("../diagnostics/lazy-result.js")
+const { settleResult } = require("../../diagnostics/lazy-result.js")
 const { Turnstile } = require("./turnstile.js")
 
 /** @typedef {import("./nested-lock.js").Grant} Grant */

@@ -1,19 +1,19 @@
 // @ts-check
 "use strict"
 
-const limits = require("../input/limits.js")
-const trace = require("../diagnostics/trace.js")
-const { withWarning } = require("../diagnostics/long-hold.js")
-const { traitsOf } = require("../models/traits.js")
+const limits = require("../../input/limits.js")
+const trace = require("../../diagnostics/trace.js")
+const { withWarning } = require("../../diagnostics/long-hold.js")
+const { traitsOf } = require("../../models/traits.js")
 const { admitted, checkSize } = require("./admission.js")
 const { Collisions } = require("./collisions.js")
 const { inOrder } = require("./order.js")
 const { Tries, takeAll, takeNone } = require("./several.js")
 
-/** @typedef {import("../connection/sessions.js").Given} Given */
-/** @typedef {import("../connection/sessions.js").Kind} Kind */
+/** @typedef {import("../../connection/sessions.js").Given} Given */
+/** @typedef {import("../../connection/sessions.js").Kind} Kind */
 /**
- * @typedef {string[] & { part?: import("../connection/sessions.js").Part }} Step one lock of a call, as the list of its names. There are several only if
+ * @typedef {string[] & { part?: import("../../connection/sessions.js").Part }} Step one lock of a call, as the list of its names. There are several only if
  *     their keys collide on PostgreSQL: see order.js
  */
 /**
@@ -41,8 +41,8 @@ class Sets {
     #collisions
 
     /**
-     * @param {import("../manager/setup.js").Setup} setup
-     * @param {import("../connection/connection.js").Connection} connection
+     * @param {import("../../manager/setup.js").Setup} setup
+     * @param {import("../../connection/connection.js").Connection} connection
      */
     constructor (setup, connection) {
         this.#setup      = setup

@@ -3,9 +3,9 @@
 
 /* Reads and writes the record of a name's last interrupt. It is stored as a reservation, but only its token matters, which grows with each write. */
 
-const native = require("../addon/native.js")
+const native = require("../../addon/native.js")
 
-/** @typedef {import("../reservations/turn.js").Turn} Turn */
+/** @typedef {import("../../reservations/turn.js").Turn} Turn */
 
 /** For how many milliseconds the record stays. A process that cannot read it for so long may miss the interrupt. */
 const LIFE = 600_000

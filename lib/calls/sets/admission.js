@@ -9,19 +9,19 @@
  * limited time in which to get its locks. If the turn runs out while other calls queue, the call releases what it has and queues again.
  */
 
-const aborts = require("../core/aborts.js")
-const { MutexError } = require("../errors.js")
-const realm = require("../host/realm.js")
-const { clearTimeout, setTimeout } = require("../host/timing.js")
-const { withDeadline } = require("../core/deadline.js")
-const { Patience } = require("../connection/patience.js")
-const { nextPause } = require("../host/pause.js")
+const aborts = require("../../core/aborts.js")
+const { MutexError } = require("../../errors.js")
+const realm = require("../../host/realm.js")
+const { clearTimeout, setTimeout } = require("../../host/timing.js")
+const { withDeadline } = require("../../core/deadline.js")
+const { Patience } = require("../../connection/patience.js")
+const { nextPause } = require("../../host/pause.js")
 
 /** The length of a call's turn, in milliseconds. The first is `FIRST_TURN`, and each further one is twice as long, up to `LONGEST_TURN`. */
 const FIRST_TURN = 1000, LONGEST_TURN = 16_000
 
-/** @typedef {import("../input/call-options.js").Given} Given */
-/** @typedef {import("../input/call-options.js").Limits} Limits */
+/** @typedef {import("../../input/call-options.js").Given} Given */
+/** @typedef {import("../../input/call-options.js").Limits} Limits */
 
 /**
  * The queues by URL, because managers with the same URL share their connections. An entry exists only while it has calls.
@@ -43,7 +43,7 @@ class Admission {
     /**
      * Queues until there are enough connections, and then runs `take`. Resolves with undefined if the turn ran out before `take` had all its locks.
      * @template T
-     * @param {import("../input/place.js").Place} where
+     * @param {import("../../input/place.js").Place} where
      * @param {string[][]} order
      * @param {Limits} limits
      * @param {number} length of the turn
@@ -121,7 +121,7 @@ function checkSize ({ length }, capacity) {
 /**
  * Runs `take` when there are connections for it, until it has all locks or fails.
  * @template T
- * @param {import("../input/place.js").Place} place
+ * @param {import("../../input/place.js").Place} place
  * @param {number} capacity
  * @param {string[][]} order
  * @param {Given} given

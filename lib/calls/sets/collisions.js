@@ -1,8 +1,8 @@
 // @ts-check
 "use strict"
 
-const port = require("../addon/port.js")
-const { holdOf } = require("../lock.js")
+const port = require("../../addon/port.js")
+const { holdOf } = require("../../lock.js")
 
 /** @typedef {{ reason?: unknown, isHeld: boolean }} Hold */
 
@@ -17,7 +17,7 @@ class Collisions {
     #holds = []
     #place
 
-    /** @param {import("../input/place.js").Place} place */
+    /** @param {import("../../input/place.js").Place} place */
     constructor (place) {
         this.#place = place
     }

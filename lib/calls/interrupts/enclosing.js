@@ -7,7 +7,7 @@
  */
 
 const { AsyncLocalStorage } = require("node:async_hooks")
-const { MutexError } = require("../errors.js")
+const { MutexError } = require("../../errors.js")
 
 /**
  * One call of `withLock()`. Its first request sets `url`, which an overridden `lock()` may have changed, and the grant sets `hold`.

@@ -6,9 +6,9 @@
  * the outer call that really holds the lock, but cannot release that lock.
  */
 
-const { codeOf } = require("../errors.js")
-const aborts = require("../core/aborts.js")
-const { detached } = require("../lock.js")
+const { codeOf } = require("../../errors.js")
+const aborts = require("../../core/aborts.js")
+const { detached } = require("../../lock.js")
 
 /**
  * The `Lock` or `LockSet` of an outer call, which has really acquired its locks.

@@ -9,34 +9,34 @@
  * that could stop a later call. The lock alone excludes: a missed interrupt gives no second holder. enclosing.js keeps a call from interrupting itself.
  */
 
-const aborts = require("../core/aborts.js")
-const realm = require("../host/realm.js")
-const { timeLeft, withDeadline } = require("../core/deadline.js")
-const { withWarning } = require("../diagnostics/long-hold.js")
-const { MutexError, codeOf, retraced } = require("../errors.js")
-const { checkName } = require("../input/limits.js")
-const { INTERRUPT } = require("../input/names.js")
-const { check, holdOf } = require("../lock.js")
+const aborts = require("../../core/aborts.js")
+const realm = require("../../host/realm.js")
+const { timeLeft, withDeadline } = require("../../core/deadline.js")
+const { withWarning } = require("../../diagnostics/long-hold.js")
+const { MutexError, codeOf, retraced } = require("../../errors.js")
+const { checkName } = require("../../input/limits.js")
+const { INTERRUPT } = require("../../input/names.js")
+const { check, holdOf } = require("../../lock.js")
 const { checkNotHeld, claimFrame } = require("./enclosing.js")
 const { interruption, readToken } = require("./record.js")
 const { Watcher } = require("./watcher.js")
 
-/** @typedef {import("../reservations/turn.js").Turn} Turn */
-/** @typedef {import("../input/call-options.js").Given} Given */
+/** @typedef {import("../../reservations/turn.js").Turn} Turn */
+/** @typedef {import("../../input/call-options.js").Given} Given */
 
 /**
  * The records among the reservations.
  * @typedef {object} Records
  * @property {<T>(id: string, call: (turn: Turn) => Promise<T>) => Promise<T>} run runs `call` after the manager's earlier calls for this record
  * @property {<T>(id: string, call: (turn: Turn) => Promise<T>) => Promise<T>} poll runs `call` beside those calls, and retries none of its reads
- * @property {(name: string, timeout: number | undefined, expiry: string) => import("../reservations/wait.js").Wait} wait
+ * @property {(name: string, timeout: number | undefined, expiry: string) => import("../../reservations/wait.js").Wait} wait
  */
 
 /**
  * What must learn of a call's hold: its frame if it is a `withLock()`, and the report to `detectDeadlocks`.
  * @typedef {object} Trackers
  * @property {import("./enclosing.js").Frame | undefined} frame
- * @property {ReturnType<NonNullable<import("../manager/setup.js").Setup["detector"]>["group"]> | undefined} group
+ * @property {ReturnType<NonNullable<import("../../manager/setup.js").Setup["detector"]>["group"]> | undefined} group
  */
 
 /** The defaults of the option `interruptInterval`, in milliseconds. */
@@ -51,8 +51,8 @@ class Interrupts {
     #arriving = new Map()
 
     /**
-     * @param {import("../manager/setup.js").Setup} setup
-     * @param {import("../connection/connection.js").Connection} connection the manager's
+     * @param {import("../../manager/setup.js").Setup} setup
+     * @param {import("../../connection/connection.js").Connection} connection the manager's
      * @param {Records} records
      */
     constructor (setup, connection, records) {
@@ -163,7 +163,7 @@ class Interrupts {
                 await step(async (turn) => watcher.saw(id, await readToken(turn)))
             waiting.signal.throwIfAborted()
             check(lock)
-            const hold = /** @type {import("../core/hold.js").Hold} */ (holdOf(lock))
+            const hold = /** @type {import("../../core/hold.js").Hold} */ (holdOf(lock))
             tell = (reason) => hold.stop(reason)
             hold.watchEnd(leave)
             group?.held([ hold ])

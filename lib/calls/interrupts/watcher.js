@@ -23,7 +23,7 @@ class Watcher {
     #timer
 
     /**
-     * @param {import("../manager/setup.js").Setup} setup
+     * @param {import("../../manager/setup.js").Setup} setup
      * @param {number} interval in milliseconds
      * @param {(id: string) => Promise<bigint>} read gives the token of a record
      */

@@ -9,17 +9,17 @@
  */
 
 const { inspect } = require("node:util")
-const { together } = require("../addon/together.js")
-const aborts = require("../core/aborts.js")
-const errors = require("../errors.js")
-const { USE, check: checkLock, detached, holdOf, use } = require("../lock.js")
-const { withDeadline } = require("../core/deadline.js")
-const { extendHolds, startLimit } = require("../core/hold-limit.js")
-const notify = require("../host/notify.js")
-const { Withdrawal } = require("../core/withdrawal.js")
-const realm = require("../host/realm.js")
-const { REAL_TIME } = require("../host/clock.js")
-const { clearTimeout, setTimeout } = require("../host/timing.js")
+const { together } = require("../../addon/together.js")
+const aborts = require("../../core/aborts.js")
+const errors = require("../../errors.js")
+const { USE, check: checkLock, detached, holdOf, use } = require("../../lock.js")
+const { withDeadline } = require("../../core/deadline.js")
+const { extendHolds, startLimit } = require("../../core/hold-limit.js")
+const notify = require("../../host/notify.js")
+const { Withdrawal } = require("../../core/withdrawal.js")
+const realm = require("../../host/realm.js")
+const { REAL_TIME } = require("../../host/clock.js")
+const { clearTimeout, setTimeout } = require("../../host/timing.js")
 
 const ignore = () => {}
 
@@ -55,8 +55,8 @@ class LockSet {
 
     /**
      * @param {Array<{ names: string[], lock: object }>} taken
-     * @param {import("../input/call-options.js").Given} given
-     * @param {import("../connection/shutdown.js").Shutdown} [shutdown]
+     * @param {import("../../input/call-options.js").Given} given
+     * @param {import("../../connection/shutdown.js").Shutdown} [shutdown]
      */
     constructor (taken, given, shutdown) {
         this.#shutdown = shutdown
@@ -90,7 +90,7 @@ class LockSet {
     get stopping () {
         if (this.#locks.length === 0) {
             if (this.#releasing === undefined)
-                this.#stopper ??= new (require("../core/stopping.js").Stopping)(this.#shutdown, undefined, undefined, this.#stops)
+                this.#stopper ??= new (require("../../core/stopping.js").Stopping)(this.#shutdown, undefined, undefined, this.#stops)
             return (this.#stopper ?? this).signal
         }
         const first = holdOf(this.#locks[0]), reason = this.#reason()
@@ -160,7 +160,7 @@ class LockSet {
         return #locks in set ? set.#reason() : undefined
     }
 
-    /** @returns {import("../core/hold.js").Hold | undefined} all holds of a set are released together */
+    /** @returns {import("../../core/hold.js").Hold | undefined} all holds of a set are released together */
     static firstHoldOf (set) {
         return #locks in set ? holdOf(set.#locks[0]) : undefined
     }
@@ -211,7 +211,7 @@ const startsAgain = (error, given) => errors.codeOf(error) === "ERR_LOCK_LOST" &
 /**
  * Gives `withLock()` its `retake`, because a lock can also be lost between the end of `takeAll()` and the start of the function.
  * @param {() => Promise<LockSet>} acquire
- * @param {import("../input/call-options.js").Given} given
+ * @param {import("../../input/call-options.js").Given} given
  */
 const retaking = (acquire, given) => (set) => startsAgain(reasonOf(set), given) ? giveBack([ set ]).then(acquire) : undefined
 
@@ -226,7 +226,7 @@ async function takeNone (given, shutdown) {
  * Takes several locks: all, or none. Whoever waits for one of them holds only such as come before it in the order, so no two calls wait for each other.
  * If a lock is lost before the call has all, it releases the others and starts again.
  * @param {Array<string[]>} order see order.js
- * @param {import("../input/call-options.js").Given} given for all together
+ * @param {import("../../input/call-options.js").Given} given for all together
  * @param {(names: string[], given: object) => Promise<object | null>} take one
  * @param {typeof take | Tries} [ahead] given where each question is an exchange with a server: tries one, unless `take` does that. Those that are not held yet
  *     are tried at once, and those behind one that is taken are given back

@@ -6,8 +6,8 @@
  * A flow is a chain of asynchronous code, linked by promises; flows.js tracks which flow holds which lock.
  */
 
-const { MutexError } = require("../errors.js")
-const { capture, firstCaller } = require("../messages/frames.js")
+const { MutexError } = require("../../errors.js")
+const { capture, firstCaller } = require("../../messages/frames.js")
 
 /** @typedef {{ stack?: unknown }} Trace */
 
@@ -33,13 +33,13 @@ class Call {
     group
     /** @type {Trace | undefined} */
     trace
-    /** @type {import("../core/request.js").Request | undefined} */
+    /** @type {import("../../core/request.js").Request | undefined} */
     #request
-    /** @type {import("../core/hold.js").Hold | undefined} */
+    /** @type {import("../../core/hold.js").Hold | undefined} */
     #hold
 
     /**
-     * @param {import("../core/request.js").Request} request
+     * @param {import("../../core/request.js").Request} request
      * @param {Trace} [trace]
      */
     constructor (request, trace = traceOfCall()) {
@@ -61,7 +61,7 @@ class Call {
         return this.#hold?.limit !== undefined || /[?&]max_hold=/.test(this.url)
     }
 
-    /** @param {import("../core/hold.js").Hold} hold */
+    /** @param {import("../../core/hold.js").Hold} hold */
     granted (hold) {
         this.isAsked = false
         this.isHeld  = true

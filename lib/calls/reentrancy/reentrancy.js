@@ -7,24 +7,24 @@
  * (turnstile.js).
  */
 
-const aborts = require("../core/aborts.js")
-const errors = require("../errors.js")
-const { withDeadline } = require("../core/deadline.js")
-const { rejection } = require("../core/finished.js")
-const { Waiter } = require("../core/waiter.js")
-const { withLock } = require("../core/with-lock.js")
-const { RELEASED } = require("../core/hold.js")
-const { holdOf } = require("../lock.js")
+const aborts = require("../../core/aborts.js")
+const errors = require("../../errors.js")
+const { withDeadline } = require("../../core/deadline.js")
+const { rejection } = require("../../core/finished.js")
+const { Waiter } = require("../../core/waiter.js")
+const { withLock } = require("../../core/with-lock.js")
+const { RELEASED } = require("../../core/hold.js")
+const { holdOf } = require("../../lock.js")
 const { Frame } = require("./frame.js")
 const { NestedHandle, nestedLock, nestedSet } = require("./nested-lock.js")
 const { firstHoldOf } = require("../sets/several.js")
 const { Turn } = require("./turnstile.js")
-const { nameTimeout } = require("../diagnostics/full-name.js")
+const { nameTimeout } = require("../../diagnostics/full-name.js")
 
 /** @typedef {import("./nested-lock.js").Grant} Grant */
-/** @typedef {import("../input/call-options.js").Given} Given */
+/** @typedef {import("../../input/call-options.js").Given} Given */
 /** @typedef {(lock: any) => unknown} Work */
-/** @typedef {import("../calls/index.js").Call} Call */
+/** @typedef {import("../index.js").Call} Call */
 
 /** @param {Grant} grant the lock of an outer call, whose function may have released it before returning */
 const isReleased = (grant) => /** @type {{ state?: string } | undefined} */ (holdOf(grant) ?? firstHoldOf(grant))?.state === RELEASED
@@ -41,9 +41,9 @@ class Reentrancy {
     #work
 
     /**
-     * @param {import("../input/place.js").Place} place
+     * @param {import("../../input/place.js").Place} place
      * @param {(call: Call) => Promise<unknown>} request an ordinary `withLock()`
-     * @param {import("../core/alive.js").Alive} [alive]
+     * @param {import("../../core/alive.js").Alive} [alive]
      */
     constructor (place, request, alive) {
         this.#place   = place

@@ -24,12 +24,12 @@ const awaited = require("./awaited.js")
 const flows = require("./flows.js")
 const returned = require("./returned.js")
 const { Call, Group, Suspect } = require("./calls.js")
-const { Context } = require("../host/notify.js")
-const { setImmediate } = require("../host/timing.js")
-const { ignoresLock } = require("../input/unread-token.js")
+const { Context } = require("../../host/notify.js")
+const { setImmediate } = require("../../host/timing.js")
+const { ignoresLock } = require("../../input/unread-token.js")
 
-/** @typedef {import("../core/hold.js").Hold} Hold */
-/** @typedef {import("../core/request.js").Request} Request */
+/** @typedef {import("../../core/hold.js").Hold} Hold */
+/** @typedef {import("../../core/request.js").Request} Request */
 
 /** @type {WeakMap<Request | Hold, Call>} */
 const calls = new WeakMap()

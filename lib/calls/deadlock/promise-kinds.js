@@ -16,7 +16,7 @@
  * The promise of a nested request(), or of a nested call with `rejectOnLoss`, is of the kind "open", because the loss of its lock can settle it.
  */
 
-const { capture } = require("../messages/frames.js")
+const { capture } = require("../../messages/frames.js")
 
 /**
  * @typedef {object} Pending

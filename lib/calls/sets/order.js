@@ -1,8 +1,8 @@
 "use strict"
 
-const native = require("../addon/native.js")
-const { partId } = require("../input/names.js")
-const { wrongType } = require("../messages/argument-errors.js")
+const native = require("../../addon/native.js")
+const { partId } = require("../../input/names.js")
+const { wrongType } = require("../../messages/argument-errors.js")
 
 /** The two keys of a name with `lock_key=both`. */
 const PARTS = [ "narrow", "wide" ]
@@ -11,7 +11,7 @@ const PARTS = [ "narrow", "wide" ]
  * In which order the locks of several names are taken. It is the same for all processes, whatever they name besides, so no two of them wait
  * for each other; and no lock comes twice.
  * @param {unknown[]} names
- * @param {import("../input/place.js").Place} place
+ * @param {import("../../input/place.js").Place} place
  * @returns {Array<string[]>} for each lock its names: one, but for chance on PostgreSQL. Where a name has two keys, each is a lock, and `part` says which
  */
 function inOrder (names, place) {
