@@ -29,17 +29,6 @@ pub fn scale() -> u64 {
     number("IPC_MUTEX_FUZZ")
 }
 
-/// The size of a slow test: `small` in `npm test`, and otherwise `full`.
-///
-/// `IPC_MUTEX_TEST_SMALL` lists parts of the paths of the tests that the extended run repeats. Any other test keeps its full size.
-pub fn bound<T>(small: T, full: T) -> T {
-    let listed = std::env::var("IPC_MUTEX_TEST_SMALL").unwrap_or_default();
-    let thread = std::thread::current();
-    let test = thread.name().unwrap_or_default();
-    let is_small = listed.split_whitespace().any(|part| test.contains(part));
-    if is_small { small } else { full }
-}
-
 /// The seed of a random test.
 pub fn seed() -> u64 {
     number("IPC_MUTEX_TEST_SEED")

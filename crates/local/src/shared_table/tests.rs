@@ -30,7 +30,6 @@ use std::sync::atomic::AtomicU32;
 
 pub(super) use fuse::step;
 use fuse::{FUSE, MEANWHILE, cut};
-use ipc_mutex_core::fuzz::bound;
 use steps::*;
 
 #[test]
@@ -40,7 +39,7 @@ fn the_same_calls_have_the_same_answers_as_at_the_table_of_one_process() {
     let mut random = Random::new(0x1234_5678);
     let mut known: Vec<(Ticket, u32)> = Vec::new();
     let mut theirs: HashMap<Ticket, Ticket> = HashMap::new();
-    for _ in 0..bound(2_000, 20_000) {
+    for _ in 0..20_000 {
         let step = choose(&mut random, &known);
         let (mut news, mut expected) = (Vec::new(), Vec::new());
         let said = act(&table, &mut mutexes, step, &mut news);
@@ -124,7 +123,7 @@ fn a_call_that_is_cut_off_anywhere_and_undone_has_changed_nothing() {
     let mut random = Random::new(0x9876_5432);
     let mut known: Vec<(Ticket, u32)> = Vec::new();
     let mut cuts = 0;
-    for _ in 0..bound(20, 150) {
+    for _ in 0..150 {
         let step = choose(&mut random, &known);
         if matches!(step, Step::Gone(_)) {
             continue;
@@ -162,7 +161,7 @@ fn a_call_that_is_cut_off_anywhere_and_undone_has_changed_nothing() {
             break;
         }
     }
-    assert!(cuts > bound(100, 1_000), "{cuts}");
+    assert!(cuts > 1_000, "{cuts}");
 }
 
 #[test]

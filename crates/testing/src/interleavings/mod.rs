@@ -12,8 +12,8 @@ pub use client::Phase;
 use client::Script;
 use ipc_mutex_backend::options::RemoteOptions;
 use ipc_mutex_backend::{Attempt, Backend, Context};
+use ipc_mutex_core::clock;
 use ipc_mutex_core::mode::{Mode, Permits};
-use ipc_mutex_core::{clock, fuzz};
 use std::collections::HashSet;
 use std::fmt::Debug;
 use std::hash::Hash;
@@ -109,8 +109,7 @@ pub fn explore<S: Server>(scripts: &[(Script<'_>, u64)], faults: Faults) -> usiz
     let mut seen = HashSet::new();
     // What could happen at each step, of which the last is what did.
     let mut path: Vec<Vec<Choice>> = Vec::new();
-    let max_states = fuzz::bound(200, usize::MAX);
-    while seen.len() < max_states {
+    loop {
         let mut world = World::<S>::new(&runtime, scripts, faults);
         for choice in path.iter().filter_map(|choices| choices.last()) {
             world.take(*choice);

@@ -217,7 +217,7 @@ fn call(world: &Rc<RefCell<World>>, dies: Option<u32>) -> bool {
 #[test]
 fn whoever_dies_and_whatever_others_do_by_the_word_nobody_shares_the_lock_and_nobody_is_forgotten() {
     let (mut waits, mut deaths) = (0, 0);
-    for seed in 1..=ipc_mutex_core::fuzz::bound(80, 400) {
+    for seed in 1..=400 {
         let world = Rc::new(RefCell::new(World::new(seed * 0x9e37_79b9)));
         for _ in 0..150 * ipc_mutex_core::fuzz::scale() {
             let dies = {
@@ -255,6 +255,5 @@ fn whoever_dies_and_whatever_others_do_by_the_word_nobody_shares_the_lock_and_no
         }
     }
     println!("{deaths} deaths");
-    let least = ipc_mutex_core::fuzz::bound(200, 1000);
-    assert!(waits > least && deaths as usize > least, "{waits} waits");
+    assert!(waits > 1000 && deaths > 1000, "{waits} waits");
 }
