@@ -1,5 +1,7 @@
 // A reporter of node:test that counts, and keeps what failed and why: one line of JSON whenever a test begins or ends, so that
 // the last line of a file that was ended half-way still says what came before, and what was running.
+// A file that comes to its end adds a line with its CPU time.
+import { cpuTime } from "./costs.mjs"
 
 /** Suites are not tests; their own failure is that of a test or a hook in them, and a hook's failure counts. */
 export default async function * count (source) {
@@ -34,6 +36,7 @@ export default async function * count (source) {
             sum.passed++
         yield `${JSON.stringify(sum)}\n`
     }
+    yield `${JSON.stringify({ ...sum, cpu: cpuTime() })}\n`
 }
 
 /** What the test's own error says; node:test wraps it in one of its own. */

@@ -39,7 +39,7 @@ async function main (files) {
         PATH: pathWith(node), IPC_MUTEX_NATIVE: undefined, IPC_MUTEX_TEST_PART: "short", IPC_MUTEX_TEST_SEED: process.env.IPC_MUTEX_TEST_SEED ?? "1",
         PGPASSFILE: join(root, "no-password-file"), TZ: "UTC"
     }
-    const { passed, failed, failures } = await runFiles(files, () => variables, join(node, "node"))
+    const { passed, failed, failures } = await runFiles(files, () => ({ variables, node: join(node, "node") }))
     for (const { name } of failures)
         console.log(`failed: ${name}`)
     console.log(`${passed} passed, ${failed} failed`)

@@ -9,9 +9,7 @@ import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs"
 import { join, resolve } from "node:path"
 import { parseArgs } from "node:util"
 import { root } from "./cargo.mjs"
-
-/** The commit of the previous release, 3.0.0. */
-const PREVIOUS = "7e632896"
+import { PREVIOUS } from "./previous-release.mjs"
 
 const { positionals, values } = parseArgs({ allowPositionals: true, options: { only: { type: "string", multiple: true, default: [] } } })
 
@@ -48,7 +46,7 @@ function build (commit) {
 
 if (positionals.length > 1)
     fail("name at most one release: npm run test:upgrade -- [commit or folder] [--only <store>]")
-const [ release = PREVIOUS ] = positionals, given = resolve(process.env.INIT_CWD ?? "", release)
+const [ release = PREVIOUS.commit ] = positionals, given = resolve(process.env.INIT_CWD ?? "", release)
 const earlier = existsSync(join(given, "index.js")) ? given : build(release)
 run(process.execPath, [ "scripts/build.mjs", "--dev", "--if-needed" ])
 run(process.execPath, [ "--test-reporter", "spec", "__test__/upgrade/fleets.mjs", earlier, ...values.only ])

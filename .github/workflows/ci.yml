@@ -43,7 +43,8 @@ jobs:
               with:
                   micromamba-binary-path: /usr/local/bin/micromamba
                   init-shell: none
-            - run: .ci/run
+            # The cache above keeps this folder.
+            - run: CARGO_TARGET_DIR="$PWD/target" .ci/run
 
     oldest-rust:
         name: build with the declared Rust version

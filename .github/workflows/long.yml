@@ -53,4 +53,6 @@ jobs:
             - if: ${{ !cancelled() }}
               run: npm run test:extended -- --long
             - if: ${{ !cancelled() }}
+              run: npm run test:release -- --long
+            - if: ${{ !cancelled() }}
               run: npm run torture -- --lies --seed "$IPC_MUTEX_TEST_SEED" --minutes 2

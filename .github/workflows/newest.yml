@@ -1,4 +1,4 @@
-# The newest Node.js, Bun, Deno, pnpm, bundlers and servers. They change without a commit here, so no release waits for them.
+# The newest Node.js, Bun, Deno, pnpm and servers. They change without a commit here, so no release waits for them.
 name: newest
 
 on:
@@ -41,6 +41,7 @@ jobs:
                   npm ci --ignore-scripts
                   npm test -- --without-rust
                   npm run test:extended -- --without-rust
+                  npm run test:release -- --without-rust
 
     build:
         uses: ./.github/workflows/build.yml
@@ -85,26 +86,6 @@ jobs:
               run: node scripts/test.mjs --only examples/runtimes --only adapters/shutdown-cluster
             - name: The conformance suite under Bun and Deno
               run: node scripts/test-runtimes.mjs
-
-    bundlers:
-        name: recipes for Vite, Next.js and Bun
-        needs: build
-        runs-on: ubuntu-24.04
-        timeout-minutes: 20
-        steps:
-            - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
-              with:
-                  persist-credentials: false
-            - uses: actions/setup-node@249970729cb0ef3589644e2896645e5dc5ba9c38 # v6.5.0
-              with:
-                  node-version: 26
-                  package-manager-cache: false
-            - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
-              with:
-                  name: addon-linux-x64-gnu
-            - run: npm ci --ignore-scripts
-            - run: npm install --prefix "$RUNNER_TEMP/tools" vite next react react-dom bun
-            - run: PATH="$RUNNER_TEMP/tools/node_modules/.bin:$PATH" node scripts/test.mjs --only package/bundlers
 
     servers:
         name: ${{ matrix.server }} ${{ matrix.version }}

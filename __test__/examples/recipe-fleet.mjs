@@ -73,7 +73,8 @@ export async function startFleet (t, size) {
     const url = `lpm:?dir=${encodeURIComponent(lockFolder({ after: (remove) => atEnd(t, remove) }))}`, locks = new LockManager(url)
     atEnd(t, () => locks.close())
     return Promise.all(Array.from({ length: size }, async () => {
-        const instance = new Instance(await startChild((end) => atEnd(t, end), new URL("recipe-instance.mjs", import.meta.url), [ url ]), locks)
+        const child = await startChild((end) => atEnd(t, end), new URL("recipe-instance.mjs", import.meta.url), [ url ], { fairShare: true })
+        const instance = new Instance(child, locks)
         await instance.child.message("ready")
         return instance
     }))

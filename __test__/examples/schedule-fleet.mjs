@@ -41,7 +41,7 @@ export async function fleetOf (t, server, example) {
         /** Each of `faults` fails once. After `gate.after` calls, `gate.step` waits for the manager's shutdown or the message `open`. */
         async start ({ faults, gate, interval = 600_000 } = {}) {
             const main = new URL(`../../examples/${example}/main.mjs`, import.meta.url), CONTROLS = JSON.stringify({ now: new Date(now), faults, gate })
-            const options = { env: { ...env, CONTROLS, SYNC_INTERVAL: interval, TZ: "Asia/Tokyo" } }
+            const options = { env: { ...env, CONTROLS, SYNC_INTERVAL: interval, TZ: "Asia/Tokyo" }, fairShare: true }
             const instance = await startChild(t, new URL("schedule-controls.mjs", import.meta.url), [ main.href ], options)
             all.push(instance)
             running.add(instance)

@@ -26,7 +26,8 @@ export class Side {
         side.#owner = owner
         side.#file = join(folder, "history")
         side.host = await net.addHost()
-        side.#child = await side.host.startChild(undefined, new URL("./member.mjs", import.meta.url), [ JSON.stringify({ url, owner, file: side.#file }) ])
+        side.#child = await side.host.startChild(undefined, new URL("./member.mjs", import.meta.url), [ JSON.stringify({ url, owner, file: side.#file }) ],
+            { fairShare: true })
         atEnd(t, () => side.#child.end())
         await side.#child.message("ready", { timeout: PATIENCE })
         return side

@@ -55,7 +55,7 @@ class Fleet {
     }
 
     async start () {
-        const copy = await startChild(this.#t, COPY, [ this.days.at(-1) ], { env: this.#env })
+        const copy = await startChild(this.#t, COPY, [ this.days.at(-1) ], { env: this.#env, fairShare: true })
         this.copies.push(copy)
         await this.until("the start", () => /started on port \d+\n/.test(copy.stdout))
     }

@@ -1,19 +1,19 @@
 // The bundlers' recipes of the manual and examples/bundlers, run with the packages that a user has: the tarballs, installed in an empty folder.
-// Vite, Bun and Next.js are large, so their recipes run only if they are on the PATH, as in the job "bundlers" of the workflow.
+// Vite, Bun and Next.js are large, so the project does not depend on them. They come from the lock files in frameworks/.
 // time limit: 600 s
 import { after, before, test } from "node:test"
 import assert from "node:assert/strict"
 import { execFileSync } from "node:child_process"
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, realpathSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
+import { cpSync, globSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, realpathSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
-import { delimiter, dirname, join } from "node:path"
+import { delimiter, dirname, join, relative } from "node:path"
 import platform from "../../lib/addon/platform.js"
 import { root } from "../../scripts/cargo.mjs"
 import { npm, pack } from "../../scripts/pack.mjs"
 import { binaryName } from "../../scripts/platforms.mjs"
+import { projectWith } from "../frameworks/project.mjs"
 import { startChild, waitFor } from "../support/children.mjs"
 import { takePort } from "../support/ports.mjs"
-import { installed } from "../support/runtime.mjs"
 
 const page = readFileSync(join(root, "docs/deploy.md"), "utf8").split(/^## /m).find((section) => section.startsWith("Bundlers"))
 const nextjs = readFileSync(join(root, "docs/deploy.md"), "utf8").split(/^### /m).find((section) => section.startsWith("Next.js"))
@@ -42,14 +42,6 @@ before(() => {
     }
 })
 
-/** Why a test of `tool` cannot run here, or false. */
-function lacks (tool) {
-    // Next.js works only in a project, beside React.
-    if (tool === "next" && !(installed(tool) && existsSync(join(installed(tool), "../../react-dom"))))
-        return "next is not installed"
-    return [ "vite", "bun" ].includes(tool) && !installed(tool) && `${tool} is not installed`
-}
-
 /** A copy of the project, laid out as by `manager`. With pnpm, only the main package sees the platform package. */
 function project (manager) {
     const path = mkdtempSync(join(folder, `${manager}-`))
@@ -68,9 +60,17 @@ function project (manager) {
     return path
 }
 
+/** The folders with Vite and Bun, if `commands` need one. No script of a package runs, so Bun's program stays in its platform package. */
+function largeTools (commands) {
+    if (!/\b(vite|bun) /.test(commands))
+        return []
+    const modules = join(projectWith("vite-and-bun"), "node_modules")
+    return [ ...globSync(join(modules, "@oven/*/bin")).sort(), join(modules, ".bin") ]
+}
+
 /** Runs `commands` in `cwd` with the bundlers at hand. Gives both outputs, of which bundlers use either for warnings. */
 function run (commands, cwd) {
-    const env = { ...process.env, PATH: `${join(root, "node_modules/.bin")}${delimiter}${process.env.PATH}` }
+    const env = { ...process.env, PATH: [ join(root, "node_modules/.bin"), ...largeTools(commands), process.env.PATH ].join(delimiter) }
     delete env.IPC_MUTEX_NATIVE
     return execFileSync("sh", [ "-ec", `exec 2>&1\n${commands}` ], { cwd, encoding: "utf8", env })
 }
@@ -85,14 +85,14 @@ test("each bundler has a recipe, which uses the setting of the page", () => {
 })
 
 for (const commands of recipes)
-    test(commands.split("\n")[0], { skip: lacks(commands.split(" ")[0]) }, () => {
+    test(commands.split("\n")[0], () => {
         const printed = run(`rm -rf dist\n${commands}`, user)
         assert.match(printed, /^exclusive\n$/m)
         assert.doesNotMatch(printed, /warning/i)
     })
 
 for (const tool of [ "esbuild", "webpack", "rollup", "vite", "bun" ])
-    test(`${tool}: the recipe leaves out subpaths too`, { skip: lacks(tool) }, () => {
+    test(`${tool}: the recipe leaves out subpaths too`, () => {
         const path = project("npm")
         writeFileSync(join(path, "main.mjs"), "import { createServer } from \"ipc-mutex/testing\"\nconsole.log(typeof createServer)\n")
         const printed = run(`rm -rf dist\n${recipes.find((commands) => commands.startsWith(`${tool} `))}`, path)
@@ -146,13 +146,12 @@ test("ERR_DEADLOCK names the callers of a bundle that has only the package", () 
 /** How to bundle the JavaScript of the package too, and how to run the result. */
 const WHOLE = {
     esbuild: [ "main.cjs --bundle --platform=node --outfile=dist/whole.js", "node" ],
-    // Slow, so it runs only together with the optional tools.
-    ...(installed("vite") && { webpack: [ "--mode none --target node --entry ./main.cjs --output-filename whole.js", "node" ] }),
+    webpack: [ "--mode none --target node --entry ./main.cjs --output-filename whole.js", "node" ],
     bun: [ "build main.cjs --minify --target=bun --outfile=dist/whole.js", "bun --no-install" ]
 }
 
 for (const [ tool, [ options, runtime ] ] of Object.entries(WHOLE))
-    test(`${tool}: a whole bundle finds the binary of pnpm after a move, and without one says that it was bundled`, { skip: lacks(tool) }, () => {
+    test(`${tool}: a whole bundle finds the binary of pnpm after a move, and without one says that it was bundled`, () => {
         const built = project("pnpm"), moved = `${built}-moved`
         assert.doesNotMatch(run(`rm webpack.config.cjs; ${tool} ${options}`, built), /warning/i)
         renameSync(built, moved)
@@ -180,9 +179,12 @@ test("a whole bundle in the format ESM loads if the bundler replaces __filename"
 })
 
 for (const manager of [ "npm", "pnpm" ])
-    test(`the standalone folder of Next.js works alone, with ${manager}`, { skip: lacks("next") }, async (t) => {
+    test(`the standalone folder of Next.js works alone, with ${manager}`, async (t) => {
         const built = project(manager), alone = `${built}-alone`
-        cpSync(join(installed("next"), "../.."), join(built, "node_modules"), { recursive: true, verbatimSymlinks: true })
+        const modules = join(projectWith("next-16"), "node_modules")
+        // Its own installation of the package would replace the layout of `manager`.
+        const filter = (path) => !/^@?ipc-mutex$/.test(relative(modules, path))
+        cpSync(modules, join(built, "node_modules"), { recursive: true, verbatimSymlinks: true, filter })
         for (const part of [ "app", "locks.js" ])
             cpSync(join(root, "examples/nextjs", part), join(built, part), { recursive: true })
         assert.doesNotMatch(run("unset REDIS_URL; NEXT_TELEMETRY_DISABLED=1 node_modules/.bin/next build", built), /warning/i)
@@ -195,7 +197,7 @@ for (const manager of [ "npm", "pnpm" ])
         assert.equal(await response.text(), "saved", server.stderr)
     })
 
-test("a single executable without the binary names IPC_MUTEX_NATIVE, with which it runs", { skip: lacks("bun") }, () => {
+test("a single executable without the binary names IPC_MUTEX_NATIVE, with which it runs", () => {
     const path = project("npm"), id = platform.platformId()
     run(`bun build main.cjs --compile --outfile=single; mv node_modules/@ipc-mutex/${id}/${binaryName(id)} addon.node; rm -r node_modules`, path)
     assert.match(run("./single || true", path), /For a single executable, ship the .node file, and set IPC_MUTEX_NATIVE/)

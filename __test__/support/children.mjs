@@ -34,6 +34,8 @@ export function survivors () {
  * @param {string} [options.execPath] what to start; Node by default
  * @param {string[]} [options.execArgv] its options, before the program
  * @param {string} [options.cwd]
+ * @param {boolean} [options.fairShare] for a client of a torture or a fleet. Linux then gives it the same share of the processors as a server.
+ *   Otherwise, all children of a test file share one with that file
  * @param {"json" | "advanced"} [options.serialization] "advanced" by default: bigints and typed arrays may be sent
  * @returns {Promise<Child>} when the process exists
  */
@@ -67,11 +69,13 @@ class Child {
     #messages = []
     #waiting = new Set()
 
-    constructor (script, args, { env, execPath = process.execPath, execArgv = [], cwd, serialization = "advanced" }) {
+    constructor (script, args, { env, execPath = process.execPath, execArgv = [], cwd, fairShare = false, serialization = "advanced" }) {
         this.script = String(script)
         const [ file, given, entry ] = entryOf(script, args)
         this.#process = fork(file, given, {
             execPath, execArgv: [ ...execArgv, ...entry ], cwd, serialization, stdio: [ "ignore", "pipe", "pipe", "ipc" ],
+            // The shares belong to sessions.
+            detached: fairShare && process.platform === "linux",
             // the runner's own variable would turn the program into a test file
             env: { ...process.env, NODE_TEST_CONTEXT: undefined, NODE_V8_COVERAGE: undefined, ...env }
         })

@@ -2,17 +2,18 @@ import test from "node:test"
 import assert from "node:assert/strict"
 import { spawnSync } from "node:child_process"
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
-import { tmpdir } from "node:os"
+import { getPriority, tmpdir } from "node:os"
 import { join } from "node:path"
 import platforms from "../../lib/addon/platform.js"
 import { root } from "../../scripts/cargo.mjs"
 import { binaryName } from "../../scripts/platforms.mjs"
+import { runCommand } from "../../scripts/run-command.mjs"
 import { runFiles } from "../../scripts/run-files.mjs"
 import count from "../../scripts/test-counter.mjs"
 import { ensureServers } from "./install.mjs"
 import { serversOf } from "./needs.mjs"
-import { isSplit, isStandard } from "./selection.mjs"
-import { RESTRICTED, onUnix, whyNot } from "./systems.mjs"
+import { isStandard, partsOf } from "./selection.mjs"
+import { RESTRICTED, onLinux, onUnix, whyNot } from "./systems.mjs"
 
 const ADDON = join(root, binaryName(platforms.platformId()))
 const runner = (...args) => spawnSync(process.execPath, [ "scripts/test.mjs", ...args ], { cwd: root, encoding: "utf8" })
@@ -23,9 +24,9 @@ test("Linux leaves nothing out, and each restriction applies to something", () =
     assert.deepEqual(RESTRICTED.filter(([ pattern ]) => !names.some((name) => pattern.test(name))), [])
 })
 
-test("the extended run has exactly the files that npm test does not run whole", () => {
+test("the extended run has its files, and npm test none of MySQL or Kubernetes", () => {
     const files = (...args) => runner("--list", ...args).stdout.split("\n").filter((name) => name.startsWith("__test__/"))
-    assert.deepEqual(files("--extended"), files().filter((path) => !isStandard(path) || isSplit(path)))
+    assert.deepEqual(files("--extended"), files().filter((path) => "extended" in partsOf(path)))
     assert.deepEqual(files().filter((path) => isStandard(path) && /mysql|kubernetes/.test(path)), [])
 })
 
@@ -46,7 +47,7 @@ test("a file and its children do not get FORCE_COLOR", async (t) => {
         import { test } from "node:test"
         test("plain", () => assert.equal(String(execFileSync(process.execPath, [ "--eval", "console.log(1)" ])), "1\\n"))`)
     t.mock.method(console, "log", () => {})
-    const { passed, failures } = await runFiles([ path ], () => ({ FORCE_COLOR: "1" }))
+    const { passed, failures } = await runFiles([ path ], () => ({ variables: { FORCE_COLOR: "1" } }))
     assert.deepEqual([ passed, failures ], [ 1, [] ])
 })
 
@@ -71,9 +72,34 @@ test("files that run alone come after all others, one at a time, and are counted
         return path
     })
     t.mock.method(console, "log", () => {})
-    const { passed } = await runFiles(paths, () => ({ LOG: log }))
+    const { passed } = await runFiles(paths, () => ({ variables: { LOG: log } }))
     assert.equal(passed, 4)
     assert.deepEqual(readFileSync(log, "utf8").trim().split("\n").slice(4), [ "alone1 begins", "alone1 ends", "alone2 begins", "alone2 ends" ])
+})
+
+test("the dearest files begin first, and each file's CPU time includes its children's", onLinux, async (t) => {
+    const folder = mkdtempSync(join(tmpdir(), "ipc-mutex-runner-")), begun = []
+    t.after(() => rmSync(folder, { recursive: true }))
+    const [ cheap, dear, unknown ] = [ "cheap", "dear", "unknown" ].map((name) => {
+        const path = join(folder, `${name}.test.mjs`)
+        writeFileSync(path, `import { execFileSync } from "node:child_process"
+            import test from "node:test"
+            const spin = "while (process.cpuUsage().user < ${name === "cheap" ? 600_000 : 0});"
+            test("passes", () => void execFileSync(process.execPath, [ "--eval", spin ]))`)
+        return path
+    })
+    t.mock.method(console, "log", () => {})
+    const known = { [cheap]: { cpu: 1, ms: 9 }, [dear]: { cpu: 2, ms: 2 } }
+    const { costs } = await runFiles([ cheap, dear, unknown ], (path) => begun.push(path) && {}, known)
+    assert.deepEqual(begun, [ unknown, dear, cheap ])
+    assert.ok(costs[cheap].cpu >= 590, `${costs[cheap].cpu} ms`)
+})
+
+test("a command that yields has a session of its own, and a low priority", onLinux, async () => {
+    const program = `const [ , , , session ] = fs.readFileSync("/proc/self/stat", "latin1").split(") ")[1].split(" ")
+        process.exitCode = Number(session) === process.pid && os.getPriority() >= ${Math.min(getPriority() + 10, 19)} ? 0 : 1`
+    const results = await Promise.all([ true, false ].map((yields) => runCommand([ process.execPath, "--eval", program ], { yields, isLive: true })))
+    assert.deepEqual(results.map(({ passed }) => passed), [ 1, 0 ])
 })
 
 test("a test that hangs is ended at its time limit", async (t) => {

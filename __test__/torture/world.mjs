@@ -115,7 +115,8 @@ export class World {
             this.replica = await start()
             await this.replica.follow(this.server)
         }
-        this.#register = await startChild(undefined, new URL("./register.mjs", import.meta.url), [ join(this.folder, "register"), this.#accesses ])
+        this.#register = await startChild(undefined, new URL("./register.mjs", import.meta.url), [ join(this.folder, "register"), this.#accesses ],
+            { fairShare: true })
         await this.#register.message("listens")
         // It keeps to one server, and has no TLS.
         if (this.server !== undefined && !this.fails && !this.isTopology && !this.options.tls)
@@ -197,7 +198,7 @@ export class World {
         const program = this.target === "mpm" ? "./cluster.mjs" : "./client.mjs"
         // Of each four clients, one with a worker thread and one without use the other release.
         const env = { TORTURE_RELEASE: this.beside !== undefined && number % 4 >= 2 ? this.beside : "" }
-        const client = await this.launch(new URL(program, import.meta.url), [ JSON.stringify(settings) ], { env })
+        const client = await this.launch(new URL(program, import.meta.url), [ JSON.stringify(settings) ], { env, fairShare: true })
         client.number = number
         this.clients.push(client)
         return client

@@ -8,7 +8,7 @@ export const RELEASES = { earlier: join(process.argv[2], "index.js"), current: m
 /** A process of `script` for each of `releases`, labelled with that word. Each has a method for each of `calls`. */
 export function startFleet (t, script, calls, url, releases, ...args) {
     return Promise.all(releases.map(async (release) => {
-        const child = await startChild(t, new URL(script, import.meta.url), [ RELEASES[release], url, release, ...args ])
+        const child = await startChild(t, new URL(script, import.meta.url), [ RELEASES[release], url, release, ...args ], { fairShare: true })
         await child.message("open")
         const call = (name) => async (options) => {
             await child.send({ name, options })

@@ -81,7 +81,8 @@ export async function roll (t, { start, options = {}, deploys = [ EARLIER, CURRE
     for (const { release, params, evicts } of deploys) {
         for (let count = 0; count < SIZE; count++) {
             const args = [ RELEASES[release], release, urlWith(params), JSON.stringify(options), folder ]
-            const child = await startChild(t, new URL("roll-member.mjs", import.meta.url), args, { execArgv: [ "--disable-warning=IPC_MUTEX_TABLE_CREATED" ] })
+            const child = await startChild(t, new URL("roll-member.mjs", import.meta.url), args,
+                { fairShare: true, execArgv: [ "--disable-warning=IPC_MUTEX_TABLE_CREATED" ] })
             fleet.push({ child, release })
             await child.message("busy", { timeout: 300_000 })
             if (fleet[0].release !== release)
