@@ -1,6 +1,7 @@
 // The bundlers' recipes of the manual and examples/bundlers, run with the packages that a user has: the tarballs, installed in an empty folder.
 // Vite, Bun and Next.js are large, so the project does not depend on them. They come from the lock files in frameworks/.
-// time limit: 600 s
+// time limit: 1500 s
+// time limit of a test: 600 s
 import { after, before, test } from "node:test"
 import assert from "node:assert/strict"
 import { execFileSync } from "node:child_process"
