@@ -46,7 +46,8 @@ export const phasesWith = (files) => [
         ],
         [
             { name: "addon: generated declarations", runs: STANDARD, run: () => check(node, "scripts/declarations.mjs", "--check") },
-            { name: "rust: build and lint", runs: EXTENDED, component: "clippy", run: () => cargo([ "build", ...WORKSPACE, ...LINTED_TARGETS ], { yields: true }) },
+            { name: "rust: build and lint", runs: EXTENDED, component: "clippy",
+                run: () => cargo([ "build", ...WORKSPACE, ...LINTED_TARGETS ], { yields: true }) },
             { name: "rust: tests without servers", runs: EXTENDED, run: () => cargo([ "test", ...WORKSPACE, "--no-fail-fast", "--", "--skip", WITH_SERVERS ]) },
             { name: "rust: tests with servers", runs: EXTENDED, run: () => cargo([ "test", ...WORKSPACE, "--no-fail-fast", "--", WITH_SERVERS ]) },
             { name: "rust: every interleaving (loom)", runs: RELEASE, run: () => cargo([ "test", ...LOOM ], { yields: true }) }

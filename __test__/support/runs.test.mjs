@@ -57,7 +57,9 @@ test("cargo runs each target that has tests by default", onLinux, () => {
     const isRun = (target) => target.test && target["required-features"] === undefined
     assert.deepEqual(targets.filter((target) => target.kind.includes("test") && !isRun(target)).map(({ src_path: path }) => path), [])
     const folders = targets.filter(isRun).map(({ src_path: path }) => `${relative(root, dirname(path))}/`)
-    const withTests = find("{crates,scripts,src,tests}/**/*.rs").filter((path) => /^\s*#\[(tokio::)?test\b/m.test(read(path)))
+    // The tests of an exported macro belong to the crates that call it.
+    const hasTests = (source) => /^\s*#\[(tokio::)?test\b/m.test(source.split("#[macro_export]")[0])
+    const withTests = find("{crates,scripts,src,tests}/**/*.rs").filter((path) => hasTests(read(path)))
     assert.ok(withTests.length > 100)
     assert.deepEqual(withTests.filter((path) => !folders.some((each) => path.startsWith(each))), [])
 })
