@@ -24,7 +24,8 @@ const { nameTimeout } = require("../../diagnostics/full-name.js")
 /** @typedef {import("./nested-lock.js").Grant} Grant */
 /** @typedef {import("../../input/call-options.js").Given} Given */
 /** @typedef {(lock: any) => unknown} Work */
-/** @typedef {import("../index.js").Call} Call */
+/** @typedef {import("../index.js").Layer} Layer */
+/** @typedef {{ name: any, given: Given, fn: Work }} Call */
 
 /** @param {Grant} grant the lock of an outer call, whose function may have released it before returning */
 const isReleased = (grant) => /** @type {{ state?: string } | undefined} */ (holdOf(grant) ?? firstHoldOf(grant))?.state === RELEASED
@@ -42,7 +43,7 @@ class Reentrancy {
 
     /**
      * @param {import("../../input/place.js").Place} place
-     * @param {(call: Call) => Promise<unknown>} request an ordinary `withLock()`
+     * @param {Layer} request an ordinary `withLock()`
      * @param {import("../../core/alive.js").Alive} [alive]
      */
     constructor (place, request, alive) {
@@ -51,19 +52,16 @@ class Reentrancy {
         this.#work    = { alive }
     }
 
-    /**
-     * @param {Call} call
-     * @returns {Promise<unknown>}
-     */
-    async withLock (call) {
+    /** @type {Layer} */
+    async withLock (called, given, fn) {
         /** @type {string[]} */
-        const names = Array.isArray(call.name) ? [ ...new Set(call.name) ] : [ call.name ]
-        const isShared = call.given.shared, frames = Frame.around(this)
+        const names = Array.isArray(called) ? [ ...new Set(called) ] : [ called ]
+        const isShared = given.shared, frames = Frame.around(this)
         const hosts = names.flatMap((name) => frames.find(({ grants }) => grants.has(name) && !isReleased(/** @type {Grant} */ (grants.get(name)))) ?? [])
         if (hosts.length === 0) {
             /** @type {Work} */
-            const fn = (grant) => new Frame(this, new Map(names.map((name) => [ name, grant ])), isShared).run(call.fn, grant)
-            return await this.#request({ ...call, fn })
+            const inFrame = (grant) => new Frame(this, new Map(names.map((name) => [ name, grant ])), isShared).run(fn, grant)
+            return await this.#request(called, given, inFrame)
         }
         if (hosts.length < names.length) {
             const held = names.find((name) => hosts[0].grants.has(name))
@@ -72,7 +70,7 @@ class Reentrancy {
         const read = isShared ? -1 : hosts.findIndex((host) => host.isShared)
         if (read >= 0)
             throw deadlock(`lock "${names[read]}" is held as shared by the caller, and cannot become exclusive: make the outer call exclusive`)
-        return await this.#nest({ ...call, given: withDeadline(call.given, this.#place.clock) }, names, hosts)
+        return await this.#nest({ name: called, given: withDeadline(given, this.#place.clock), fn }, names, hosts)
     }
 
     /**
@@ -92,13 +90,13 @@ class Reentrancy {
         const turn = new Turn(hosts.map((host, at) => host.turnstileOf(names[at])), isShared, enter)
         hosts.forEach((host) => host.addGuest())
         try {
-            if (call.kind === "TRY_LOCK" && !turn.isInside)
+            if (call.given.ifAvailable && !turn.isInside)
                 return null
             await this.#wait(turn.isInside ? undefined : entered, handle, names[0], call.given)
             if (!grants.some(isReleased)) {
                 const frame = new Frame(this, new Map(names.map((name, at) => [ name, grants[at] ])), isShared, hosts)
                 const acquire = () => /** @type {any} */ (handle)
-                return await withLock(acquire, (lock) => frame.run(call.fn, lock), call.rejectOnLoss, /** @type {any} */ (check), this.#work)
+                return await withLock(acquire, (lock) => frame.run(call.fn, lock), call.given.rejectOnLoss, /** @type {any} */ (check), this.#work)
             }
         }
         finally {
@@ -107,7 +105,7 @@ class Reentrancy {
             hosts.forEach((host) => host.removeGuest())
         }
         // The outer function has released its lock while this call waited. So the call is no longer nested in it, and starts over.
-        return await this.withLock(call)
+        return await this.withLock(call.name, call.given, call.fn)
     }
 
     /**
