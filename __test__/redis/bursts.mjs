@@ -2,6 +2,7 @@
 import { PATIENCE, ways } from "./lane.mjs"
 import { LockManager } from "../../index.mjs"
 import { atEnd } from "../support/ending.mjs"
+import { settled } from "../support/settling.mjs"
 import { PATIENT } from "./topology.mjs"
 
 export const PATHS = { "the express lane": PATIENT, "the general path": { ...PATIENT, max_hold: 6000 } }
@@ -30,10 +31,22 @@ export async function onLane (locks, names, round) {
     }
 }
 
-/** A manager that has used `names`: by the express lane, unless the URL rules that out. */
-export async function warmed (t, url, names) {
+function managerAt (t, url) {
     const locks = new LockManager(url)
     atEnd(t, () => locks.close())
+    return locks
+}
+
+/** A manager that has settled at a single `server`. */
+export async function settledManager (t, server, url, names) {
+    const locks = managerAt(t, url)
+    await settled(server, url, locks, names)
+    return locks
+}
+
+/** A manager that has used `names`: by the express lane, unless the URL rules that out. Its probe may be under way, may fail, or may be needless. */
+export async function warmed (t, url, names) {
+    const locks = managerAt(t, url)
     await (url.includes("max_hold") ? releaseAll(await lockAll(locks, names)) : warmLane(locks, names))
     return locks
 }

@@ -14,6 +14,7 @@ import { opened, pending } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { redis, tlsFiles } from "../support/servers.mjs"
+import { settled } from "../support/settling.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { NO_LANE } from "./topology.mjs"
 
@@ -331,11 +332,11 @@ test("a system without CA certificates has those of Node.js", async (t) => {
 
 for (const hasRoom of [ true, false ])
     test(`out of memory, a waiting reader takes the lock that it is granted, ${hasRoom ? "with" : "without"} a connection for renewals`, async (t) => {
-        const server = await redis(t)
-        const writer = await opened(t, server.url("foo", { ttl: 9, grace: 0 }))
+        const server = await redis(t), url = server.url("foo", { ttl: 9, grace: 0 })
+        const writer = await opened(t, url)
+        await settled(server, url, writer)
         const reader = await opened(t, server.url("foo", { ttl: 10, grace: 0, ...NO_LANE }))
         const lock = await writer.lock()
-        await waitFor(async () => (await server.admin.clients()).length >= 4, { what: "the writer's connection for renewals" })
         if (!hasRoom)
             await server.admin.command("CONFIG", "SET", "maxclients", "1")
         const waiting = reader.lock({ shared: true, timeout: 60_000 })

@@ -9,7 +9,7 @@ import { startProxy } from "../support/proxy.mjs"
 import { redis, redisCluster, redisSentinel } from "../support/servers.mjs"
 import { LATE, assertInTime, hasCode, retryAfterStall } from "../support/stalls.mjs"
 import { waitFor } from "../support/waiting.mjs"
-import { PATHS, lockAll, named, onLane, releaseAll, warmed } from "./bursts.mjs"
+import { PATHS, lockAll, named, onLane, releaseAll, settledManager } from "./bursts.mjs"
 import { lines } from "./lane.mjs"
 import { imitate } from "./services.mjs"
 import { PATIENT, processOf } from "./topology.mjs"
@@ -78,7 +78,7 @@ test("a connection that replaces another hears of a flush too", async (t) => {
 for (const [ path, params ] of Object.entries(PATHS)) {
     test(`on ${path}, a waiter gets the lock that a flush has freed`, async (t) => {
         const server = await redis(t), holder = await opened(t, server.url("foo", { ...PATIENT, ttl: 601 }))
-        const waiter = await warmed(t, server.url("", params), [ "foo" ]), lock = await holder.lock()
+        const waiter = await settledManager(t, server, server.url("", params), [ "foo" ]), lock = await holder.lock()
         const next = waiter.withLock("foo", { timeout: SOON }, ({ token }) => token)
         await pending(holder, 1)
         await server.admin.command("FLUSHDB")
@@ -88,7 +88,7 @@ for (const [ path, params ] of Object.entries(PATHS)) {
 
     test(`on ${path}, flushes of another database fail no call, and leave no lock`, async (t) => {
         const server = await redis(t), names = named(20)
-        const locks = await warmed(t, server.url("", { ...params, db: 1 }), names)
+        const locks = await settledManager(t, server, server.url("", { ...params, db: 1 }), names)
         for (let round = 0; round < 30; round++) {
             const [ held ] = await Promise.all([ Promise.all(names.map((name) => locks.tryLock(name))), server.admin.command("FLUSHDB") ])
             assert.ok(held.every((lock) => lock?.signal.aborted === false))
@@ -100,7 +100,7 @@ for (const [ path, params ] of Object.entries(PATHS)) {
 
 test("a flush of another database keeps holds, the order of waiters and all connections, and is no outage", (t) => retryAfterStall(t, async () => {
     const server = await redis(t), url = (ttl) => server.url("", { ...PATIENT, ttl, db: 1 }), events = [], order = []
-    const [ holder, ...waiters ] = await Promise.all([ 600, 601, 602 ].map((ttl) => warmed(t, url(ttl), [ `own-${ttl}` ])))
+    const [ holder, ...waiters ] = await Promise.all([ 600, 601, 602 ].map((ttl) => settledManager(t, server, url(ttl), [ `own-${ttl}` ])))
     holder.on("disconnect", () => events.push("disconnect")).on("reconnect", () => events.push("reconnect"))
     const ids = async () => (await lines(server)).map(({ id }) => id), before = await ids()
     const lock = await holder.lock("a"), served = []

@@ -5,15 +5,16 @@ import { opened } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { redis, redisCluster } from "../support/servers.mjs"
+import { settled } from "../support/settling.mjs"
 import { waitFor } from "../support/waiting.mjs"
-import { warm } from "./lane.mjs"
 import { PATIENT, contended } from "./topology.mjs"
 
 watchLeaks()
 
 test("every HELLO names version 3", async (t) => {
     const server = await redis(t, { config: [ "slowlog-log-slower-than 0", "slowlog-max-len 1000000" ] })
-    await warm(await opened(t, server.url("foo", PATIENT)))
+    const url = server.url("foo", PATIENT)
+    await settled(server, url, await opened(t, url))
     const commands = (await server.admin.command("SLOWLOG", "GET", 1_000_000)).map((entry) => entry[3])
     const versions = commands.filter(([ name ]) => name === "HELLO").map(([ , version ]) => version)
     if (versions.length === 0 && await server.admin.majorVersion() < 7)

@@ -1,27 +1,15 @@
 // What tests of the express lane need: to see which way calls go, and a mutex whose calls go by the lane.
 import assert from "node:assert/strict"
-import { createRequire } from "node:module"
 import { waitFor } from "../support/waiting.mjs"
+import { ways } from "../support/ways.mjs"
 
-const native = createRequire(import.meta.url)("../../lib/addon/native.js")
+export { ways }
 
 /** What is younger than this (milliseconds) stays in the lane, with a ttl of 8 s or more; what is older the runtime may take over. */
 export const PATIENCE = 500
 
 /** Options of a server whose calls all go by the lane. With a grace period, about one call a second goes to the runtime, which checks the primary. */
 export const NO_GRACE = { params: { grace: 0 } }
-
-/** Which way the calls of this thread went, oldest first: "lane", "runtime", or "no line" for the runtime because there is no connection. */
-export const ways = []
-
-for (const name of [ "remoteRequest", "remoteJobRequest", "remoteRelease" ]) {
-    const call = native[name]
-    native[name] = (...args) => {
-        const way = call(...args)
-        ways.push(way === undefined ? "runtime" : way === 1 ? "no line" : "lane")
-        return way
-    }
-}
 
 /** Uses the lock until a whole pair goes by the lane, and nothing of it has become old there. */
 export async function warm (mutex) {

@@ -10,6 +10,7 @@ import { opened, pending } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { redis } from "../support/servers.mjs"
+import { settled } from "../support/settling.mjs"
 import { LATE, assertInTime, hasCode, retryAfterStall } from "../support/stalls.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { NO_LANE } from "./topology.mjs"
@@ -50,9 +51,9 @@ test("connections that all go silent at once cost no hold, if new ones work: the
     await retryAfterStall(t, async () => {
         const server = await redis(t)
         const proxy = await startProxy(server, t)
-        const far = await opened(t, server.url("foo", { ttl: 3, connect_timeout: 1, ...NO_LANE }, proxy.port))
+        const url = server.url("foo", { ttl: 3, connect_timeout: 1, ...NO_LANE }, proxy.port), far = await opened(t, url)
+        await settled(server, url, far)
         const lock = await far.lock({ shared: true })
-        await waitFor(() => proxy.connections() === 2 || lock.signal.aborted, { what: "the connection for renewals" })
         proxy.forget()
         await setTimeout(2500)
         const age = 3000 - await server.admin.command("PTTL", "foo/lock.IPC-Mutex-rpm")

@@ -4,7 +4,7 @@ import { once } from "node:events"
 import { readFileSync } from "node:fs"
 import { connect, createServer } from "node:net"
 import { test } from "node:test"
-import { PATHS, lockAll, named, onLane, releaseAll, warmed } from "./bursts.mjs"
+import { PATHS, lockAll, named, onLane, releaseAll, settledManager, warmed } from "./bursts.mjs"
 import { atEnd } from "../support/ending.mjs"
 import { fewest } from "../support/fewest.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
@@ -47,7 +47,7 @@ for (const [ who, rules ] of Object.entries({
         await server.admin.command("ACL", "SETUSER", "default", ...rules)
         const relay = await relayTo(t, server)
         const names = named(64, "shop:order")
-        const locks = await warmed(t, server.url("", PATIENT, relay.port), names)
+        const locks = await settledManager(t, server, server.url("", PATIENT, relay.port), names)
         const counts = await onLane(locks, names, async () => {
             let held
             return [ await relay.scripts(async () => { held = await lockAll(locks, names) }), await relay.scripts(() => releaseAll(held)) ]
@@ -60,7 +60,7 @@ test("concurrent sets share script calls, and cost the server at most 12 command
     const server = await redis(t)
     const relay = await relayTo(t, server)
     const names = named(64), pairs = names.slice(32).map((name, at) => [ names[at], name ])
-    const locks = await warmed(t, server.url("", PATIENT, relay.port), names)
+    const locks = await settledManager(t, server, server.url("", PATIENT, relay.port), names)
     await releaseAll(await lockAll(locks, pairs))
     const { scripts, commands } = await onLane(locks, names, async () => {
         await server.admin.command("CONFIG", "RESETSTAT")
@@ -72,7 +72,7 @@ test("concurrent sets share script calls, and cost the server at most 12 command
 })
 
 test("a free shared lock and its release cost the server at most 16 commands, and leave no holder's key", async (t) => {
-    const server = await redis(t), locks = await warmed(t, server.url("", { ...PATIENT, ttl: 600 }), named(1))
+    const server = await redis(t), locks = await settledManager(t, server, server.url("", { ...PATIENT, ttl: 600 }), named(1))
     let round = 0
     const commands = await fewest(17, async () => {
         await server.admin.command("CONFIG", "RESETSTAT")
@@ -87,8 +87,8 @@ test("a try of a name that readers hold takes one script call, which concurrent 
     const server = await redis(t)
     const relay = await relayTo(t, server)
     const names = named(8)
-    const locks = await warmed(t, server.url("", PATIENT, relay.port), names)
-    const readers = await warmed(t, server.url("", PATIENT), names)
+    const locks = await settledManager(t, server, server.url("", PATIENT, relay.port), names)
+    const readers = await settledManager(t, server, server.url("", PATIENT), names)
     let round = 0
     for (const [ count, most ] of [ [ 1, 1 ], [ 16, 4 ] ]) {
         const scripts = await onLane(locks, names, async () => {
@@ -104,8 +104,8 @@ for (const [ path, params ] of Object.entries(PATHS)) {
     test(`on ${path}, each of a mix of calls gets its own answer`, async (t) => {
         const server = await redis(t)
         const [ free, owned, taken, read ] = [ "free", "owned", "taken", "read" ].map((prefix) => named(10, prefix))
-        const locks = await warmed(t, server.url("", params), free)
-        const other = await warmed(t, server.url("", { ...params, ttl: 601 }), free)
+        const locks = await settledManager(t, server, server.url("", params), free)
+        const other = await settledManager(t, server, server.url("", { ...params, ttl: 601 }), free)
         const others = [ ...await lockAll(other, taken), ...await Promise.all(read.map((name) => other.lock(name, { shared: true }))) ]
         const held = await lockAll(locks, owned)
         // Tokens that differ from lock to lock show an answer that went to the wrong caller.
@@ -135,7 +135,7 @@ for (const [ path, params ] of Object.entries(PATHS)) {
         test(`on ${path}, ${fault} fails only its own call`, async (t) => {
             const server = await redis(t)
             const names = named(20)
-            const locks = await warmed(t, server.url("", params), names)
+            const locks = await settledManager(t, server, server.url("", params), names)
             await server.admin.command(...words)
             const [ before, , after ] = await Promise.all([
                 lockAll(locks, names.slice(0, 10)), assert.rejects(locks.lock("bad"), { code }), lockAll(locks, names.slice(10))

@@ -9,6 +9,7 @@ import { watchLeaks } from "../support/leaks.mjs"
 import { legacy } from "../support/legacy.mjs"
 import { startProxy } from "../support/proxy.mjs"
 import { redis, redisCluster } from "../support/servers.mjs"
+import { settled } from "../support/settling.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { PATIENT } from "./topology.mjs"
 
@@ -90,11 +91,11 @@ test("a thief whose answer is lost, and who cannot connect again, takes the lock
     const calls = await startProxy(server, t)
     const front = await startProxy(calls, t)
     // With max_hold there is no express lane, so there are only two connections.
-    const thief = await opened(t, server.url("foo", { ttl: 60, connect_timeout: 60, max_hold: 3600 }, front.port))
+    const url = server.url("foo", { ttl: 60, connect_timeout: 60, max_hold: 3600 }, front.port), thief = await opened(t, url)
     front.turnTo(server.port, { keep: true })
+    await settled(server, url, thief)
     // From now on the server knows the script.
     await (await thief.lock({ steal: true })).release()
-    await waitFor(() => front.connections() === 2, { what: "the connection for renewals" })
     await front.refuse()
     calls.dropReplies()
     const stealing = thief.lock({ steal: true, timeout: 60_000 })
