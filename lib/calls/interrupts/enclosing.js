@@ -2,7 +2,7 @@
 "use strict"
 
 /*
- * Finds an interrupting call inside its own hold. It would stop its caller, and then wait for the lock that its caller keeps until the call ends.
+ * Limits the wait of an interrupting call inside its own hold. If the holder awaits that call, each waits for the other.
  * Only `withLock()` with `interrupt` or `interruptible` is tracked, so other calls pay nothing.
  */
 
@@ -13,6 +13,12 @@ const { MutexError } = require("../../errors.js")
  * One call of `withLock()`. Its first request sets `url`, which an overridden `lock()` may have changed, and the grant sets `hold`.
  * @typedef {{ url?: string, hold?: { isHeld: boolean } }} Frame
  */
+
+/**
+ * For how many milliseconds such a call waits for the holder. It is not refused at once, because the holder may not await it, and because a listener or
+ * a shared queue runs the code of unrelated callers in the holder's context.
+ */
+const NESTED_WAIT = 10_000
 
 /** @type {AsyncLocalStorage<Frame[]>} outermost first. One for all managers, because two of them can share a lock */
 const frames = new AsyncLocalStorage()
@@ -41,14 +47,23 @@ function claimFrame (url) {
 }
 
 /**
+ * Ends the wait of a call if the running code holds that lock, and still holds it after `NESTED_WAIT`.
  * @param {string} url
  * @param {string} name
- * @throws {MutexError} ERR_DEADLOCK if the running code holds that lock
+ * @param {import("../../host/clock.js").Clock} clock
+ * @param {(error: Error) => void} reject
+ * @returns {(() => void) | undefined} removes the limit
  */
-function checkNotHeld (url, name) {
-    if (frames.getStore()?.some((frame) => frame.url === url && frame.hold?.isHeld))
-        throw new MutexError("ERR_DEADLOCK", `lock "${name}" is held by the caller, which would interrupt itself: make this call after the outer one. ` +
-            "If the holder does not await it, wrap the calling function in AsyncResource.bind() outside the lock")
+function limitNested (url, name, clock, reject) {
+    const outer = frames.getStore()?.find((frame) => frame.url === url && frame.hold?.isHeld)?.hold
+    if (outer === undefined)
+        return undefined
+    const timer = clock.setTimeout(() => {
+        if (outer.isHeld)
+            reject(new MutexError("ERR_DEADLOCK", `lock "${name}" is still held by the caller, ${NESTED_WAIT} ms after this call with "interrupt" began`,
+                "make this call after the outer one. If the holder does not await it, wrap the calling function in AsyncResource.bind() outside the lock"))
+    }, NESTED_WAIT)
+    return () => clock.clearTimeout(timer)
 }
 
-module.exports = { checkNotHeld, claimFrame, inFrame, outsideFrames }
+module.exports = { claimFrame, inFrame, limitNested, outsideFrames }

@@ -6,7 +6,7 @@
  *
  * An interrupt rewrites a record beside the name's lock (record.js). An interruptible call notes the record's token when it arrives, and is interrupted
  * once it sees a larger one (watcher.js). So the store orders the calls, an interrupt concerns only those before it, and a killed caller leaves nothing
- * that could stop a later call. The lock alone excludes: a missed interrupt gives no second holder. enclosing.js keeps a call from interrupting itself.
+ * that could stop a later call. The lock alone excludes: a missed interrupt gives no second holder. enclosing.js ends a call's wait for its own caller.
  */
 
 const aborts = require("../../core/aborts.js")
@@ -17,7 +17,7 @@ const { MutexError, codeOf, retraced } = require("../../errors.js")
 const { checkName } = require("../../input/limits.js")
 const { INTERRUPT } = require("../../input/names.js")
 const { check, holdOf } = require("../../lock.js")
-const { checkNotHeld, claimFrame } = require("./enclosing.js")
+const { claimFrame, limitNested } = require("./enclosing.js")
 const { interruption, readToken } = require("./record.js")
 const { Watcher } = require("./watcher.js")
 
@@ -42,6 +42,26 @@ const { Watcher } = require("./watcher.js")
 /** The defaults of the option `interruptInterval`, in milliseconds. */
 const INTERVAL = 200, INTERVAL_OF_COSTLY_READS = 1000
 
+/**
+ * Counts a call until `step` has ended.
+ * @param {Map<string, number>} counts
+ * @param {string} id
+ * @param {Promise<unknown>} step
+ */
+async function counted (counts, id, step) {
+    counts.set(id, (counts.get(id) ?? 0) + 1)
+    try {
+        await step
+    }
+    finally {
+        const left = /** @type {number} */ (counts.get(id)) - 1
+        if (left === 0)
+            counts.delete(id)
+        else
+            counts.set(id, left)
+    }
+}
+
 class Interrupts {
     #setup
     #connection
@@ -49,6 +69,11 @@ class Interrupts {
     #watcher
     /** @type {Map<string, number>} by the record's id, how many calls wait for the record, and have yet to request their lock */
     #arriving = new Map()
+    /**
+     * @type {Map<string, number>} how many of those calls have `interrupt`. A write that has begun goes on while any of them waits, even if its own call
+     *     has ended. Otherwise, of calls that follow each other within a round trip, each would end the one before it, and none would ever write
+     */
+    #interrupting = new Map()
 
     /**
      * @param {import("../../manager/setup.js").Setup} setup
@@ -89,15 +114,13 @@ class Interrupts {
             throw new MutexError("ERR_SERVER", `lock "${name}" cannot be interruptible: interrupts do not work with pooler=transaction; see postgres+table://`)
         if (given.signal?.aborted)
             throw aborts.reasonOf(given.signal)
-        if (given.interrupt)
-            checkNotHeld(url, name)
         // The lock's queue does not count these calls yet, and in an outage they would pile up. If the newest call wins, it replaces them.
         const arriving = this.#arriving.get(id) ?? 0
         if (arriving >= maxPending && !isTry && !(given.interrupt && given.interruptible))
             throw errors.queueFull(name, arriving)
         // The deadlock detector must follow the caller's promise, and not the request that the package awaits. It does so for a group.
         const group = detector?.group(), options = withDeadline(withWarning(given, warnAfter), this.#setup.place.clock)
-        const call = () => shutdown.work.during(() => this.#lock(name, id, options, { frame, group }, isTry))
+        const call = () => shutdown.work.during(() => this.#lock(name, { id, url }, options, { frame, group }, isTry))
         if (group === undefined)
             return call()
         this.#connection.connect()
@@ -107,12 +130,12 @@ class Interrupts {
 
     /**
      * @param {string} name
-     * @param {string} id
+     * @param {{ id: string, url: string }} record
      * @param {Given} given
      * @param {Trackers} trackers
      * @param {boolean} isTry
      */
-    async #lock (name, id, given, { frame, group }, isTry) {
+    async #lock (name, { id, url }, given, { frame, group }, isTry) {
         const { place: { clock }, shutdown } = this.#setup, { timeout, interrupt, interruptible } = given, watcher = this.#watcher
         const precedesShutdown = shutdown.isServing, waiting = new realm.AbortController()
         /** @type {any} */
@@ -131,24 +154,27 @@ class Interrupts {
             if (isTry)
                 return this.#records.run(id, attempt)
             const wait = this.#records.wait(name, timeLeft(given, clock), `lock "${name}" was not acquired within ${timeout} ms`)
-            return wait.run(() => this.#records.run(id, attempt).then(() => wait.grant(/** @type {any} */ (undefined))), waiting.signal)
+            const unlessEnded = async (/** @type {Turn} */ turn) => wait.isOver || await attempt(turn)
+            return wait.run(() => this.#records.run(id, unlessEnded).then(() => wait.grant(/** @type {any} */ (undefined))), waiting.signal)
         }
-        const write = interrupt ? interruption() : undefined, leave = () => watcher.delete(id, call)
+        const write = interrupt ? interruption(() => this.#interrupting.has(id)) : undefined, leave = () => watcher.delete(id, call)
         const unlisten = given.signal && aborts.listen(given.signal, (reason) => waiting.abort(reason))
+        const endLimit = interrupt ? limitNested(url, name, clock, (error) => waiting.abort(error)) : undefined
         if (interrupt)
             watcher.stop(id)
         if (interruptible)
             watcher.add(id, call)
         group?.began((error) => waiting.abort(error), given.signal !== undefined, timeout !== undefined)
         try {
-            await this.#arrive(id, step(async (turn) => {
-                // If a later call of this manager has stopped this one already, its write serves for both.
-                if (interrupted !== undefined)
+            const arrival = step(async (turn) => {
+                const written = await write?.(turn)
+                if (interrupt && written === undefined)
                     return
-                const written = await write?.(turn), latest = written?.latest ?? await readToken(turn)
+                const latest = written?.latest ?? await readToken(turn)
                 watcher.arrived(id, call, written?.own ?? latest)
                 watcher.saw(id, latest)
-            }))
+            })
+            await counted(this.#arriving, id, interrupt ? counted(this.#interrupting, id, arrival) : arrival)
             const request = () => this.#connection.request(name, isTry ? "TRY_LOCK" : "LOCK", { ...given, signal: waiting.signal })
             const answer = group === undefined ? request() : group.ask(request)
             if (precedesShutdown)
@@ -179,26 +205,7 @@ class Interrupts {
         finally {
             group?.settled()
             unlisten?.()
-        }
-    }
-
-    /**
-     * Counts a call in `#arriving` until its first step has ended.
-     * @param {string} id
-     * @param {Promise<unknown>} step
-     */
-    async #arrive (id, step) {
-        const arriving = this.#arriving
-        arriving.set(id, (arriving.get(id) ?? 0) + 1)
-        try {
-            await step
-        }
-        finally {
-            const left = /** @type {number} */ (arriving.get(id)) - 1
-            if (left === 0)
-                arriving.delete(id)
-            else
-                arriving.set(id, left)
+            endLimit?.()
         }
     }
 
