@@ -1,6 +1,7 @@
 // The contract of 1.x: five calls, their order, and the messages that programs match on.
 import { test } from "node:test"
 import assert from "node:assert/strict"
+import { setImmediate as nextTurn } from "node:timers/promises"
 import { Mutex, MutexError, freshId, opened, rejection, takeOver, two, waiting, watch } from "../support/world.mjs"
 
 export function contract (world) {
@@ -81,7 +82,7 @@ export function contract (world) {
         await other.acquire()
         const flow = one.acquire()
         await waiting(other, 1)
-        assert.equal((await rejection(one.release())).code, "ERR_NOT_ACQUIRED")
+        assert.equal((await Promise.race([ rejection(one.release()), nextTurn() ]))?.code, "ERR_NOT_ACQUIRED")
         await other.release()
         await flow
         assert.equal(await other.tryAcquire(), false)

@@ -197,7 +197,7 @@ export function basics (world) {
         const [ a, b ] = [ fresh(), fresh() ]
         const lock = await locks.lock(a)
         const waiting = [ locks.lock(a, { shared: true }), locks.lock(a, { shared: true }) ]
-        assert.equal((await rejection(locks.lock(a))).code, "ERR_QUEUE_FULL")
+        assert.equal((await rejection(locks.lock(a, { timeout: 1000 }))).code, "ERR_QUEUE_FULL")
         assert.equal((await rejection(locks.withLock(a, () => {}))).code, "ERR_QUEUE_FULL")
         assert.equal((await rejection(locks.lock([ a, b ]))).code, "ERR_QUEUE_FULL")
         assert.equal(await locks.tryLock(a), null)

@@ -110,6 +110,17 @@ export function reentrancy (world) {
         await assert.rejects(locks.withLock(x, shared, () => locks.withLock(x, never)), { code: "ERR_DEADLOCK", message: /shared/ })
     })
 
+    it("an exclusive sibling and a shared one take turns, in either order", async (t) => {
+        const { locks, x } = setUp(t), steps = []
+        const section = (mode) => locks.withLock(x, { shared: mode === "shared" }, async () => {
+            steps.push(`${mode} enters`)
+            await turn()
+            steps.push(`${mode} leaves`)
+        })
+        await locks.withLock(x, () => Promise.all([ "shared", "exclusive", "shared" ].map(section)))
+        assert.deepEqual(steps, [ "shared enters", "shared leaves", "exclusive enters", "exclusive leaves", "shared enters", "shared leaves" ])
+    })
+
     it("names and sets nest in each other, unless a set is held in part", async (t) => {
         const { locks, x, y } = setUp(t)
         await locks.withLock([ x, y ], async ({ tokens }) => {

@@ -18,6 +18,15 @@ test("permits and weight must be integers in range", async (t) => {
     await assert.rejects(semaphore.withLock({}), { code: "ERR_INVALID_ARG_TYPE" })
 })
 
+test("a semaphore is free beside the lock with its name, and close() ends its holds", async (t) => {
+    const locks = manager(t, world), name = fresh()
+    await locks.lock(name)
+    const hold = await locks.semaphore(name, { permits: 1 }).tryLock()
+    assert.notEqual(hold, null)
+    await locks.close()
+    assert.equal(hold.signal.reason?.code, "ERR_CLOSED")
+})
+
 test("events, maxPending and drain are the manager's", async (t) => {
     const locks = manager(t, world, { maxPending: 1 }), semaphore = locks.semaphore(fresh(), { permits: 1 }), released = []
     const hold = await semaphore.lock()

@@ -1,6 +1,7 @@
 // A manager's first call, while its server is not there yet.
 import { after, test } from "node:test"
 import assert from "node:assert/strict"
+import { setImmediate as nextTurn } from "node:timers/promises"
 import { PATIENT } from "../support/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
@@ -28,6 +29,12 @@ starting("calls with a timeout wait for the server, in their order, and the othe
     await proxy.pass()
     await Promise.all(calls)
     assert.deepEqual(served, [ 1, 2 ])
+})
+
+starting("a call without a timeout fails with the first attempt to connect", async (locks) => {
+    const outcome = locks.lock("a").catch(({ code }) => code)
+    await assert.rejects(locks.open(), REFUSED)
+    assert.equal(await Promise.race([ outcome, nextTurn("pending") ]), REFUSED.code)
 })
 
 starting("when its time runs out, a call rejects with the failure to connect", async (locks) => {

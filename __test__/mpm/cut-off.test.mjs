@@ -7,6 +7,7 @@ import { join } from "node:path"
 import { startChild } from "../support/children.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { onUnix } from "../support/systems.mjs"
+import { waitFor } from "../support/waiting.mjs"
 
 watchLeaks()
 
@@ -22,10 +23,12 @@ for (const [ way, [ env, isPossible ] ] of Object.entries(WAYS))
                 const folder = mkdtempSync(join(tmpdir(), "cut-off-"))
                 t.after(() => rmSync(folder, { recursive: true }))
                 const child = await startChild(t, new URL("./programs/cut-off.mjs", import.meta.url), [ folder, where ], { env })
+                // A worker that does not know of the cut would never exit.
+                const [ , signals ] = await waitFor(() => /^signal (.*)\n/m.exec(child.stdout), { timeout: 60_000, what: "the state of the signals" })
+                assert.equal(signals, "true true ERR_LOCK_LOST")
                 await child.exit({ timeout: 60_000 })
                 const lines = child.stdout.trim().split("\n")
                 assert.ok(!lines.includes("believes"), child.stdout)
-                assert.ok(lines.includes("signal true true ERR_LOCK_LOST"), child.stdout)
                 for (const call of [ "acquire", "withLock", "lock" ])
                     assert.ok(lines.some((line) => new RegExp(`^${call} ERR_(PRIMARY|CLOSED|LOCK_LOST)$`).test(line)), `${call}: ${child.stdout}`)
                 assert.equal(lines.filter((line) => line === "closed").length, 2, child.stdout)

@@ -143,6 +143,13 @@ test("a holder is told when its key is deleted, and does not free what others to
     assert.equal(await server.admin.command("GET", "foo/lock.IPC-Mutex-rpm"), "1700000000000")
 })
 
+test("close() frees the lock although another mutex keeps the connection open", async (t) => {
+    const url = (await redis(t)).url("foo", { ttl: 900, connect_timeout: 60 }), mutex = await opened(t, url), other = await opened(t, url)
+    await mutex.lock()
+    await mutex.close()
+    assert.equal(await other.tryAcquire(), true)
+})
+
 test("a server that restarts without its data is noticed by the holder without a renewal, and a waiter goes on waiting", async (t) => {
     const server = await redis(t)
     const url = server.url("foo", { ttl: 900, connect_timeout: 60 })

@@ -30,10 +30,10 @@ async function results (t, source, options, before = "") {
 
 test("timers that stand still, put in place of the real ones once the package is loaded, stop nothing", async (t) => {
     const heard = await results(t, `
-        const { setTimeout: real } = globalThis
         const still = () => ({ ref () {}, unref () {} })
-        for (const name of [ "setTimeout", "setImmediate", "queueMicrotask", "setInterval" ])
+        for (const name of [ "setImmediate", "queueMicrotask", "setInterval" ])
             globalThis[name] = still
+        globalThis.setTimeout = () => { throw new Error("this timer would never fire") }
         process.nextTick = still
         Object.defineProperty(performance, "now", { value: () => 0 })
         for (const url of [ "spm:x", "mpm:x" ]) {

@@ -3,10 +3,11 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import { once } from "node:events"
 import { Worker } from "node:worker_threads"
-import { freshId, main, opened, rejection, waiting } from "../support/world.mjs"
+import { freshId, main, opened, rejection, waiting, watch } from "../support/world.mjs"
 import { check, History } from "../support/history.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { scaled } from "../support/scale.mjs"
+import { waitFor } from "../support/waiting.mjs"
 
 watchLeaks()
 const script = new URL("./thread.mjs", import.meta.url)
@@ -37,12 +38,14 @@ for (const end of [ "holding", "spinning", "returning", "throwing", "exiting" ])
         const worker = start(t, { ids: [ id ], owner: end, end })
         const { messages, errors, exited, spoken } = heard(worker)
         await spoken
-        const granted = mutex.acquire()
+        const granted = watch(mutex.acquire())
         if (end === "holding" || end === "spinning") {
             await waiting(mutex, 1)
             await worker.terminate()
         }
-        await Promise.all([ granted, exited ])
+        await exited
+        await waitFor(() => granted.settled, { what: "the grant" })
+        await granted.promise
         await mutex.release()
         assert.deepEqual(await mutex.query(), { held: [], pending: [] })
         assert.deepEqual([ messages, errors ], [ [ "ready" ], end === "throwing" ? [ "on purpose" ] : [] ])
