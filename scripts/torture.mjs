@@ -9,15 +9,12 @@
 // `--tls` is for the target redis.
 // With `--packets`, clients and server run in network namespaces, and the faults drop real packets. That needs root, and is for redis, pgsql, table,
 // mysql, etcd and consul.
-//   npm run torture -- --broken [--only <text>] [--javascript | --addon]
-// shows instead that it catches broken variants of the product, see broken.mjs.
 //   npm run torture -- --limits [<target> ...]
 // shows whether memory and descriptors level off, however many names, waiters, threads and grants a process sees.
 //   npm run torture -- --lies [<server> ...] [--seed <number>] [--minutes <number>]
 // shows whether a process outlasts servers that answer nonsense.
 import { resolve } from "node:path"
 import { parseArgs } from "node:util"
-import { catchBroken } from "./broken.mjs"
 import { lies, liars } from "../__test__/torture/lies.mjs"
 import { limits } from "../__test__/torture/limits.mjs"
 import { packetFaultsOf, packetTargets } from "../__test__/torture/packet-faults.mjs"
@@ -27,8 +24,8 @@ const { values, positionals } = parseArgs({
     allowPositionals: true,
     options: {
         seed: { type: "string" }, minutes: { type: "string", default: "1" }, fault: { type: "string" }, long: { type: "string" }, quiet: { type: "boolean" },
-        limits: { type: "boolean" }, lies: { type: "boolean" }, broken: { type: "boolean" },
-        held: { type: "string", default: "0" }, only: { type: "string" }, javascript: { type: "boolean" }, addon: { type: "boolean" }, tls: { type: "boolean" },
+        limits: { type: "boolean" }, lies: { type: "boolean" },
+        held: { type: "string", default: "0" }, tls: { type: "boolean" },
         beside: { type: "string" }, packets: { type: "boolean" }
     }
 })
@@ -38,7 +35,7 @@ const LONGEST_WITH_PACKETS = 30
 
 /** What `--packets` cannot do of that which the other arguments ask for, or undefined. */
 function unsupportedWithPackets () {
-    const other = [ "broken", "limits", "lies", "tls" ].find((option) => values[option])
+    const other = [ "limits", "lies", "tls" ].find((option) => values[option])
     if (other !== undefined)
         return `cannot be combined with --${other}`
     if (Number(values.minutes) > LONGEST_WITH_PACKETS)
@@ -64,8 +61,6 @@ if (values.packets) {
         process.exit(2)
     }
 }
-if (values.broken)
-    process.exit(await catchBroken(values) > 0 ? 1 : 0)
 const possible = values.lies ? liars : values.tls ? [ "redis" ] : values.packets ? packetTargets : targets
 const chosen = positionals.length > 0 ? positionals : possible
 const unknown = chosen.find((each) => !possible.includes(each))

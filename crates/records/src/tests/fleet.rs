@@ -1,4 +1,4 @@
-//! What befalls a fleet. `scripts/record-faults.mjs` names the faults that these scenarios catch.
+//! What befalls a fleet. `scripts/faults/rust.mjs` names the faults that these scenarios catch.
 
 use super::world::{Check, MODELS, Model, NEAR, Options, Process, World, millis, secs, within};
 use crate::format::Heartbeat;

@@ -1,5 +1,5 @@
-# Puts known faults into copies of the package, and fails if the tests or the torture miss one.
-name: mutants
+# Plants known faults in a copy of the package, and fails if the tests miss one.
+name: faults
 
 on:
     schedule:
@@ -15,12 +15,12 @@ env:
 
 jobs:
     caught:
-        name: every mutant and broken variant is caught
+        name: every planted fault is caught
         runs-on: ubuntu-latest
         container:
             image: rust:bookworm
             options: --init
-        timeout-minutes: 180
+        timeout-minutes: 60
         steps:
             - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
               with:
@@ -36,8 +36,5 @@ jobs:
                   micromamba-binary-path: /usr/local/bin/micromamba
                   init-shell: none
             - run: npm ci --ignore-scripts
-            - run: npm run build:debug
-            # First, so that no variant counts as caught because a server is missing.
             - run: node __test__/support/install.mjs
-            - name: The broken variants, then scripts/mutants.mjs
-              run: npm run torture -- --broken
+            - run: npm run test:faults
