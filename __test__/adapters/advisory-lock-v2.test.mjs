@@ -34,6 +34,17 @@ test("lock() and tryLock() give the function that unlocks, or undefined", async 
     assert.equal(await a.tryLock(), undefined)
 })
 
+test("withLock() keeps the lock for returned promises, and hands out those in an object", async (t) => {
+    const { key, a, sql } = contenders(t), error = new Error("declined"), isBusy = async () => !await sql.tryLock(key)
+    // The second query begins only after a round trip, in which a release would have been sent.
+    const slowly = () => isBusy().then(isBusy)
+    assert.deepEqual(await Promise.all(await a.withLock(() => [ slowly() ])), [ true ])
+    assert.equal(await (await a.withLock(() => [ false, slowly(), 3 ]))[1], true)
+    await assert.rejects(a.withLock(() => [ slowly().then(() => Promise.reject(error)) ]), (thrown) => thrown === error)
+    const { pending } = await a.withLock(() => ({ pending: [ new Promise(() => {}) ] }))
+    assert.deepEqual([ pending.length, await isBusy() ], [ 1, false ])
+})
+
 test("each hold is independent, also within one object", async (t) => {
     const { name, a } = contenders(t)
     const first = await a.lock()
