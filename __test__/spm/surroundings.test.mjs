@@ -150,9 +150,12 @@ test("once all is closed, nothing looks as if it kept the process alive, which J
                 await locks.withLock([ "a", "b" ], () => {})
                 await locks.close()
             }
-        await new Promise((resolve) => setTimeout(resolve, 50))
+        // Async hooks hear of a resource's end some turns of the event loop later.
+        const alive = () => [ ...open.values() ].filter((resource) => resource.hasRef?.() !== false).length
+        for (let turn = 0; turn < 500 && alive() > 0; turn++)
+            await new Promise((resolve) => setTimeout(resolve, 10))
         hook.disable()
-        results.push(open.size > 0, [ ...open.values() ].filter((resource) => resource.hasRef?.() !== false).length)
+        results.push(open.size > 0, alive())
         done()
     `, {}, "import { createHook } from 'node:async_hooks'; import { channel } from 'node:diagnostics_channel'")
     assert.deepEqual(heard, [ true, 0 ])
