@@ -2,13 +2,16 @@
 // time limit: 900 s
 // time limit of a test: 600 s
 import assert from "node:assert/strict"
-import { writeFileSync } from "node:fs"
+import { copyFileSync, writeFileSync } from "node:fs"
+import { createRequire } from "node:module"
 import { join } from "node:path"
 import { test } from "node:test"
 import { pathToFileURL } from "node:url"
 import { worldOf } from "../jobs/world.mjs"
+import { startChild } from "../support/children.mjs"
 import { deferred } from "../support/manager/world.mjs"
 import { redis } from "../support/servers.mjs"
+import { onUnix } from "../support/systems.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { projectWith } from "./project.mjs"
 
@@ -69,6 +72,39 @@ for (const version of [ 10, 11, 12 ])
             }
             assert.deepEqual(outcomes, Array(begun).fill("paid"))
             await assert.rejects(app.get(Payments).pay(1), { code: "ERR_CLOSED" })
+        })
+
+// The worker has four slots. Its first four jobs run at the signal, and throw at `stopping`.
+for (const version of [ 11, 12 ])
+    for (const [ mode, rest, title ] of [
+        [ "respite", "completed", "a worker finishes the jobs that it takes in the respite" ],
+        [ "close", "waiting", "a worker that closes at locks.stopping leaves its backlog, however long the shutdown takes" ]
+    ])
+        test(`NestJS ${version}, at SIGTERM: ${title}`, onUnix, async (t) => {
+            const project = projectWith(`nestjs-${version}`), server = await redis(t), program = join(project, "nestjs-worker.mjs"), long = { timeout: 120_000 }
+            copyFileSync(new URL("nestjs-worker.mjs", import.meta.url), program)
+            const { Queue } = createRequire(program)("bullmq"), connection = { host: server.host, port: server.port }
+            const queue = new Queue("mails", { connection }), ids = Array.from({ length: JOBS }, (_, at) => `mail-${String(at).padStart(2, "0")}`)
+            const idsIn = async (state) => (await queue.getJobs(state)).map(({ id }) => id).sort()
+            try {
+                await queue.addBulk(ids.map((jobId) => ({ name: "send", data: {}, opts: { jobId } })))
+                const child = await startChild(t, program, [ JSON.stringify({ mode, connection, url: worldOf(server).url("") }) ])
+                await child.message("busy", long)
+                process.kill(child.pid, "SIGTERM")
+                if (mode === "close")
+                    await child.message("closed", long)
+                else
+                    await waitFor(async () => await queue.getJobCountByTypes("completed", "failed") === JOBS, { ...long, what: "the end of all jobs" })
+                await child.send({ name: "answer" })
+                await child.exit(long)
+                const states = { failed: ids.slice(0, 4), completed: [], waiting: [], active: [], delayed: [], [rest]: ids.slice(4) }
+                for (const [ state, expected ] of Object.entries(states))
+                    assert.deepEqual(await idsIn(state), expected, state)
+                assert.deepEqual([ child.stdout.split("\n").filter(Boolean).sort(), child.stderr ], [ [ "answered", ...states.completed ], "" ])
+            }
+            finally {
+                await queue.close()
+            }
         })
 
 // NestJS 10 merges two LocksModules into one.
