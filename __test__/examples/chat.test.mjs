@@ -27,11 +27,14 @@ test("a new message, the stop button and SIGTERM each end an answer, which is sa
     assert.equal((await one.send("POST", "/chats/ada/stop")).status, 204)
     assert.deepEqual(await dropped, { status: 409, body: "ERR_INTERRUPTED" })
     const texts = [ await first.text(), await second.text() ], third = await begin(other, "d")
-    await other.stop()
+    // A message that arrives in the shutdown begins no answer, which would delay the exit.
+    const late = await other.begin("POST", "/chats/bob", { text: "e" })
+    assert.deepEqual(await other.stop(late), { status: 409, body: "ERR_CLOSED" })
     texts.push(await third.text())
 
     assert.deepEqual(texts.map((text) => text.split(" ").at(-1)), [ "ERR_INTERRUPTED", "ERR_INTERRUPTED", "ERR_CLOSED" ])
     const [ a, b, d ] = texts.map((text) => `answer: ${text.replace(/ERR_\w+$/, "")}`)
     assert.deepEqual(await history(), [ "message: a", "message: b", a, "message: c", b, "message: d", d ])
+    assert.deepEqual(JSON.parse((await one.send("GET", "/chats/bob")).body), [ "message: e" ])
     await one.stop()
 })

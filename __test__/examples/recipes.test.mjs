@@ -223,14 +223,17 @@ test("health: the check of the server fails in a grace period", async (t) => {
     await assert.rejects(healthOf(locks).server(), { code: "ERR_TIMEOUT" })
 })
 
-test("stream: a turn whose client has left ends under its lock, and the next turn outlasts SIGTERM", onUnix, async (t) => {
+test("stream: a turn whose client has left ends under its lock, and a turn that waits at SIGTERM gets 503", onUnix, async (t) => {
     const { locks, admin, start } = await boxOffice(t), copy = await start(), lock = await locks.lock("ledger")
     const first = await copy.chat()
     await copy.waitsFor(locks, "ledger")
     first.destroy()
-    const other = await start(), second = other.chat().then(text)
+    const other = await start(), refused = other.chat().then((response) => response.resume().statusCode)
     await other.waitsFor(locks, "chat:ada")
-    await other.stop(lock)
+    await other.stop()
+    assert.equal(await refused, 503)
+    const second = copy.chat().then(text)
+    await lock.release()
     assert.equal(await second, "data: {\"turn\":2}\n\ndata: \"saved\"\n\n")
     assert.equal(await admin.command("GET", "chat:ada"), "2")
     await copy.stop()
@@ -248,7 +251,7 @@ test("stream: a turn that does not wait gets 409 beside a running turn, which ou
 })
 
 test("upload: a stalled request yields to the resumed one in another copy, and is resumed again after SIGTERM", onUnix, async (t) => {
-    const { admin, start } = await boxOffice(t), [ one, other ] = await Promise.all([ start(), start() ])
+    const { locks, admin, start } = await boxOffice(t), [ one, other ] = await Promise.all([ start(), start() ])
     const stored = () => admin.command("GET", "upload:poster")
     const upload = async (copy, offset) =>
         request({ host: "127.0.0.1", port: await copy.port(), method: "PATCH", path: `/uploads/poster?offset=${offset}`, agent: false })
@@ -264,7 +267,13 @@ test("upload: a stalled request yields to the resumed one in another copy, and i
     await Promise.all([ other.stop(), cut ])
     const [ finished ] = await once((await upload(one, 4)).end("ef"), "response"), [ outdated ] = await once((await upload(one, 2)).end("cd"), "response")
     assert.deepEqual([ finished.resume().statusCode, outdated.statusCode, await text(outdated), await stored() ], [ 200, 409, `{"offset":6}`, "abcdef" ])
+
+    // An upload that still waits at SIGTERM is refused.
+    await locks.lock("upload:poster")
+    const waiting = once((await upload(one, 6)).end("gh"), "response")
+    await one.waitsFor(locks, "upload:poster")
     await one.stop()
+    assert.deepEqual([ (await waiting)[0].resume().statusCode, await stored() ], [ 503, "abcdef" ])
 })
 
 test("release: new copies wait for one run of the task, which outlasts SIGTERM, while an old copy serves", onUnix, async (t) => {

@@ -48,6 +48,17 @@ test("a client that has already left starts no work", async (t) => {
         await assert.rejects(streamWithLock(served(t).locks, "chat", AbortSignal.abort(), assert.fail, { ifAvailable }), { name: "AbortError" })
 })
 
+test("a shutdown answers 503 to a stream that waits or comes later, and lets the running one end", async (t) => {
+    const { locks } = served(t), { promise: last, resolve } = Promise.withResolvers()
+    const running = await streamWithLock(locks, "chat", staying, async function* () { yield await last })
+    const waiting = streamWithLock(locks, "chat", staying, assert.fail), ended = locks.shutdown()
+    const later = [ false, true ].map((ifAvailable) => streamWithLock(locks, "other", staying, assert.fail, { ifAvailable }))
+    assert.deepEqual((await Promise.all([ waiting, ...later ])).map(({ status }) => status), [ 503, 503, 503 ])
+    resolve("whole")
+    assert.equal(await running.text(), "data: \"whole\"\n\n")
+    await ended
+})
+
 test("the options limit the wait and the hold", async (t) => {
     const { locks } = served(t)
     await locks.withLock("chat", () => assert.rejects(streamWithLock(locks, "chat", staying, assert.fail, { timeout: 1 }), /within 1 ms/))

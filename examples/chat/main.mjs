@@ -43,17 +43,17 @@ async function answer (id, lock, response) {
 app.post("/chats/:id", express.json(), async ({ params: { id }, query, body }, response) => {
     if (typeof body?.text !== "string")
         return response.status(400).json({ error: "give a text" })
-    // Saved before the call, because an interrupt drops a call that still waits.
+    // Saved before the call, because an interrupt or a shutdown drops a call that still waits.
     await redis.rpush(`history:${id}`, `message: ${body.text}`)
     response.type("text")
     try {
-        const options = { interrupt: query.queue === undefined, interruptible: true }
+        const options = { interrupt: query.queue === undefined, interruptible: true, signal: locks.stopping }
         response.end(await locks.withLock(`chat:${id}`, options, (lock) => answer(id, lock, response)))
     }
     catch (error) {
-        if (error.code !== "ERR_INTERRUPTED")
+        if (error.code !== "ERR_INTERRUPTED" && error !== locks.stopping.reason)
             throw error
-        response.status(409).end(error.code)
+        response.status(409).end(error.code) // saved, but not answered
     }
 })
 

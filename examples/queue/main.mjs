@@ -15,7 +15,7 @@ const { REDIS_URL = "redis://localhost", LOCKS_URL = REDIS_URL, POSTPONE_MS = 10
 const connection = new Redis(REDIS_URL, { maxRetriesPerRequest: null })
 const locks = new LockManager(LOCKS_URL)
 
-/** Stands for your work. Make it idempotent, because BullMQ repeats the job of a crashed worker. */
+/** Stands for your work. Make it idempotent, because BullMQ repeats the job of a crashed worker. Do not return null, which means a busy tenant. */
 async function runImport (data, signal) {
     if (IMPORT_URL === undefined)
         return await sleep(5000, undefined, { signal })
@@ -25,26 +25,23 @@ async function runImport (data, signal) {
 }
 
 const worker = new Worker("imports", async (job, token) => {
-    const lock = await locks.tryLock(`tenant:${job.data.tenant}`)
-    if (lock === null) {
-        // Waiting would occupy a slot of this worker. A postponed job keeps its attempts, but a later job can overtake it.
+    const result = await locks.withLock(`tenant:${job.data.tenant}`, { ifAvailable: true }, (lock) => runImport(job.data, lock.signal))
+    if (result === null) {
+        // The tenant is busy, and waiting would occupy a slot of this worker. A postponed job keeps its attempts, but a later job can overtake it.
         await job.moveToDelayed(Date.now() + Number(POSTPONE_MS), token)
         throw new DelayedError()
-    }
-    try {
-        await runImport(job.data, lock.signal)
-    }
-    finally {
-        await lock.release()
     }
 }, { connection, concurrency: 2 })
 worker.on("completed", (job) => console.log(`completed ${job.id}`))
 worker.on("failed", (job, error) => console.log(`failed ${job?.id}: ${error.message}`))
 worker.on("error", (error) => console.error(error))
 
+// The worker takes no further job, whatever the shutdown does first.
+locks.stopping.addEventListener("abort", () => worker.close())
+
 onShutdown(async () => {
     console.log("stopping")
-    await worker.close()
+    await worker.close() // waits for the running jobs
     await locks.shutdown()
     await connection.quit()
 })

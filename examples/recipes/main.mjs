@@ -70,7 +70,7 @@ app.post("/chats/:id", async ({ params, query }, response) => {
 // A later request for the same upload disconnects this one, and so does SIGTERM. A real route also limits the size.
 app.patch("/uploads/:id", async (request, response) => {
     const key = `upload:${request.params.id}`
-    const status = await locks.withLock(key, { interrupt: true, timeout: 20_000 }, async (lock) => {
+    const status = await locks.withLock(key, { interrupt: true, timeout: 20_000, signal: locks.stopping }, async (lock) => {
         if (Number(request.query.offset) !== await database.strlen(key))
             return 409
         for await (const chunk of addAbortSignal(lock.stopping, request)) {
@@ -78,7 +78,7 @@ app.patch("/uploads/:id", async (request, response) => {
             await database.append(key, chunk)
         }
         return 200
-    })
+    }).catch((error) => error === locks.stopping.reason ? 503 : Promise.reject(error))
     response.status(status).json({ offset: await database.strlen(key) })
 })
 

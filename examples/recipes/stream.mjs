@@ -6,8 +6,17 @@
  * @param {import("ipc-mutex").TryLockOptions & { timeout?: number, ifAvailable?: boolean }} options `ifAvailable` answers 409 instead of waiting
  */
 export async function streamWithLock (locks, name, signal, events, { timeout = 20_000, ifAvailable = false, ...options } = {}) {
-    signal.throwIfAborted()
-    const lock = await (ifAvailable ? locks.tryLock(name, options) : locks.lock(name, { ...options, timeout, signal }))
+    let lock
+    try {
+        const waiting = AbortSignal.any([ signal, locks.stopping ])
+        waiting.throwIfAborted()
+        lock = await (ifAvailable ? locks.tryLock(name, options) : locks.lock(name, { ...options, timeout, signal: waiting }))
+    }
+    catch (error) {
+        if (error !== locks.stopping.reason)
+            throw error
+        return new Response("stopping", { status: 503, headers: { "retry-after": "1" } })
+    }
     if (lock === null)
         return new Response("busy", { status: 409 })
     const body = new ReadableStream({

@@ -12,8 +12,17 @@ export async function streamWithLock (
     locks: LockManager, name: string, signal: AbortSignal, events: (lock: Lock) => AsyncIterable<unknown>,
     { timeout = 20_000, ifAvailable = false, ...options }: StreamOptions = {}
 ) {
-    signal.throwIfAborted()
-    const lock = await (ifAvailable ? locks.tryLock(name, options) : locks.lock(name, { ...options, timeout, signal }))
+    let lock: Lock | null
+    try {
+        const waiting = AbortSignal.any([ signal, locks.stopping ])
+        waiting.throwIfAborted()
+        lock = await (ifAvailable ? locks.tryLock(name, options) : locks.lock(name, { ...options, timeout, signal: waiting }))
+    }
+    catch (error) {
+        if (error !== locks.stopping.reason)
+            throw error
+        return new Response("stopping", { status: 503, headers: { "retry-after": "1" } })
+    }
     if (lock === null)
         return new Response("busy", { status: 409 })
     const body = new ReadableStream({

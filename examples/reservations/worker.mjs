@@ -21,9 +21,12 @@ const worker = new Worker("exports", async ({ data: { account, owner } }) => {
 worker.on("failed", (job, error) => console.log(`failed ${job?.data.account}: ${error.message}`))
 worker.on("error", (error) => console.error(error))
 
+// The worker takes no further job, whatever the shutdown does first.
+locks.stopping.addEventListener("abort", () => worker.close())
+
 onShutdown(async () => {
     console.log("stopping")
-    await worker.close()
+    await worker.close() // waits for the running jobs
     await locks.shutdown()
     await connection.quit()
 })
