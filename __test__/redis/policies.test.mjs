@@ -179,16 +179,13 @@ test("a grant is given back if the reading beside it finds that allkeys-lru has 
     await waitFor(async () => !await locks.isLocked("a"), { what: "a free lock" })
 })
 
-test("behind a hidden limit, a record that is gone counts as released only if the server cannot have evicted it", async (t) => {
+test("behind a hidden limit, a record that is gone comes back with its owner, also on a promoted replica that has evicted nothing", async (t) => {
     const options = { config: [ ...VOLATILE.config, "repl-diskless-sync-delay 0" ] }, [ server, replica ] = [ await redis(t, options), await redis(t, options) ]
     const locks = processOf(t, await hiding(t, server, "maxmemory")), key = "{seat/lock.IPC-Mutex-rpm}:reservation"
-    await locks.tryReserve("seat", HOUR)
-    // A release by 3.0.0, which keeps no ledger there.
-    assert.equal(await server.admin.command("DEL", key), 1)
-    assert.equal(await locks.reservation("seat"), null)
-    assert.deepEqual(await members(server), [])
-
     const { owner } = await locks.tryReserve("seat", HOUR)
+    assert.equal(await server.admin.command("DEL", key), 1)
+    assert.equal((await locks.reservation("seat"))?.owner, owner)
+
     await evictAll(server)
     await replica.follow(server)
     await replica.admin.command("REPLICAOF", "NO", "ONE")

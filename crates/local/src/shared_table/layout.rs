@@ -49,7 +49,7 @@ pub const SLOT_NEWS: usize = 8;
 pub const SLOT_HANDLES: usize = 10;
 pub const SLOT_HOST: usize = 12;
 pub const HOST_BYTES: usize = 64;
-/// The slot's epoch if its thread takes up requests that were passed over. Releases before 4.0.0 neither write nor read this word and the next two.
+/// The slot's epoch again. Only 4.0.0 reads it, and passes over a stopped process only if it finds the epoch here.
 pub const SLOT_REJOINS: usize = 29;
 /// When the keeper of the thread's process last found unheard news, in milliseconds since 1970. Two words.
 pub const SLOT_RAN_AT: usize = 30;

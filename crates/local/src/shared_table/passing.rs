@@ -5,8 +5,7 @@
 //! event loop is blocked keeps its grant. Exclusion depends on neither time.
 //!
 //! A request that was passed over leaves the lock, and stands at the front of its slot's news. It is stored as [`STOLEN`] with the token 0, so a process
-//! of any release can end it. Its own thread puts it back at the end of the queue. An earlier release would take it for a stolen hold instead,
-//! so only slots with [`SLOT_REJOINS`] are passed over.
+//! of any release can end it. Its own thread puts it back at the end of the queue.
 
 use super::layout::*;
 use super::lists::{PLACE, REQUEST};
@@ -84,7 +83,7 @@ impl Table {
         // A time in the future counts too, because the clock may have been set back.
         let is_long_ago = |time: u64| now.abs_diff(time) >= PATIENCE_MS;
         let is_stopped = is_long_ago(self.since(at)?) && is_long_ago(memory.load_long(slot + SLOT_RAN_AT)?);
-        Ok((is_stopped && memory.load(slot + SLOT_REJOINS)? == epoch).then_some(epoch))
+        Ok(is_stopped.then_some(epoch))
     }
 
     /// Takes a waiter, or a holder that has not heard of its grant, out of its lock.

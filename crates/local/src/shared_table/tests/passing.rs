@@ -145,14 +145,12 @@ fn the_keeper_vouches_for_a_thread_that_does_not_hear() {
 }
 
 #[test]
-fn a_release_that_cannot_rejoin_keeps_its_grant() {
-    // Such a release leaves the word as it finds it: zero, or the epoch of the slot's former process.
-    for word in [0, 77] {
-        let scene = Scene::new(Mode::Exclusive, 1);
-        scene.table.memory.put(slot_at(STOPPED).unwrap() + SLOT_REJOINS, word);
-        assert!(!scene.pass_over(later()));
-        assert_eq!(granted(&scene.table, STOPPED), scene.stopped);
-    }
+fn a_slot_shows_the_previous_release_that_it_can_be_passed_over() {
+    let scene = Scene::new(Mode::Exclusive, 1);
+    let [rejoins, epoch] =
+        [SLOT_REJOINS, SLOT_EPOCH].map(|word| scene.table.memory.load(slot_at(STOPPED).unwrap() + word).unwrap());
+    assert_ne!(epoch, 0);
+    assert_eq!(rejoins, epoch);
 }
 
 #[test]
