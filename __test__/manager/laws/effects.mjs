@@ -2,6 +2,7 @@
 import assert from "node:assert/strict"
 import { test } from "node:test"
 import { rejection } from "../../support/manager/world.mjs"
+import { watch } from "./scenes.mjs"
 import { LONG } from "./ways.mjs"
 
 /** For each option, the title of its law, and the law. */
@@ -36,14 +37,16 @@ export const EFFECTS = {
     maxHold: [ "frees the lock of a function that hangs", async ({ call, left, until }) => {
         const hung = Promise.withResolvers()
         let signal
-        const refused = assert.rejects(call({ maxHold: 30 }, (lock) => {
+        const called = call({ maxHold: 30 }, (lock) => {
             signal = lock.signal
             return hung.promise
-        }), { code: "ERR_LOCK_LOST", message: /maxHold/ })
-        await until(() => signal?.aborted)
+        })
+        // In real time, the limit can end before the function begins. The call then rejects without it.
+        const seen = watch(called)
+        await until(() => signal?.aborted ?? seen.isSettled)
         await left()
         hung.resolve()
-        await refused
+        await assert.rejects(called, { code: "ERR_LOCK_LOST", message: /maxHold/ })
     } ],
 
     label: [ "shows in a query", async ({ call, entries }) => {
