@@ -4,7 +4,7 @@ mod impostor;
 pub mod interleavings;
 mod ports;
 mod programs;
-mod stall;
+mod stopped_clock;
 
 use ipc_mutex_backend::{
     AcquireError, Attempt, Backend, Context, Event, Grant, Identity, LockRequest, Owner, Released,
@@ -23,7 +23,7 @@ use tokio::task::{JoinHandle, LocalSet, spawn_local};
 pub use impostor::impostor;
 pub use ports::free_port;
 pub use programs::program;
-pub use stall::{Stalled, Stalls, retry_after_stall};
+pub use stopped_clock::StoppedClock;
 
 /// How long anything may take that should happen at once, on a machine that may stand still for seconds.
 pub const LIMIT: Duration = Duration::from_secs(60);

@@ -1,3 +1,3 @@
-//! Tests that start servers. `npm test` skips every test whose path contains `with_servers`, and `npm run test:extended` runs those.
+//! Tests that start servers. The path of each such test contains `with_servers`, so that a run without servers can skip it.
 
 mod with_servers;

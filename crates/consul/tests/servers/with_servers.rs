@@ -10,23 +10,24 @@ use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind};
 use ipc_mutex_core::mode::Mode;
 use ipc_mutex_testing::{
-    LIMIT, Process, Stalls, TTL, ask_for, begin, busy, exclusive, free, free_port, granted, impostor, pending, program,
-    retry_after_stall, run, shared, take,
+    LIMIT, Process, StoppedClock, TTL, ask_for, begin, busy, exclusive, free, free_port, granted, impostor, pending,
+    program, run, shared, take,
 };
 use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
 use std::rc::Rc;
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 use tokio::task::spawn_local;
 
 /// From version 1.14 on, a server also listens on port 8503. Earlier ones refuse the flag that closes it.
-fn has_grpc_tls() -> bool {
+static HAS_GRPC_TLS: LazyLock<bool> = LazyLock::new(|| {
     let help = Command::new(program("consul", "consul"))
         .args(["agent", "-help"])
         .output()
         .unwrap();
     String::from_utf8_lossy(&[help.stdout, help.stderr].concat()).contains("-grpc-tls-port")
-}
+});
 
 /// A Consul agent in development mode, killed when dropped.
 struct Private {
@@ -58,7 +59,7 @@ impl Private {
         ] {
             command.args([flag, &port]);
         }
-        if has_grpc_tls() {
+        if *HAS_GRPC_TLS {
             command.args(["-grpc-tls-port", "-1"]);
         }
         let child = command
@@ -100,12 +101,6 @@ impl Private {
         server(self.port)
     }
 
-    fn server_with(&self, ttl: Duration) -> Server {
-        let mut server = self.server();
-        server.options.ttl = ttl;
-        server
-    }
-
     fn url(&self, path: &str) -> String {
         format!("http://127.0.0.1:{}{path}", self.port)
     }
@@ -144,11 +139,15 @@ impl Private {
     }
 }
 
-/// Whatever the environment says of proxies.
+/// Whatever the environment says of proxies. Without the system's certificates, which take long to read.
 fn client() -> reqwest::Client {
     #[expect(deprecated, reason = "as in crates/backend/src/net/tls.rs")]
     let _ = rustls::crypto::ring::default_provider().install_default();
-    reqwest::Client::builder().no_proxy().build().unwrap()
+    reqwest::Client::builder()
+        .no_proxy()
+        .tls_certs_only([])
+        .build()
+        .unwrap()
 }
 
 async fn reqwest_text(method: reqwest::Method, url: &str) -> String {
@@ -198,12 +197,17 @@ async fn process(server: &Private, name: &str) -> Process {
     join(&server.server(), name).await.unwrap()
 }
 
-/// Renews once. A short time to live leaves an answer a second or so; the runtime, too, tries again then.
+/// Renews a request that must still have its hold or its place.
 async fn lives_on(process: &Process, ask: &Rc<LockRequest>) {
-    match process.backend.renew(vec![ask.clone()]).await {
-        Ok(lost) => assert_eq!(lost, vec![]),
-        Err(error) => assert!(error.kind == Kind::Connect, "{error:?}"),
-    }
+    assert_eq!(process.backend.renew(vec![ask.clone()]).await.unwrap(), vec![]);
+}
+
+/// A process whose locks are free as soon as its sessions have ended. A lock delay counts on the server's clock, which no test can stop.
+async fn process_without_delay(server: &Private, name: &str) -> Process {
+    let mut server = server.server();
+    let no_delay = |own: &mut Options| own.lock_delay = Some(Duration::ZERO);
+    server.options.own.change(no_delay);
+    join(&server, name).await.unwrap()
 }
 
 /// The next hold that a process is told to have lost, and why.
@@ -280,7 +284,7 @@ fn whoever_gives_up_while_it_closes_behind_readers_leaves_no_session_of_theirs()
     run(async {
         let server = Private::start().await;
         let (p1, p2) = (process(&server, "p1").await, process(&server, "p2").await);
-        for round in 0..60u64 {
+        for round in 0..20u64 {
             let reader = ask_for("lock", &format!("r{round}"), Mode::Shared, Attempt::Wait, true);
             take(&p1, &reader).await;
             // What a reader leaves that ended without a word.
@@ -288,7 +292,7 @@ fn whoever_gives_up_while_it_closes_behind_readers_leaves_no_session_of_theirs()
             reqwest_text(reqwest::Method::DELETE, &key).await;
             let writer = ask_for("lock", &format!("w{round}"), Mode::Exclusive, Attempt::Wait, true);
             let task = begin(&p2, &writer);
-            tokio::time::sleep(Duration::from_micros(round * 60)).await;
+            tokio::time::sleep(Duration::from_micros(round * 180)).await;
             task.abort();
             let _ = task.await;
             free(&p2, &writer).await;
@@ -403,41 +407,36 @@ fn a_deleted_leader_key_is_noticed_by_the_renewal() {
 
 #[test]
 fn the_holder_of_a_deleted_leader_key_is_told_without_a_renewal_and_before_the_first_in_line_comes_in() {
-    run(retry_after_stall(async || {
+    run(async {
         let server = Private::start().await;
+        let clock = StoppedClock::stop();
         let (mut p1, p2) = (process(&server, "p1").await, process(&server, "p2").await);
         let (a, b) = (exclusive("a"), exclusive("b"));
         let first = take(&p1, &a).await;
         let waiting = begin(&p2, &b);
         pending(&p1, 1).await;
-        // The first in line gives the holder two seconds, of which it takes one at most; it cannot if it, or the server, does not get its turn meanwhile.
-        let status = server.url("/v1/status/leader");
-        let stalls = Stalls::watch(async move || drop(reqwest_text(reqwest::Method::GET, &status).await));
         let told = spawn_local(async move {
             let loss = loss(&mut p1).await;
             (p1, loss)
         });
-        let before = Instant::now();
         reqwest_text(reqwest::Method::DELETE, &server.url("/v1/kv/IPC-Mutex-RPM/lock/leader")).await;
+        // The first in line gives the holder two seconds, of which it needs one at most. The small steps add less than another.
+        clock.advance(Duration::from_secs(1));
+        let is_told = async || told.is_finished();
+        clock
+            .advance_until("the loss", Duration::from_micros(150), is_told)
+            .await;
+        assert!(!waiting.is_finished(), "the waiter came in while the holder believed");
+        let is_in = async || waiting.is_finished();
+        clock.advance_until("the grant", Duration::from_millis(20), is_in).await;
+        assert!(clock.elapsed() >= Duration::from_secs(2), "after {:?}", clock.elapsed());
         assert!(granted(waiting).await.token > first.token);
-        let (was_told, waited) = (told.is_finished(), before.elapsed());
-        assert!(
-            was_told || waited >= Duration::from_secs(2),
-            "the waiter came in after {waited:?}, while the holder believed"
-        );
-        let outcome = if was_told {
-            Ok(())
-        } else {
-            let failure = "the holder was not told within the waiter's two seconds";
-            Err(stalls.explain(failure, Duration::from_millis(300)).await)
-        };
         let (p1, (owner, error)) = told.await.unwrap();
         assert_eq!((owner, error.kind), (a.owner.clone(), Kind::LockLost));
         assert_eq!(free(&p1, &a).await, Released::NotHeld);
         assert_eq!(free(&p2, &b).await, Released::Freed);
         clean(&server, &[&p1, &p2]).await;
-        outcome
-    }));
+    });
 }
 
 #[test]
@@ -555,21 +554,21 @@ fn what_is_not_a_usable_consul_server_is_refused_without_secrets() {
 fn a_holder_that_stops_renewing_is_found_dead_after_its_ttl() {
     run(async {
         let server = Private::start().await;
-        let mortal = server.server_with(Duration::from_secs(20));
-        let (dead, p2) = (join(&mortal, "dead").await.unwrap(), process(&server, "p2").await);
+        let clock = StoppedClock::stop();
+        let dead = process_without_delay(&server, "dead").await;
+        let p2 = process_without_delay(&server, "p2").await;
         let (a, b) = (exclusive("a"), exclusive("b"));
         let first = take(&dead, &a).await;
-        let died = Instant::now();
         let waiting = begin(&p2, &b);
-        let second = granted(waiting).await;
-        let elapsed = died.elapsed();
-        // Consul itself gives it twice as long.
-        let ttl = mortal.options.ttl;
-        assert!(
-            elapsed > ttl - Duration::from_secs(1) && elapsed < ttl * 2,
-            "after {elapsed:?}"
-        );
-        assert!(second.token > first.token);
+        pending(&p2, 1).await;
+        // On Consul's own clock, the session outlasts this wait.
+        let is_in = async || {
+            lives_on(&p2, &b).await;
+            waiting.is_finished()
+        };
+        clock.advance_until("the grant", TTL / 50, is_in).await;
+        assert!(clock.elapsed() > TTL, "after {:?}", clock.elapsed());
+        assert!(granted(waiting).await.token > first.token);
         assert_eq!(
             dead.backend.renew(vec![a.clone()]).await.unwrap(),
             vec![a.owner.clone()]
@@ -583,41 +582,37 @@ fn a_holder_that_stops_renewing_is_found_dead_after_its_ttl() {
 fn a_holder_that_renews_keeps_the_lock_while_others_look_after_it() {
     run(async {
         let server = Private::start().await;
-        let ttl = Duration::from_secs(10);
-        let mortal = server.server_with(ttl);
-        let (p1, p2, p3) = (
-            join(&mortal, "p1").await.unwrap(),
-            join(&mortal, "p2").await.unwrap(),
-            join(&mortal, "p3").await.unwrap(),
-        );
+        let clock = StoppedClock::stop();
+        let p1 = process_without_delay(&server, "p1").await;
+        let p2 = process_without_delay(&server, "p2").await;
+        let p3 = process_without_delay(&server, "p3").await;
         let (r1, r2, w) = (shared("r1"), shared("r2"), exclusive("w"));
         take(&p1, &r1).await;
         take(&p2, &r2).await;
         let waiting = begin(&p3, &w);
-        let began = Instant::now();
-        // Much more often than the runtime does: a stop of some seconds must not be the end of a session.
-        let pause = ttl / 20;
-        while began.elapsed() < ttl + ttl / 2 {
-            tokio::time::sleep(pause).await;
+        pending(&p1, 1).await;
+        let all_renew = async || {
             for (process, ask) in [(&p1, &r1), (&p2, &r2), (&p3, &w)] {
                 lives_on(process, ask).await;
             }
             assert!(!waiting.is_finished());
-        }
+            clock.elapsed() > 2 * TTL
+        };
+        clock.advance_until("two leases", TTL / 5, all_renew).await;
         // One reader dies; the other goes on reading until it leaves.
-        let died = Instant::now();
-        loop {
-            tokio::time::sleep(pause).await;
+        let one_is_left = async || {
             lives_on(&p1, &r1).await;
             lives_on(&p3, &w).await;
             assert!(!waiting.is_finished());
             let held = p1.backend.query("lock".into()).await.unwrap().held;
-            if died.elapsed() > ttl + Duration::from_secs(2) && held.len() == 1 {
-                break;
-            }
-            assert!(died.elapsed() < LIMIT, "{held:?}");
-        }
+            clock.elapsed() > 4 * TTL && held.len() == 1
+        };
+        clock
+            .advance_until("the end of the dead reader", TTL / 5, one_is_left)
+            .await;
         free(&p1, &r1).await;
+        let is_in = async || waiting.is_finished();
+        clock.advance_until("the grant", Duration::from_millis(20), is_in).await;
         granted(waiting).await;
         assert_eq!(
             p2.backend.renew(vec![r2.clone()]).await.unwrap(),

@@ -8,8 +8,8 @@ use ipc_mutex_core::error::{Error, Kind};
 use ipc_mutex_core::mode::Mode;
 use ipc_mutex_postgres::{STORE, connect};
 use ipc_mutex_testing::{
-    LIMIT, Process, TTL, ask_for, begin, busy, exclusive, free, free_port, granted, impostor, program, run, shared,
-    take,
+    LIMIT, Process, TTL, ask_for, begin, busy, exclusive, free, free_port, granted, impostor, pending, program, run,
+    shared, take,
 };
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -215,7 +215,7 @@ async fn becomes(plain: &Client, query: &str, expected: i64) {
             return;
         }
         assert!(Instant::now() < until, "{query} is {seen} and not {expected}");
-        tokio::time::sleep(Duration::from_millis(2)).await;
+        tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
 
@@ -431,7 +431,7 @@ async fn behind_a_writer(a: &Process, b: &Process, plain: &Client) {
     let late = begin(a, &r2);
     becomes(plain, WAITING, 3).await;
     let later = begin(a, &r3);
-    while a.backend.query("lock".into()).await.unwrap().pending.len() < 4 {}
+    pending(a, 4).await;
     becomes(plain, WAITING, 3).await;
     free(b, &holder).await;
     granted(early).await;
@@ -464,7 +464,7 @@ async fn with_members_who_leave(a: &Process, b: &Process, plain: &Client) {
             .collect();
         let mut waiters: Vec<_> = readers.iter().map(|ask| begin(a, ask)).collect();
         becomes(plain, WAITING, 1).await;
-        while a.backend.query("lock".into()).await.unwrap().pending.len() < 4 {}
+        pending(a, 4).await;
         for gone in [2, 0] {
             waiters.remove(gone).abort();
             assert_eq!(free(a, &readers[gone]).await, Released::NotHeld);

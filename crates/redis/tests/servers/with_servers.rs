@@ -8,14 +8,14 @@ use ipc_mutex_backend::url::{Address, Server};
 use ipc_mutex_backend::{AcquireError, Attempt, Event, LockRequest, Owner, Released};
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind};
+use ipc_mutex_core::lease::LeaseConfig;
 use ipc_mutex_core::mode::Mode;
 use ipc_mutex_redis::options::Options;
 use ipc_mutex_redis::{STORE, connect};
 use ipc_mutex_testing::{
-    LIMIT, Process, Stalls, TTL, ask_for, begin, busy, exclusive, free, free_port, granted, impostor, pending,
-    retry_after_stall, run, shared, take,
+    LIMIT, Process, TTL, ask_for, begin, busy, exclusive, free, free_port, granted, impostor, pending, run, shared,
+    take,
 };
-use std::cell::Cell;
 use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
 use std::rc::Rc;
@@ -134,20 +134,47 @@ async fn del(plain: &mut redis::aio::MultiplexedConnection) {
     let () = redis::cmd("DEL").arg(MAIN).query_async(plain).await.unwrap();
 }
 
-/// Only the token counter may be left; what a dead process left runs out by itself, the last of it the key that says when 1.1.2
-/// processes get room, after 12 seconds or more.
+/// The keys but for the token counters, each with the milliseconds until it runs out, or -1 if it never does.
+async fn keys(plain: &mut redis::aio::MultiplexedConnection) -> Vec<(String, i64)> {
+    let names: Vec<String> = redis::cmd("KEYS").arg("*").query_async(plain).await.unwrap();
+    let mut keys = Vec::new();
+    for name in names.into_iter().filter(|name| !name.ends_with(":token")) {
+        let left = redis::cmd("PTTL").arg(&name).query_async(plain).await.unwrap();
+        keys.push((name, left));
+    }
+    keys
+}
+
+/// Only the token counter may be left, and the key that says when 1.1.2 processes get room, which runs out by itself.
 async fn assert_clean(server: &Private) {
     let mut plain = server.plain().await;
-    let until = Instant::now() + 2 * LIMIT;
+    let until = Instant::now() + LIMIT;
     loop {
-        let mut keys: Vec<String> = redis::cmd("KEYS").arg("*").query_async(&mut plain).await.unwrap();
-        keys.retain(|key| !key.ends_with(":token"));
+        let mut keys = keys(&mut plain).await;
+        keys.retain(|(name, left)| !name.ends_with(":turns") || *left == -1);
         if keys.is_empty() {
             return;
         }
         assert!(Instant::now() < until, "left behind: {keys:?}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
+}
+
+/// Makes the main key run out in `px` milliseconds.
+async fn expire(plain: &mut redis::aio::MultiplexedConnection, px: u64) {
+    let () = redis::cmd("PEXPIRE")
+        .arg(MAIN)
+        .arg(px)
+        .query_async(plain)
+        .await
+        .unwrap();
+}
+
+/// A listener that answers nobody, and its port. A replica of it never gets a primary.
+fn silent_listener() -> (TcpListener, u16) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = listener.local_addr().unwrap().port();
+    (listener, port)
 }
 
 #[test]
@@ -209,57 +236,53 @@ fn old_and_new_processes_exclude_each_other() {
 
 #[test]
 fn the_hold_of_a_dead_process_ends_with_its_lease_and_a_dead_waiter_is_skipped() {
-    run(retry_after_stall(async || {
+    run(async {
         let server = Private::start(&[]);
-        let short = Duration::from_secs(8);
-        let dead = process(&server.server(short), "dead").await;
-        let gone = process(&server.server(short), "gone").await;
-        // What the dead leave in the queue lasts no longer than this.
-        let alive = process(&server.server(2 * short), "alive").await;
+        let mut plain = server.plain().await;
+        let dead = process(&server.server(TTL), "dead").await;
+        let gone = process(&server.server(TTL), "gone").await;
+        let alive = process(&server.server(TTL), "alive").await;
         // A grant lasts as long as its request says.
-        let request_of = |process: &Process, owner: &str| {
-            let (owner, terms) = (Owner(owner.into()), process.backend.terms());
-            Rc::new(LockRequest::new(
-                "lock".into(),
-                owner,
-                Mode::Exclusive,
-                Attempt::Wait,
-                terms,
-            ))
+        let ttl = Duration::from_secs(2);
+        let terms = LeaseConfig {
+            ttl,
+            renew_every: ttl / 3,
         };
-        let stalls = Stalls::watch(async || ());
+        let mortal = LockRequest::new("lock".into(), Owner("d".into()), Mode::Exclusive, Attempt::Wait, terms);
         let before = Instant::now();
-        take(&dead, &request_of(&dead, "d")).await;
-        let lost = begin(&gone, &request_of(&gone, "g"));
+        dead.backend.acquire(Rc::new(mortal)).await.unwrap();
+        let left: i64 = redis::cmd("PTTL").arg(MAIN).query_async(&mut plain).await.unwrap();
+        assert!(left <= 2000, "{left} ms left");
+        dead.backend.close().await;
+        // Nobody renews, so only the waiter's own timer can bring this grant.
+        let held = exclusive("a1");
+        take(&alive, &held).await;
+        let elapsed = before.elapsed();
+        assert!(elapsed > ttl - Duration::from_millis(100), "after {elapsed:?}");
+
+        let lost = begin(&gone, &exclusive("g"));
         pending(&alive, 1).await;
-        let ask = request_of(&alive, "a");
+        let ask = exclusive("a2");
         let waiting = begin(&alive, &ask);
         pending(&alive, 2).await;
+        let channel = place(&mut plain, "g").await.swap_remove(3);
         lost.abort();
         gone.backend.close().await;
-        dead.backend.close().await;
-        // As the runtime does, though more often.
-        let renewing = {
-            let (backend, ask) = (alive.backend.clone(), ask.clone());
-            tokio::task::spawn_local(async move {
-                loop {
-                    let _ = backend.renew(vec![ask.clone()]).await;
-                    tokio::time::sleep(short / 8).await;
-                }
-            })
-        };
-        granted(waiting).await;
-        renewing.abort();
-        let elapsed = before.elapsed();
-        assert!(elapsed > short - Duration::from_millis(100), "after {elapsed:?}");
-        if elapsed >= short + Duration::from_secs(5) {
-            let failure = format!("the grant came after {elapsed:?}");
-            return Err(stalls.explain(&failure, Duration::from_secs(1)).await);
+        let (until, mut listeners) = (Instant::now() + LIMIT, redis::cmd("PUBSUB"));
+        listeners.arg("NUMSUB").arg(channel);
+        while listeners.query_async::<(String, u32)>(&mut plain).await.unwrap().1 > 0 {
+            assert!(Instant::now() < until, "the dead waiter still listens");
+            tokio::time::sleep(Duration::from_millis(2)).await;
         }
+        // The hold runs out. A grant to the dead waiter would outlast the wait for this one.
+        expire(&mut plain, 0).await;
+        alive.backend.renew(vec![ask.clone()]).await.unwrap();
+        granted(waiting).await;
         free(&alive, &ask).await;
-        assert_clean(&server).await;
-        Ok(())
-    }));
+        let keys = keys(&mut plain).await;
+        let runs_out = |left: i64| left != -1 && left <= 2 * TTL.as_millis() as i64;
+        assert!(keys.iter().all(|(_, left)| runs_out(*left)), "{keys:?}");
+    });
 }
 
 #[test]
@@ -270,12 +293,7 @@ fn renewal_keeps_holds_and_tells_of_deleted_ones() {
         let a = process(&server.server(TTL), "a").await;
         let one = exclusive("a1");
         take(&a, &one).await;
-        let () = redis::cmd("PEXPIRE")
-            .arg(MAIN)
-            .arg(100_000)
-            .query_async(&mut plain)
-            .await
-            .unwrap();
+        expire(&mut plain, 100_000).await;
         assert_eq!(a.backend.renew(vec![one.clone()]).await.unwrap(), vec![]);
         let left: i64 = redis::cmd("PTTL").arg(MAIN).query_async(&mut plain).await.unwrap();
         assert!(left > 200_000, "{left} ms left");
@@ -342,15 +360,15 @@ fn what_cannot_work_is_a_clear_error_without_secrets() {
         wrong.options.own.change(|own: &mut Options| own.database = 99);
         assert_eq!(join(&wrong).await.err().unwrap().kind, Kind::Server);
 
-        let silent = TcpListener::bind("127.0.0.1:0").unwrap();
-        let mut mute = server(silent.local_addr().unwrap().port(), TTL);
+        let (_listener, silent) = silent_listener();
+        let mut mute = server(silent, TTL);
         mute.options.connect_timeout = Duration::from_millis(200);
         assert_eq!(join(&mute).await.err().unwrap().kind, Kind::Connect);
 
         let web = impostor(b"HTTP/1.1 400 Bad Request\r\n\r\n");
         assert_eq!(join(&server(web, TTL)).await.err().unwrap().kind, Kind::Server);
 
-        let replica = Private::start(&["--replicaof", "127.0.0.1", "1"]);
+        let replica = Private::start(&["--replicaof", "127.0.0.1", &silent.to_string()]);
         assert_eq!(join(&replica.server(TTL)).await.err().unwrap().kind, Kind::Server);
 
         let full = Private::start(&["--maxmemory", "1"]);
@@ -366,58 +384,35 @@ fn what_cannot_work_is_a_clear_error_without_secrets() {
 fn old_processes_get_their_turn_though_new_ones_always_wait() {
     run(async {
         let server = Private::start(&[]);
-        let stop = Rc::new(Cell::new(false));
-        let counts: Rc<[Cell<u32>; 3]> = Rc::default();
-        let mut tasks = Vec::new();
-        for (at, name) in ["a", "b", "c"].into_iter().enumerate() {
-            let p = process(&server.server(TTL), name).await;
-            let (stop, counts) = (stop.clone(), counts.clone());
-            tasks.push(tokio::task::spawn_local(async move {
-                while !stop.get() {
-                    let ask = exclusive(&format!("{name}-{}", counts[at].get()));
-                    take(&p, &ask).await;
-                    tokio::time::sleep(Duration::from_millis(1)).await;
-                    assert_eq!(free(&p, &ask).await, Released::Freed);
-                    counts[at].set(counts[at].get() + 1);
-                }
-            }));
-        }
-        // All are there before the old one comes, and go on between its turns.
-        let more_turns = async |turns: u32| {
-            let before = counts.each_ref().map(Cell::get);
-            let until = Instant::now() + LIMIT;
-            while counts
-                .iter()
-                .zip(before)
-                .any(|(count, before)| count.get() < before + turns)
-            {
-                assert!(Instant::now() < until, "{counts:?} after {before:?}");
-                tokio::time::sleep(Duration::from_millis(1)).await;
-            }
-        };
         let mut old = server.plain().await;
-        for _ in 0..3 {
-            more_turns(4).await;
-            // A busy machine may miss one of the moments in which the lock is free, and each comes later after the one before.
-            tokio::time::timeout(10 * LIMIT, async {
-                while set(OLD_TTL_MS)
-                    .query_async::<Option<String>>(&mut old)
-                    .await
-                    .unwrap()
-                    .is_none()
-                {
-                    tokio::time::sleep(Duration::from_millis(50)).await;
-                }
-            })
-            .await
-            .expect("an old process gets the lock");
-            del(&mut old).await;
+        let (a, b) = (
+            process(&server.server(TTL), "a").await,
+            process(&server.server(TTL), "b").await,
+        );
+        let (mut holder, mut next, mut held) = (&a, &b, exclusive("first"));
+        take(holder, &held).await;
+        // A busy machine may miss one of the moments in which the lock is free, and each comes later after the one before.
+        let (until, mut turns) = (Instant::now() + 10 * LIMIT, 0);
+        for round in 0.. {
+            let ask = exclusive(&format!("r{round}"));
+            let waiter = begin(next, &ask);
+            pending(holder, 1).await;
+            tokio::time::sleep(Duration::from_millis(50)).await;
+            assert_eq!(free(holder, &held).await, Released::Freed);
+            let taken: Option<String> = set(OLD_TTL_MS).query_async(&mut old).await.unwrap();
+            if taken.is_some() {
+                assert!(!waiter.is_finished());
+                del(&mut old).await;
+                turns += 1;
+            }
+            granted(waiter).await;
+            (holder, next, held) = (next, holder, ask);
+            if turns == 3 {
+                break;
+            }
+            assert!(Instant::now() < until, "an old process had only {turns} turns");
         }
-        more_turns(4).await;
-        stop.set(true);
-        for task in tasks {
-            task.await.unwrap();
-        }
+        free(holder, &held).await;
         assert_clean(&server).await;
     });
 }
@@ -532,8 +527,8 @@ fn a_waiter_that_becomes_the_first_is_told_so() {
             process(&server.server(TTL), "c").await,
         );
         // Nobody renews in this test: without a word the second would never poll, nor come when the key runs out.
-        for px in [OLD_TTL_MS, 700] {
-            let () = set(px).query_async(&mut plain).await.unwrap();
+        for runs_out in [false, true] {
+            let () = set(OLD_TTL_MS).query_async(&mut plain).await.unwrap();
             let (first, second) = (exclusive("b1"), exclusive("c1"));
             let gives_up = begin(&b, &first);
             pending(&c, 1).await;
@@ -541,8 +536,11 @@ fn a_waiter_that_becomes_the_first_is_told_so() {
             pending(&b, 2).await;
             gives_up.abort();
             let _ = gives_up.await;
+            if runs_out {
+                expire(&mut plain, 700).await;
+            }
             free(&b, &first).await;
-            if px == OLD_TTL_MS {
+            if !runs_out {
                 del(&mut plain).await;
             }
             granted(waiter).await;
@@ -590,7 +588,8 @@ fn a_primary_that_has_become_a_replica_is_waited_for_and_the_connection_replaced
         let mut plain = server.plain().await;
         let held = exclusive("a1");
         take(&a, &held).await;
-        replicate(&mut plain, "127.0.0.1", "1").await;
+        let (_listener, silent) = silent_listener();
+        replicate(&mut plain, "127.0.0.1", &silent.to_string()).await;
         let other = ask_for("other", "a2", Mode::Exclusive, Attempt::Wait, true);
         for _ in 0..2 {
             let Err(AcquireError::Unavailable(error)) = a.backend.acquire(other.clone()).await else {

@@ -7,10 +7,10 @@ use ipc_mutex_backend::url::Server;
 use ipc_mutex_backend::{AcquireError, Attempt, Grant, LockRequest, Released};
 use ipc_mutex_core::error::{Kind, Result};
 use ipc_mutex_core::mode::Mode;
-use ipc_mutex_testing::{Process, TTL, ask_for, begin, free, free_port, granted, pending, run, take};
+use ipc_mutex_testing::{LIMIT, Process, TTL, ask_for, begin, free, free_port, granted, pending, run, take};
 use std::cell::RefCell;
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{spawn_local, yield_now};
@@ -168,7 +168,9 @@ fn in_a_cluster_only_the_locks_of_one_slot_share_a_call() {
         let private = Private::start_on(port, &["--cluster-enabled", "yes", "--cluster-config-file", &file]);
         let slots = Vec::from_iter((0..16_384).map(|slot| slot.to_string()));
         command(&private, &format!("CLUSTER ADDSLOTS {}", slots.join(" "))).await;
+        let until = Instant::now() + LIMIT;
         while !format!("{:?}", command(&private, "CLUSTER INFO").await).contains("cluster_state:ok") {
+            assert!(Instant::now() < until, "the cluster did not form");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         let cluster = private.server(TTL);

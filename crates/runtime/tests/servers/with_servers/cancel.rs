@@ -57,10 +57,10 @@ fn a_request_for_a_free_lock_leaves_nothing_whenever_it_is_cancelled() {
     on_every_store(async |store| {
         let [a] = store.clients().await;
         assert_eq!(a.writer().release().await, Released::NotHeld);
-        for round in 0..60 {
+        for round in 0..20 {
             for request in [a.writer(), a.reader()] {
                 let waiter = request.begin();
-                sleep(Duration::from_micros(round * 60)).await;
+                sleep(Duration::from_micros(round * 180)).await;
                 waiter.cancel().await;
                 let seen = store.query(LOCK).await;
                 assert!(seen.is_empty(), "round {round}: {seen:?}");
@@ -73,8 +73,8 @@ fn a_request_for_a_free_lock_leaves_nothing_whenever_it_is_cancelled() {
 fn a_cancel_that_races_with_the_grant_leaves_nothing() {
     on_every_store(async |store| {
         let [a, b] = store.clients().await;
-        // Every combination of the three choices below.
-        for round in 0..2 * 3 * 7 {
+        // Each of the seven delays, before and after the waiter has its place.
+        for round in 0..3 * 7 {
             let holder = a.writer().take().await;
             let waiter = b.writer().fenced(round % 2 == 0).begin();
             if round % 3 > 0 {

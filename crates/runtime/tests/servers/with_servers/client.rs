@@ -9,12 +9,13 @@ use ipc_mutex_runtime::stores;
 use ipc_mutex_testing::{LIMIT, Process};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::{JoinHandle, spawn_local};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 pub const LOCK: &str = "lock";
 pub const LABEL: &str = "some label";
@@ -24,10 +25,27 @@ pub async fn in_time<T>(what: &str, work: impl Future<Output = T>) -> T {
     outcome.unwrap_or_else(|_| panic!("waited in vain for {what}"))
 }
 
+thread_local! {
+    /// When a request to this thread's store was last granted.
+    static LAST_GRANT: Cell<Option<Instant>> = const { Cell::new(None) };
+}
+
+/// Awaits a grant for as long as others get theirs. On a busy machine, a queue that moves can take longer than [`LIMIT`].
+async fn in_turn<T>(acquire: impl Future<Output = Result<T, AcquireError>>) -> Result<T, AcquireError> {
+    let (mut acquire, mut since) = (pin!(acquire), Instant::now());
+    loop {
+        if let Ok(answer) = timeout_at(since + LIMIT, &mut acquire).await {
+            return answer.inspect(|_| LAST_GRANT.set(Some(Instant::now())));
+        }
+        let later = LAST_GRANT.get().filter(|at| *at > since);
+        since = later.expect("waited in vain for a grant");
+    }
+}
+
 pub async fn eventually(what: &str, is_so: impl AsyncFn() -> bool) {
     in_time(what, async {
         while !is_so().await {
-            sleep(Duration::from_millis(5)).await;
+            sleep(Duration::from_millis(20)).await;
         }
     })
     .await;
@@ -119,7 +137,7 @@ impl Request {
 
     /// One call of `acquire`. A grant makes the request a hold.
     pub async fn acquire(&self) -> Result<Grant, AcquireError> {
-        let grant = in_time("a grant", self.client.backend.acquire(self.spec.clone())).await?;
+        let grant = in_turn(self.client.backend.acquire(self.spec.clone())).await?;
         assert!(grant.leased_at <= clock::now());
         assert!(grant.token.is_some() || !self.spec.fenced);
         self.token.set(grant.token);

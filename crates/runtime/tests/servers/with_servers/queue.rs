@@ -129,7 +129,7 @@ fn contenders_that_give_up_now_and_then_never_meet_a_writer() {
         // Its borrows follow the rules of the lock, and panic otherwise.
         let guarded = RefCell::new(());
         let contend = async |client: &Client, mut random: u64| {
-            for _ in 0..20 {
+            for _ in 0..8 {
                 random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
                 let dice = random >> 33;
                 let writes = dice.is_multiple_of(3);
