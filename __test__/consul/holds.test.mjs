@@ -26,7 +26,7 @@ test("holds on Consul", { concurrency: true }, async (t) => {
             const waiting = mutex.lock()
             await pending(mutex, 1)
             await child.kill("SIGKILL")
-            await waitFor(async () => (await mutex.query()).held.length === 1, { timeout: TTL * 4, what: "one reader is gone" })
+            await waitFor(async () => (await mutex.query()).held.length === 1, { timeout: TTL * 4, backOff: true, what: "one reader is gone" })
             assert.equal(reader.signal.aborted, false)
             assert.equal(await (await opened(t, url)).tryAcquire(), false)
             await reader.release()

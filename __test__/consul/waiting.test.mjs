@@ -2,7 +2,7 @@
 import assert from "node:assert/strict"
 import { test } from "node:test"
 import { testWaiting } from "../servers/waiting.mjs"
-import { contender, freed, opened, pending } from "../support/contenders.mjs"
+import { freed, opened, pending, queueOf } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { consul, noLeftovers } from "../support/servers.mjs"
 import { startFront } from "./front.mjs"
@@ -16,19 +16,16 @@ testWaiting((t) => consul(t, { params }), { timeouts: 20 })
 
 test("30 waiting processes get the lock in order, and a waiter far back hears nothing of the hand-overs before it", async (t) => {
     const server = await consul(t, { params })
-    const url = server.url("foo")
+    // Thirty processes share the processor time of one test, and none may lose its session.
+    const url = server.url("foo", { ttl: 40, connect_timeout: 120 })
     let looks = 0
     const port = await startFront(t, server, (asked) => { looks += asked.url.includes("/foo/?") ? 1 : 0 })
     const mutex = await opened(t, url)
     const lock = await mutex.lock()
-    const children = await Promise.all(Array.from({ length: 30 }, () => contender(t, url)))
-    for (const [ index, child ] of children.entries()) {
-        await child.send({ do: "lock" })
-        await pending(mutex, index + 1)
-    }
-    const last = await opened(t, server.url("foo", { readwait: 600, ttl: 40 }, port))
+    const children = await queueOf(t, mutex, url, 30)
+    const last = await opened(t, server.url("foo", { readwait: 600, ttl: 40, connect_timeout: 120 }, port))
     const waiting = last.lock()
-    await pending(mutex, 31)
+    await pending(mutex, 31, { timeout: 120_000 })
     await lock.release()
     let token = lock.token
     for (const [ index, child ] of children.entries()) {

@@ -57,7 +57,7 @@ test("a killed reader does not take the lock away from the others", async (t) =>
     const waiting = mutex.lock()
     await pending(mutex, 1)
     await first.kill("SIGKILL")
-    await waitFor(async () => (await mutex.query()).held.length === 1, { what: "the dead reader to be forgotten", timeout: 4 * TTL })
+    await waitFor(async () => (await mutex.query()).held.length === 1, { what: "the dead reader to be forgotten", timeout: 4 * TTL, backOff: true })
     assert.equal(reader.signal.aborted, false)
     assert.ok((await server.admin.keys()).some(({ key }) => key === MAIN))
     await reader.release()

@@ -40,7 +40,7 @@ test("a killed waiter is skipped", async (t) => {
     await alive.send({ do: "lock" })
     await pending(mutex, 2)
     await dead.kill("SIGKILL")
-    await waitFor(async () => (await mutex.query()).pending.length === 1, { what: "the dead one's place to go with its lease", timeout: 30_000 })
+    await waitFor(async () => (await mutex.query()).pending.length === 1, { what: "the dead one's place to go with its lease", timeout: 30_000, backOff: true })
     assert.equal((await mutex.query()).pending[0].pid, alive.pid)
     assert.equal(alive.has("held"), false)
     await lock.release()

@@ -203,7 +203,7 @@ test("consul: waiters that give up while the server is silent do not each leave 
     const lock = await holder.lock(names)
     const aborts = names.map(() => new AbortController())
     const calls = Promise.allSettled(aborts.map(({ signal }, at) => waiters.lock(names[at], { signal })))
-    await waitFor(async () => (await holder.query()).pending.length === names.length, { timeout: 60_000, what: "all to wait" })
+    await waitFor(async () => (await holder.query()).pending.length === names.length, { timeout: 60_000, backOff: true, what: "all to wait" })
     frozen = new Promise((resolve) => { thaw = resolve })
     const start = performance.now(), passed = () => performance.now() - start
     await waitFor(() => (aborts.pop()?.abort(), aborts.length === 0 && passed() > 2 * LIMIT), { timeout: 60_000, every: 10 })

@@ -36,7 +36,7 @@ const of = (list, prefix) => list.filter(({ name }) => name.startsWith(prefix)).
 const seen = (locks, prefix, pending) => waitFor(async () => {
     const all = await locks.query()
     return of(all.pending, prefix).length === pending && all
-}, { what: `${pending} waiters` })
+}, { backOff: true, what: `${pending} waiters` })
 
 /** @param {object} world with `listsAll`: whether the server tells of names that this process does not know */
 export function listing (world) {

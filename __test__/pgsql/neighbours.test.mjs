@@ -94,7 +94,7 @@ test("a wait keeps no snapshot for longer than half a minute", async (t) => {
     const oldest = async () => (await server.admin.query(horizon))[0][0]
     const before = await oldest()
     await server.admin.query("SELECT txid_current()")
-    await waitFor(async () => await oldest() !== before, { timeout: 90_000, what: "the horizon to move" })
+    await waitFor(async () => await oldest() !== before, { timeout: 90_000, backOff: true, what: "the horizon to move" })
     assert.equal(await waiting(server), 1)
     await holder.release()
     await next

@@ -41,7 +41,7 @@ async function crowd (t, server, { name = "standby", size = CROWD, via = server,
     for (const locks of managers)
         locks.lock("leader").catch(() => {})
     for (const each of names)
-        await waitFor(async () => await count(each, ASK) > 0, { what: `${each} to ask for a turn` })
+        await waitFor(async () => await count(each, ASK) > 0, { backOff: true, what: `${each} to ask for a turn` })
     return managers
 }
 
@@ -53,7 +53,7 @@ for (const isPooled of [ false, true ])
         await leader.lock("leader")
         const standbys = await crowd(t, server, { size, via })
         const begun = performance.now(), count = await counter(server)
-        await waitFor(async () => await count("standby", ASK) >= 10 * size, { what: "ten ticks of each" })
+        await waitFor(async () => await count("standby", ASK) >= 10 * size, { every: PERIOD, what: "ten ticks of each" })
         const looks = await count("standby", LOOK), periods = (performance.now() - begun) / PERIOD
         // A statement that the server delays beyond its period can get that period's turn a second time.
         assert.ok(looks > 0 && looks <= 2 * periods + size, `${looks} looks in ${periods} periods`)
@@ -114,7 +114,7 @@ test("standbys that hold another lock take turns, and restart their waits for an
     await standbys[0].lock("own 1", { steal: true })
     const count = await counter(server)
     for (const number of standbys.keys())
-        await waitFor(async () => await count(`standby ${number};`, ASK) >= 4, { what: `holder ${number} to ask for turns` })
+        await waitFor(async () => await count(`standby ${number};`, ASK) >= 4, { backOff: true, what: `holder ${number} to ask for turns` })
     await server.admin.query("CREATE INDEX CONCURRENTLY ON cities (name)")
     assert.ok(await count("standby", RESTART) > 0)
 })
@@ -136,7 +136,7 @@ test("a holder and a thief in a crowd look without a turn", async (t) => {
     await takeAllTurns(server)
     const held = await holder.lock("loot")
     const count = await counter(server)
-    await waitFor(async () => await count("standby 3;", ASK) >= 8, { what: "eight ticks" })
+    await waitFor(async () => await count("standby 3;", ASK) >= 8, { backOff: true, what: "eight ticks" })
     await waitFor(async () => await count("standby 0;", LOOK) >= 1, { what: "the holder to look at its heartbeat" })
     const served = []
     const waiting = waiter.withLock("loot", () => served.push("waiter"))

@@ -3,7 +3,8 @@
 import assert from "node:assert/strict"
 import { test } from "node:test"
 import { Mutex } from "../../index.mjs"
-import { contender, ended, freed, holder, opened, pending } from "../support/contenders.mjs"
+import { contender, ended, freed, holder, opened, pending, queueOf } from "../support/contenders.mjs"
+import { scaled } from "../support/scale.mjs"
 import { noLeftovers } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
 
@@ -57,7 +58,7 @@ export function testWaiting (start, { timeouts = 5 } = {}) {
         const mutex = await opened(t, url)
         // No timeout crosses with a grant during a server's grace period, and this call outlasts it.
         let last = await mutex.withLock(({ token }) => token)
-        for (let n = 0; n < 200; n++)
+        for (let n = 0; n < scaled(80, 200); n++)
             try {
                 const lock = await mutex.lock({ timeout: n % timeouts })
                 assert.ok(lock.token > last)
@@ -119,11 +120,7 @@ export function testCrowd (start, requests, ttl) {
         const url = server.url("foo", { ...PATIENT, ttl })
         const mutex = await opened(t, url)
         const lock = await mutex.lock()
-        const children = await Promise.all(Array.from({ length: 30 }, () => contender(t, url)))
-        for (const [ index, child ] of children.entries()) {
-            await child.send({ do: "lock" })
-            await pending(mutex, index + 1)
-        }
+        const children = await queueOf(t, mutex, url, 30)
         const each = []
         let before = await requests(server)
         await lock.release()

@@ -30,6 +30,18 @@ export async function holder (t, url, options = {}) {
     return child
 }
 
+/** `count` processes that wait for the lock of `mutex` and `url`, in this order. They start in turn, so that each has its own time limit. */
+export async function queueOf (t, mutex, url, count) {
+    const children = []
+    while (children.length < count)
+        children.push(await contender(t, url))
+    for (const [ index, child ] of children.entries()) {
+        await child.send({ do: "lock" })
+        await pending(mutex, index + 1, { timeout: 120_000 })
+    }
+    return children
+}
+
 /** Lets a process free its lock. */
 export async function freed (child) {
     await child.send({ do: "release" })
@@ -43,6 +55,6 @@ export async function ended (child) {
 }
 
 /** Resolves when `count` wait for the lock, as the server and this process see it. */
-export async function pending (mutex, count) {
-    await waitFor(async () => (await mutex.query()).pending.length === count, { what: `${count} waiters` })
+export async function pending (mutex, count, { timeout } = {}) {
+    await waitFor(async () => (await mutex.query()).pending.length === count, { timeout, backOff: true, what: `${count} waiters` })
 }

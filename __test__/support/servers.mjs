@@ -195,7 +195,7 @@ export async function noLeftovers (server, { timeout = 30_000, ...options } = {}
         await waitFor(async () => {
             found = await server.leftovers(options)
             return found.length === 0
-        }, { timeout, every: 50, what: "a clean server" })
+        }, { timeout, every: 50, backOff: true, what: "a clean server" })
     }
     catch (error) {
         throw new AssertionError({ message: `left behind at ${server.name}:\n${found.join("\n") || error.cause?.message}`,

@@ -12,12 +12,13 @@ import { setTimeout as sleep } from "node:timers/promises"
  * @param {object} [options]
  * @param {number} [options.timeout] milliseconds until it fails, 30,000 by default
  * @param {number} [options.every] milliseconds between two polls, 20 by default
+ * @param {boolean} [options.backOff] for a dear poll of a state that lasts: the pause grows to a fifth of the time so far, and at most to a second
  * @param {string | (() => string)} [options.what] what is waited for, for the message
  * @param {() => boolean | string} [options.hopeless] when truthy (or a reason), waiting ends at once
  * @param {boolean} [options.retryAssertions] a failed assertion counts as "not yet" too
  */
-export async function waitFor (condition, { timeout = 30_000, every = 20, what = "a condition", hopeless, retryAssertions = false } = {}) {
-    const deadline = performance.now() + timeout
+export async function waitFor (condition, { timeout = 30_000, every = 20, backOff = false, what = "a condition", hopeless, retryAssertions = false } = {}) {
+    const begun = performance.now(), deadline = begun + timeout
     let cause
     for (;;) {
         const last = performance.now() >= deadline
@@ -37,7 +38,8 @@ export async function waitFor (condition, { timeout = 30_000, every = 20, what =
             const wanted = typeof what === "function" ? what() : what
             throw new Error(`waited for ${wanted}: ${reason ? (reason === true ? "hopeless" : reason) : `not within ${timeout} ms`}`, { cause })
         }
-        await sleep(every)
+        const now = performance.now()
+        await sleep(backOff ? Math.max(every, Math.min((now - begun) / 5, 1000, deadline - now)) : every)
     }
 }
 

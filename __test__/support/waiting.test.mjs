@@ -47,3 +47,10 @@ test("any other error counts as not yet, and the last is the cause of a timeout"
         assert.equal(await waitFor(throwsOnce(error)), true)
     await assert.rejects(waitFor(throwsOnce(circular), { timeout: 0 }), { message: /not within 0 ms/, cause: circular })
 })
+
+test("with backOff, a long wait polls less often, and still ends with a poll after its time", async () => {
+    let polls = 0
+    const end = performance.now() + 500
+    await waitFor(() => ++polls && performance.now() >= end, { timeout: 500, every: 2, backOff: true })
+    assert.ok(polls < 60, `${polls} polls`)
+})
