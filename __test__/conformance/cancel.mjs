@@ -1,6 +1,7 @@
 // Timeouts and signals: a waiter that gave up is gone everywhere and never gets the lock.
 import { test } from "node:test"
 import assert from "node:assert/strict"
+import { scaled } from "../support/scale.mjs"
 import { freshId, idle, opened, rejection, takeOver, two, waiting, watch } from "../support/world.mjs"
 
 export function cancel (world) {
@@ -73,7 +74,7 @@ export function cancel (world) {
     test("cancels that race with grants lose no lock and leak none", async (t) => {
         const url = world.url(freshId())
         const [ one, other ] = await Promise.all([ opened(t, url), opened(t, url) ])
-        const rounds = world.model === "rpm" ? 60 : 300
+        const rounds = world.model === "rpm" ? scaled(24, 60) : scaled(120, 300)
         for (let round = 0; round < rounds; round++) {
             await one.acquire()
             const controller = new AbortController()

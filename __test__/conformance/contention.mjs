@@ -32,15 +32,16 @@ async function contender (t, world, options, inside) {
     })
 }
 
-function workload (world) {
-    const rounds = world.model === "rpm" ? scaled(20, 60) : scaled(200, 400)
+/** Ten rounds have every kind of call. Fast stores need more, or one contender would be done before the next has started. */
+function workload (world, localRounds) {
+    const rounds = world.model === "rpm" ? scaled(world.name.startsWith("redis") ? 20 : 10, 60) : scaled(localRounds, 400)
     const run = (t, options, url = world.url(freshId()), inside = () => {}) => Promise.all([ 0, 1, 2 ].map((number) =>
         contender(t, world, { main, url, owner: `p${number}`, rounds, objects: 3, ...options }, inside)))
     return { rounds, run }
 }
 
 export function exclusion (world) {
-    const { rounds, run } = workload(world)
+    const { rounds, run } = workload(world, 200)
 
     test("exclusive holds of several threads or processes never overlap", async (t) => {
         const seen = check(await run(t, {}), { order: "none", tokens: true })
@@ -49,7 +50,8 @@ export function exclusion (world) {
 }
 
 export function contention (world) {
-    const { rounds, run } = workload(world)
+    // The readers' stays make these rounds longer.
+    const { rounds, run } = workload(world, 80)
 
     test("shared and exclusive holds never overlap, and shared ones do", async (t) => {
         const url = world.url(freshId())

@@ -3,6 +3,7 @@ import { test } from "node:test"
 import assert from "node:assert/strict"
 import { startChild, waitFor } from "../support/children.mjs"
 import { now } from "../support/runtime.mjs"
+import { scaled } from "../support/scale.mjs"
 import { retryAfterStall } from "../support/stalls.mjs"
 import { ended, freshId, main, opened, waiting } from "../support/world.mjs"
 
@@ -73,7 +74,7 @@ export function lifecycle (world) {
     })
 
     test("process.exit while close() is under way leaves nothing behind", async (t) => {
-        for (let round = 0; round < 6; round++) {
+        for (let round = 0; round < 6; round += scaled(2, 1)) {
             const child = await started(t, `
                 const lock = await mutex.lock({ shared: true })
                 lock.release().catch(() => {})

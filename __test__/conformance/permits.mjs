@@ -6,6 +6,7 @@ import { Worker } from "node:worker_threads"
 import { startChild } from "../support/children.mjs"
 import { atEnd } from "../support/ending.mjs"
 import { check, History } from "../support/history.mjs"
+import { scaled } from "../support/scale.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { PATIENT, ended, freshId, idle, managerOf, rejection, waiting, watch } from "../support/world.mjs"
 
@@ -185,7 +186,7 @@ export function permitsUnderStress (world) {
     })
 
     test("under contention, permits reach the limit and never pass it", async (t) => {
-        const [ a, b ] = clients(t, 5, 5), { name } = a, rounds = world.model === "rpm" ? 15 : 60
+        const [ a, b ] = clients(t, 5, 5), { name } = a, rounds = world.model === "rpm" ? scaled(8, 15) : scaled(30, 60)
         // Beside this hold, each grant of weight 3 fills the semaphore, however slow the machine is.
         const history = new History()
         history.ask(name, "first", { mode: "shared", weight: 2 })

@@ -4,12 +4,13 @@ import { test } from "node:test"
 import { opened } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { startProxy } from "../support/proxy.mjs"
+import { scaled } from "../support/scale.mjs"
 import { servers, serversWith } from "../support/servers.mjs"
 
 watchLeaks()
 
 /** Whether the program or the news of the cut comes first is a matter of chance. */
-const ROUNDS = 40
+const ROUNDS = scaled(20, 40)
 
 for (const name of Object.keys(servers))
     test(`${name}: a try is answered although its connection had been cut`, async (t) => {

@@ -5,6 +5,7 @@ import { test } from "node:test"
 import { opened } from "../support/contenders.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { legacy } from "../support/legacy.mjs"
+import { scaled } from "../support/scale.mjs"
 import { serversWith } from "../support/servers.mjs"
 
 watchLeaks()
@@ -14,6 +15,8 @@ const PATIENT = { ttl: 60, connect_timeout: 60 }
 
 /** Every printable character but those that end the id in a URL. */
 const PRINTABLE = Array.from({ length: 95 }, (_, at) => String.fromCharCode(32 + at)).filter((each) => !"/?#".includes(each))
+/** A URL treats all letters and digits alike, so they share a few ids. */
+const GROUPS = scaled(PRINTABLE.join("").match(/[0-9]+|[A-Z]+|[a-z]+|./g), PRINTABLE)
 const OTHERS = [ "ä", "e\u0301", "€", "漢字", "\u{1f512}", "%41", "%c3%a4", "%E2%82%AC" ]
 
 /** What 1.1.2 took for the id of a URL: the first segment of the path, as `new URL()` gives it. */
@@ -25,7 +28,7 @@ for (const [ name, start ] of Object.entries(serversWith("legacy")))
         const old = legacy(server)
         await opened(t, server.url("anchor", PATIENT)) // keeps the connection
         const faults = []
-        for (const id of [ ...PRINTABLE, ...OTHERS ].map((each) => `x${each}y`)) {
+        for (const id of [ ...GROUPS, ...OTHERS ].map((each) => `x${each}y`)) {
             const url = server.url(id, PATIENT)
             const same = oldId(url)
             for (const form of [ url, new URL(url) ]) {

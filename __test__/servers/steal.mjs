@@ -3,6 +3,7 @@ import assert from "node:assert/strict"
 import { test } from "node:test"
 import { startChild } from "../support/children.mjs"
 import { contender, ended, freed, holder, opened, pending } from "../support/contenders.mjs"
+import { scaled } from "../support/scale.mjs"
 import { noLeftovers } from "../support/servers.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { over, split } from "./network.mjs"
@@ -97,7 +98,7 @@ function testNotices (start, { left } = {}) {
 }
 
 /** The part of {@link testSteal} that waits for no notice. */
-export function testMixedThefts (start, { left, rounds = 40, inside = 1 } = {}) {
+export function testMixedThefts (start, { left, rounds = scaled(15, 40), inside = 1 } = {}) {
     test("whoever steals and is stolen from, in three processes: nobody else is in company", async (t) => {
         const server = await start(t)
         const url = server.url("foo", PATIENT)
