@@ -21,8 +21,6 @@ const sortedBy = (list, time) => [ ...list ].sort((a, b) => Number(time(a) - tim
 const earliest = (times) => times.reduce((a, b) => a < b ? a : b)
 const latest = (times) => times.reduce((a, b) => a > b ? a : b)
 const describe = ({ owner, token }) => `${owner || "a stand-in"} (token ${token})`
-/** A stand-in keeps the name of an evicted reservation taken. It has the empty owner, and a token that nobody was granted. */
-const findsStandIn = ({ call, found }) => call === "look" && found?.owner === ""
 
 function groupBy (list, key) {
     const groups = new Map()
@@ -49,16 +47,14 @@ export function callsOf (lines) {
  * @param {object} promised
  * @param {boolean} promised.isDurable whether the store kept its writes and its time. Otherwise, only the tokens of new reservations are judged
  * @param {number} [promised.lateness] how late the store may end a reservation (milliseconds). Without it, ends are not judged
- * @param {boolean} [promised.mayLoseOwners] whether a look may find a stand-in, as after Redis has evicted a reservation of 3.0.0
  * @returns {{ violations: string[], counts: object }}
  */
-export function judgeBookings (calls, { isDurable, lateness, mayLoseOwners = false }) {
+export function judgeBookings (calls, { isDurable, lateness }) {
     const violations = []
     for (const [ name, all ] of groupBy(sortedBy(calls, ({ asked }) => asked), (call) => call.name)) {
         const writes = groupBy(all.filter(({ ms }) => ms !== undefined), ({ owner }) => owner)
-        const owned = mayLoseOwners ? all.filter((call) => !findsStandIn(call)) : all
         const found = isDurable
-            ? [ ...overlaps(owned, writes), ...oldTokens(owned), ...lateness === undefined ? [] : overstays(all, writes, nanoseconds(lateness)) ]
+            ? [ ...overlaps(all, writes), ...oldTokens(all), ...lateness === undefined ? [] : overstays(all, writes, nanoseconds(lateness)) ]
             : [ ...oldTokens(all.filter(({ call }) => call === "take")) ]
         violations.push(...found.map((text) => `reservation "${name}" ${text}`))
     }
@@ -123,10 +119,9 @@ function* overstays (calls, writes, lateness) {
             ? settled + (last.call === "release" ? 0n : nanoseconds(last.ms) + lateness)
             : latest([ settled, firstSight(found) ]) + longest(before) + lateness
     }
-    // A stand-in may be that of any earlier write.
-    const endOfStandIn = ({ answered, found }) => firstSight(found) + longest(calls.filter((write) => write.asked < answered)) + lateness
-    for (const look of calls.filter((each) => each.call === "look" && each.found)) {
-        const { asked, found } = look, end = findsStandIn(look) ? endOfStandIn(look) : endOfOwner(look)
+    // A stand-in has the empty owner, which has written nothing. `overlaps` reports it.
+    for (const look of calls.filter((each) => each.call === "look" && each.found?.owner)) {
+        const { asked, found } = look, end = endOfOwner(look)
         if (asked > end)
             yield `was blocked by ${describe(found)} ${(asked - end) / 1_000_000n} ms after its end`
     }

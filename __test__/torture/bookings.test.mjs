@@ -61,10 +61,6 @@ test("a request that arrives late may block a name for its length, and no longer
     assertCaught([ ...late, look(700, "1", 2) ], /was blocked/)
 })
 
-test("a stand-in may block a name for the length of a reservation, but only where owners may be lost, and excuses no second owner", () => {
-    const evicted = [ take("1", 5, 0), look(50, "", 1), look(90, "", 1) ], mixed = { mayLoseOwners: true }
-    assert.deepEqual(judged([ ...evicted, take("2", 6, 100) ], mixed).violations, [])
-    assertCaught(evicted, /was seen with a stand-in/)
-    assertCaught([ ...evicted, take("2", 6, 95) ], /had two owners .*: 1 \(token 5\) and 2 \(token 6\)/, mixed)
-    assertCaught([ ...evicted, look(200, "", 1) ], /was blocked by a stand-in/, mixed)
+test("a stand-in, which has lost its reservation's owner, is a violation", () => {
+    assertCaught([ take("1", 5, 0), look(50, "", 1), look(90, "", 1) ], /was seen with a stand-in/)
 })

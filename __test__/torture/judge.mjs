@@ -46,10 +46,9 @@ const overlaps = ({ from, to = now() }, begin, end, grace) => begin <= to + grac
  * @param {number} found.ttl
  * @param {string} found.target
  * @param {boolean} found.timed whether the time that something takes is judged
- * @param {boolean} [found.isMixed] whether some clients run another release
  * @returns {{ violations: string[], counts: object, recovery: Map<string, number[]> }} see `recoveries`
  */
-export function judge ({ histories, lines, accesses, calls, schedule, ttl, target, timed, isMixed }) {
+export function judge ({ histories, lines, accesses, calls, schedule, ttl, target, timed }) {
     const register = judgeRegister(accesses)
     const served = calls.length
     const violations = []
@@ -92,8 +91,7 @@ export function judge ({ histories, lines, accesses, calls, schedule, ttl, targe
     Object.assign(counts, { unfenced: count("unfenced"), queried: count("queried"), lanedReaders: count("laned reader") })
     const bookings = judgeBookings(callsOf(lines), {
         isDurable: !schedule.some(({ name }) => LOSES_MARKS.test(name) || name.includes("clock")),
-        lateness: timed ? (LATENESS[target] ?? 0) + ROUNDING : undefined,
-        mayLoseOwners: isMixed
+        lateness: timed ? (LATENESS[target] ?? 0) + ROUNDING : undefined
     })
     violations.push(...bookings.violations)
     Object.assign(counts, bookings.counts)

@@ -73,9 +73,7 @@ export async function torture ({
         const stuck = await world.finish()
         const { lines, ...found } = world.read()
         const more = lines.filter(({ kind }) => kind === "fault").map(({ name, at, to }) => ({ name, from: BigInt(at), to: BigInt(to) }))
-        const { violations, counts, recovery } = judge({
-            ...found, lines, schedule: [ ...schedule, ...more ], ttl: world.ttl, target, timed, isMixed: world.beside !== undefined
-        })
+        const { violations, counts, recovery } = judge({ ...found, lines, schedule: [ ...schedule, ...more ], ttl: world.ttl, target, timed })
         violations.unshift(...stuck)
         kept = violations.length > 0
         if (kept)

@@ -1,13 +1,18 @@
-// Both releases in one process, in either order of loading. Their addons have different protocol numbers,
-// so the second copy warns, and refuses local locks.
+// Both releases in one process, in either order of loading. With one protocol number they share an addon.
+// Otherwise the second copy warns, and refuses local locks.
 import assert from "node:assert/strict"
+import { readFileSync } from "node:fs"
+import { join } from "node:path"
 import { test } from "node:test"
 import { startChild } from "../support/children.mjs"
 import { RELEASES } from "./releases.mjs"
 
+const protocolOf = (main) => /^Protocol (\d+)/.exec(readFileSync(join(main, "../__test__/package/protocol.txt"), "utf8"))[1]
+const sharesAddon = protocolOf(RELEASES.earlier) === protocolOf(RELEASES.current)
+
 const ORDERS = [ [ "earlier", "current" ], [ "current", "earlier" ] ]
 const TWO_VERSIONS = "IPC_MUTEX_TWO_VERSIONS"
-const warnings = [ TWO_VERSIONS ]
+const warnings = sharesAddon ? [] : [ TWO_VERSIONS ]
 const EXCLUDED = { whileHeld: [ false, false ], afterClose: false, warnings }
 const REFUSED = { refused: "ERR_SERVER", warnings }
 const JOBS = { periods: [ null, 1000, 2000 ], errors: [ "failed" ], isFreeInTerm: false, warnings }
@@ -30,19 +35,23 @@ export function testLocalCopies () {
     for (const order of ORDERS) {
         const title = (what) => `${what}: the ${order[0]} release first`
         for (const model of [ "spm", "mpm" ])
-            test(title(`${model}: a second copy refuses and warns`), async (t) =>
-                assert.deepEqual(await run(t, "locks", [ `${model}:job`, ...filesOf(order) ]), REFUSED))
+            test(title(`${model}: a second copy ${sharesAddon ? "excludes the first" : "refuses and warns"}`), async (t) =>
+                assert.deepEqual(await run(t, "locks", [ `${model}:job`, ...filesOf(order) ]), sharesAddon ? EXCLUDED : REFUSED))
 
-        test(title("the test server of a second copy refuses"), async (t) =>
-            assert.deepEqual(await run(t, "testing-server", filesOf(order)), REFUSED))
+        for (const place of sharesAddon ? [ "spm:", "mpm:", "test server" ] : [])
+            test(title(`lastPeriod() and lead() with retry on ${place}`), async (t) =>
+                assert.deepEqual(await run(t, "jobs", [ place, ...filesOf(order) ]), JOBS))
+
+        test(title(sharesAddon ? "both copies use the test servers of both" : "the test server of a second copy refuses"), async (t) =>
+            assert.deepEqual(await run(t, "testing-server", filesOf(order)), sharesAddon ? { rounds: 4, warnings } : REFUSED))
 
         for (const [ way, env ] of [ [ "a shared table", {} ], [ "messages", { IPC_MUTEX_SHARED_TABLE: "off" } ] ]) {
             const cluster = (t, ...orders) => run(t, "cluster", orders.map((each) => JSON.stringify(filesOf(each))), env)
 
             test(title(`a cluster with ${way} and both copies in each process`), async (t) => {
-                const states = [ "open", "ERR_SERVER", "open", "ERR_SERVER" ]
+                const states = sharesAddon ? Array(4).fill("open") : [ "open", "ERR_SERVER", "open", "ERR_SERVER" ]
                 assert.deepEqual(await cluster(t, order, [ ...order ].reverse()),
-                    { states, whileHeld: [ false, false ], warnings, workerWarnings: warnings })
+                    { states, whileHeld: Array(sharesAddon ? 12 : 2).fill(false), warnings, workerWarnings: warnings })
             })
 
             test(`a cluster with ${way}: the ${order[0]} release as primary excludes the other as worker`, async (t) =>
@@ -65,6 +74,6 @@ export async function testCopiesOn (t, store, url, place) {
             assert.deepEqual(await runOnServer(t, "jobs", place, order), JOBS))
         if (store === "redis")
             await t.test(`two copies in one process use the express lane: the ${order[0]} release first`, async (t) =>
-                assert.deepEqual(await runOnServer(t, "lane", url(), order), { addons: 2, whileHeld: [ false, false ], warnings }))
+                assert.deepEqual(await runOnServer(t, "lane", url(), order), { addons: sharesAddon ? 1 : 2, whileHeld: [ false, false ], warnings }))
     }
 }

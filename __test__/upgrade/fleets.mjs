@@ -9,7 +9,7 @@ import { lockFolder } from "../support/lock-folder.mjs"
 import { contractStores } from "../support/servers.mjs"
 import { testCopiesOn, testLocalCopies } from "./copies.mjs"
 import { HAND_OVERS } from "./hand-overs.mjs"
-import { ignoresInterrupts } from "./interrupts.mjs"
+import { sharesInterrupts } from "./interrupts.mjs"
 import { MARKS } from "./marks.mjs"
 import { movesToScheduled } from "./nestjs.mjs"
 import { RELEASES, mutexes as fleet } from "./releases.mjs"
@@ -137,7 +137,8 @@ for (const name of only.length > 0 ? only : STORES)
         await t.test("under contention, permits reach the limit and never pass it", (t) => contendForPermits(t, place))
         await t.test("reservations: the earlier release's locks, jobs and queries leave them alone", (t) => leavesReservations(t, store, PATIENT))
         await t.test("the earlier release finds, extends and releases the seats of a cart, and races for them", (t) => sharesCarts(t, place()))
-        await t.test("the earlier release ignores interrupts, and keeps its lock and its place", (t) => ignoresInterrupts(t, place()))
+        for (const [ one, other ] of ORDERS)
+            await t.test(`an interrupt by the ${one} release reaches the other one, and spares plain calls`, (t) => sharesInterrupts(t, place(), one, other))
         await t.test("both releases share a schedule through an upgrade and a rollback", (t) => sharesSchedule(t, place()))
         await t.test("both releases share a first run and an interval", (t) => sharesInterval(t, place()))
         if ([ "redis", "pgsql+table" ].includes(name))

@@ -1,32 +1,31 @@
-// The current release interrupts. An earlier release on the same lock knows nothing of that, and is excluded as before.
+// One release interrupts the calls of both.
 import assert from "node:assert/strict"
 import { freshId } from "../support/world.mjs"
 import { waitFor } from "../support/waiting.mjs"
 import { managers } from "./releases.mjs"
 
-export async function ignoresInterrupts (t, url) {
-    const name = freshId(), [ current, earlier, button ] = await managers(t, url, name, "current", "earlier", "current")
+export async function sharesInterrupts (t, url, one, other) {
+    const name = freshId(), [ near, far, button ] = await managers(t, url, name, one, other, one)
     const waits = (member) => waitFor(() => member.isWaiting(), { what: "the waiter" })
 
-    await earlier.hold()
-    const dropped = current.hold({ interrupt: true })
-    await waits(current)
+    await near.hold()
+    const dropped = far.hold({ interrupt: true })
+    await waits(far)
     await button.interrupt()
     assert.equal(await dropped, "ERR_INTERRUPTED")
-    const next = current.hold({ interrupt: true })
-    await waits(current)
-    assert.equal(await earlier.unhold(), "kept")
+    const next = far.hold({ interrupt: true })
+    await waits(far)
+    assert.equal(await near.unhold(), "kept")
     assert.equal(await next, "held")
 
-    const plain = earlier.hold()
-    await waits(earlier)
+    const plain = near.hold()
+    await waits(near)
     await button.interrupt()
-    assert.deepEqual([ await current.stopped(), await earlier.isWaiting(), await current.unhold() ], [ "ERR_INTERRUPTED", true, "kept" ])
-    assert.deepEqual([ await plain, await earlier.unhold(), await earlier.find(name) ], [ "held", "kept", null ])
-    assert.equal(await earlier.hold({ interrupt: true }), "ERR_INVALID_ARG_VALUE")
+    assert.deepEqual([ await far.stopped(), await near.isWaiting(), await far.unhold() ], [ "ERR_INTERRUPTED", true, "kept" ])
+    assert.deepEqual([ await plain, await near.unhold(), await far.find(name) ], [ "held", "kept", null ])
 
-    await current.hold({ interruptible: true })
+    await near.hold({ interruptible: true })
     await button.interrupt()
-    await earlier.sweep()
-    assert.equal(await current.stopped(), "ERR_INTERRUPTED")
+    await far.sweep()
+    assert.equal(await near.stopped(), "ERR_INTERRUPTED")
 }

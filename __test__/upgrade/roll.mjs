@@ -17,7 +17,6 @@ import { PATIENT } from "../support/world.mjs"
 import { RELEASES } from "./releases.mjs"
 
 const SIZE = 4, ACCOUNTS = [ "a", "b" ], SEATS = [ "seat0", "seat1", "seat2" ]
-const EARLIER = { release: "earlier" }, CURRENT = { release: "current" }, ACCEPTING = { ...CURRENT, params: { accept_eviction: true } }
 const HIDING = { info: "redis_version redis_mode run_id uptime_in_seconds:9000 used_memory role master_replid", hidesInfoFromScripts: true }
 
 async function startPostgres (t, hasMarks) {
@@ -37,22 +36,16 @@ async function startHidingRedis (t) {
     return { url: `redis://127.0.0.1:${await imitate(t, server, HIDING)}`, evict }
 }
 
-/** A deploy has a release and parameters of the URL. With `evicts`, the server evicts the fleet's keys once all processes are those of that deploy. */
+/** A server with `evict` evicts the fleet's keys in the middle of the upgrade and of the rollback. */
 export const ROLLS = [
     { store: "redis", on: "a stock server", start: async (t) => ({ url: `redis://127.0.0.1:${(await redis(t)).port}` }) },
-    {
-        store: "redis",
-        on: "a server that evicts and hides its policy",
-        start: startHidingRedis,
-        // The changelog's steps.
-        deploys: [ EARLIER, ACCEPTING, { ...CURRENT, evicts: true }, ACCEPTING, EARLIER ]
-    },
+    { store: "redis", on: "a server that evicts and hides its policy", start: startHidingRedis },
     { store: "pgsql", on: "advisory locks", start: (t) => startPostgres(t, true), options: { table: false } },
     { store: "pgsql+table", on: "the table", start: (t) => startPostgres(t, false) }
 ]
 
-export async function roll (t, { start, options = {}, deploys = [ EARLIER, CURRENT, EARLIER ] }) {
-    const server = await start(t), folder = lockFolder(t), urlWith = (params) => `${server.url}?${new URLSearchParams({ ...PATIENT, ...params })}`
+export async function roll (t, { start, options = {} }) {
+    const server = await start(t), folder = lockFolder(t), url = `${server.url}?${new URLSearchParams(PATIENT)}`
     const read = (file) => readFileSync(join(folder, file), "utf8"), lines = (file) => read(file).split("\n").slice(0, -1)
     ACCOUNTS.forEach((name) => writeFileSync(join(folder, name), "0"))
     SEATS.forEach((seat) => mkdirSync(join(folder, seat)))
@@ -78,33 +71,34 @@ export async function roll (t, { start, options = {}, deploys = [ EARLIER, CURRE
         return waitFor(() => hasAll(lines("cancellations").slice(from)), { timeout: 300_000, every: 100, what: `cancellations: ${texts}`, hopeless })
     }
 
-    for (const { release, params, evicts } of deploys) {
+    async function evict () {
+        fleet.forEach((member) => member.hasSeenEviction = true)
+        await server.evict()
+        await cancellations(SEATS, 20)
+    }
+
+    for (const release of [ "earlier", "current", "earlier" ])
         for (let count = 0; count < SIZE; count++) {
-            const args = [ RELEASES[release], release, urlWith(params), JSON.stringify(options), folder ]
+            const args = [ RELEASES[release], release, url, JSON.stringify(options), folder ]
             const child = await startChild(t, new URL("roll-member.mjs", import.meta.url), args,
                 { fairShare: true, execArgv: [ "--disable-warning=IPC_MUTEX_TABLE_CREATED" ] })
             fleet.push({ child, release })
             await child.message("busy", { timeout: 300_000 })
-            if (fleet[0].release !== release)
+            const isMixed = fleet[0].release !== release
+            if (isMixed)
                 await cancellations([ "earlier current", "current earlier" ])
             if (fleet.length > SIZE)
                 await stopOldest()
+            if (server.evict && isMixed && count === 1)
+                await evict()
         }
-        if (evicts) {
-            // The former deploy's reservations have no entry in the ledger.
-            await cancellations(SEATS, 3)
-            fleet.forEach((member) => member.hasSeenEviction = true)
-            await server.evict()
-            await cancellations(SEATS, 20)
-        }
-    }
     while (fleet.length > 0)
         await stopOldest()
 
     const { grants } = check(histories, { order: "none", tokens: true }), reports = lines("reports").map(Number)
     assert.equal(ACCOUNTS.reduce((sum, name) => sum + Number(read(name)), 0), deposits)
     assert.deepEqual(reports, [ ...new Set(reports) ].sort((a, b) => a - b), "no day is reported twice, or after a later one")
-    await using locks = new LockManager(urlWith(), options)
+    await using locks = new LockManager(url, options)
     for (const seat of SEATS)
         assert.equal((await locks.reservation(seat))?.owner, readdirSync(join(folder, seat))[0], `the owner of ${seat}`)
     t.diagnostic(`${grants} grants, ${deposits} deposits, ${reports.length} runs, ${lines("cancellations").length} cancellations, ${losses} lost locks`)
