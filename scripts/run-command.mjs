@@ -53,8 +53,6 @@ function counted (output, ok) {
         sum.passed += Number(passed)
         sum.failed += Number(failed)
     }
-    // See crates/testing/src/stall.rs.
-    sum.forgiven = output.match(/forgiven round: /g)?.length ?? 0
     if (results.length === 0)
         sum.passed = ok ? 1 : 0
     if (!ok && sum.failed === 0)
