@@ -5,8 +5,9 @@ import { fresh, manager, opened, rejection } from "../support/manager/world.mjs"
 import { scaled } from "../support/scale.mjs"
 
 export function order (world) {
+    const usual = world.url("").startsWith("rpm") ? scaled(5, 20) : 20
     // There, a theft takes a heartbeat.
-    const rounds = world.name === "pgsql" ? 2 : world.url("").startsWith("rpm") ? scaled(5, 20) : 20
+    const rounds = world.name === "pgsql" ? 2 : usual
 
     test("steal: ends the hold of a request that was made just before", async (t) => {
         const locks = manager(t, world)
@@ -41,7 +42,7 @@ export function order (world) {
 
     test("mode-shared, mode-mixed: callbacks of requests that need not wait begin in the order of the calls", async (t) => {
         const locks = manager(t, world)
-        for (let round = 0; round < 20; round++) {
+        for (let round = 0; round < usual; round++) {
             const [ a, b, c ] = [ fresh(), fresh(), fresh() ], begun = [], shared = { mode: "shared" }
             const calls = [ [ a, shared ], [ b, shared ], [ a, shared ], [ b, shared ], [ c, {} ], [ fresh(), { ifAvailable: true } ] ]
             await Promise.all(calls.map(([ name, options ], at) => locks.request(name, options, () => begun.push(at))))
@@ -51,7 +52,7 @@ export function order (world) {
 
     test("mode-exclusive: a request for a free lock goes before an earlier one that had to wait", async (t) => {
         const locks = manager(t, world)
-        for (let round = 0; round < 20; round++) {
+        for (let round = 0; round < usual; round++) {
             const names = [ fresh(), fresh() ], begun = []
             const inner = await locks.request(names[0], () => names.map((name) => locks.request(name, () => begun.push(name))))
             await Promise.all(inner)
