@@ -7,7 +7,7 @@ import { endOnSignal } from "./run-files.mjs"
  * Linux shares the processors among sessions first, and each test file and server is a session. So `nice` alone would do nothing:
  * the command gets a session of its own, with a tenth of a share. With less, it would hardly advance on a machine that others keep busy.
  */
-const LOWERED = [ "/bin/sh", "-c", "{ echo 10 > /proc/self/autogroup; } 2> /dev/null; exec /usr/bin/nice -n 10 \"$@\"", "sh" ]
+const LOWERED = [ "/bin/sh", "-c", `{ echo 10 > /proc/self/autogroup; } 2> /dev/null; exec "$(PATH=$PATH:/usr/bin:/bin; command -v nice)" -n 10 "$@"`, "sh" ]
 
 /**
  * A command counts as one test, unless its output has cargo's counts.
