@@ -72,6 +72,8 @@ pub enum Condition {
     NameRefused,
     /// PostgreSQL or its pooler has no connection to spare for a login.
     ServerFull,
+    /// The store has refused a write for lack of room, which the deletion of ended records may make. JavaScript starts a sweep.
+    NoRoom,
     /// The server has too many requests, and has not acted on this one. It may be repeated after the pause.
     Throttled { pause_ms: u16 },
 }
@@ -86,6 +88,7 @@ impl Condition {
             Condition::ShowsId => "shows-id",
             Condition::NameRefused => "name-refused",
             Condition::ServerFull => "server-full",
+            Condition::NoRoom => "no-room",
             Condition::Throttled { .. } => "throttled",
         }
     }

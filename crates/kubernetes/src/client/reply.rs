@@ -4,7 +4,7 @@ use super::Verb;
 use crate::config::{Config, Login};
 use ipc_mutex_backend::net::bounded::LONGEST;
 use ipc_mutex_backend::net::http::Failure;
-use ipc_mutex_core::error::{Error, Kind};
+use ipc_mutex_core::error::{Condition, Error, Kind};
 use reqwest::Response;
 use serde_json::Value;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -99,9 +99,16 @@ impl Reply {
             .token
             .as_ref()
             .map_or_else(|| text.to_owned(), |token| token.mask(text));
-        config
-            .error(kind, &what)
-            .because(String::from_iter(text.chars().take(500)))
+        let cause = String::from_iter(text.chars().take(500));
+        Error {
+            condition: self.exceeds_quota().then_some(Condition::NoRoom),
+            ..config.error(kind, &what).because(cause)
+        }
+    }
+
+    /// Whether a `ResourceQuota` has refused the request. Its reason is `Forbidden`, like that of any admission rule, so only the message tells.
+    fn exceeds_quota(&self) -> bool {
+        self.status == 403 && self.text().contains("exceeded quota")
     }
 }
 

@@ -9,7 +9,7 @@ use super::mutex::SLEEPERS;
 use super::system::{self, Folder};
 use super::table::Table;
 use ipc_mutex_core::clock;
-use ipc_mutex_core::error::{Error, Kind, Result};
+use ipc_mutex_core::error::{Condition, Error, Kind, Result};
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -96,6 +96,15 @@ fn has_users(table: &File) -> io::Result<bool> {
 pub fn choose_folder(given: Option<&Path>) -> Result<PathBuf> {
     let folder = given.map_or_else(system::own_folder, |given| Ok(given.to_path_buf()));
     folder.map_err(|error| Error::new(Kind::Server, "cannot look up this user's home folder").because(error))
+}
+
+/// The error for a file of the folder that cannot be read or written.
+pub fn unusable(message: String, cause: &io::Error) -> Error {
+    let is_full = matches!(cause.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
+    Error {
+        condition: is_full.then_some(Condition::NoRoom),
+        ..Error::new(Kind::Server, message).because(cause)
+    }
 }
 
 /// Opens the table in a folder, and makes it if there is none. `is_given` unless the folder is the default.

@@ -1,5 +1,6 @@
 //! The mark of `once()`: a file per lock, beside the shared lock table. The table cannot keep marks, because it begins anew when its last process has ended.
 
+use super::files::unusable;
 use super::member::Member;
 use super::system;
 use ipc_mutex_core::error::{Error, Kind, Result};
@@ -52,7 +53,7 @@ pub fn change_marks<'a>(member: &Member, changes: impl Iterator<Item = (&'a str,
     let results = batch.into_iter().map(|Applied { path, previous, .. }| {
         previous.map_err(|error| {
             let message = format!("once() cannot use the file {}", path.display());
-            Error::new(Kind::Server, message).because(error)
+            unusable(message, &error)
         })
     });
     results.collect()

@@ -16,7 +16,7 @@ use super::mutex::Inside;
 use super::system::{self, Event};
 use super::table::{Alive, Process, Table};
 use ipc_mutex_core::clock;
-use ipc_mutex_core::error::{Error, Kind, Result};
+use ipc_mutex_core::error::{Condition, Error, Kind, Result};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -239,7 +239,10 @@ impl Member {
             }
             Fault::Damaged => format!("lock table {path} is damaged: end all processes that use it"),
             Fault::Full => format!("lock table {path} is full"),
-            Fault::NoSpace => format!("no space left on the device of lock table {path}"),
+            Fault::NoSpace => {
+                let message = format!("no space left on the device of lock table {path}");
+                return Error::new(Kind::Server, message).with_condition(Condition::NoRoom);
+            }
         };
         Error::new(Kind::Server, message)
     }

@@ -5,10 +5,11 @@
 //! lock, and not one on the record's own file. So a record's file can be deleted without a race.
 
 use super::disk_copy::DiskCopy;
+use super::files::unusable;
 use super::member::Member;
 use super::system::{self, Folder};
 use ipc_mutex_core::clock;
-use ipc_mutex_core::error::{Error, Kind, Result};
+use ipc_mutex_core::error::Result;
 use ipc_mutex_core::reservation::{Answer, Operation, Record, Space, Swap, Terms, split_number};
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, Write};
@@ -26,7 +27,7 @@ pub fn perform_on_reservations(member: &Member, space: Space, operations: Vec<Op
     let (folder, disk_copy) = (&member.files.folder, member.files.disk_copy());
     let failed = |error: &io::Error| {
         let message = format!("{}s cannot use their files in {}", space.name(), folder.path.display());
-        Error::new(Kind::Server, message).because(error)
+        unusable(message, error)
     };
     let (counter, prefix) = (
         folder.path.join(format!("{}s", space.name())),
