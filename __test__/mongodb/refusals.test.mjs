@@ -5,6 +5,7 @@ import { once } from "node:events"
 import { connect, createServer } from "node:net"
 import { after, test } from "node:test"
 import { BSON } from "mongodb"
+import { Sweeper } from "../../lib/reservations/sweeper.js"
 import { fresh } from "../support/manager/world.mjs"
 import { message } from "../support/clients/mongodb.mjs"
 import { atEnd } from "../support/ending.mjs"
@@ -116,4 +117,17 @@ for (const [ what, code, errmsg, advice ] of [
         relay.refuse = ({ writeConcern }) => writeConcern && { code, errmsg }
         await assert.rejects(cycle(locks, fresh()), { code: "ERR_SERVER", message: advice })
         relay.refuse = () => {}
+    })
+
+for (const [ what, reply, startsSweep ] of [
+    [ "a full quota", { code: 8000, errmsg: "you are over your space quota, using 513 MB of 512 MB" }, true ],
+    [ "a full disk", { code: 14031 }, true ],
+    [ "another refusal of Atlas", { code: 8000, errmsg: "cannot create a new collection" }, false ]
+])
+    test(`${what} starts ${startsSweep ? "a" : "no"} sweep`, async (t) => {
+        const { locks, relay } = await relayed(t), sweeps = t.mock.method(Sweeper.prototype, "makeRoom", () => {}).mock
+        relay.refuse = ({ writeConcern }) => writeConcern && reply
+        await assert.rejects(locks.tryLock(fresh()))
+        relay.refuse = () => {}
+        assert.equal(sweeps.callCount(), startsSweep ? 1 : 0)
     })

@@ -2,10 +2,12 @@
 // time limit: 600 s
 import { after, test } from "node:test"
 import assert from "node:assert/strict"
+import { tableUrl } from "../../lib/clients/table.js"
 import { worldOf } from "../jobs/world.mjs"
 import { fresh, manager } from "../support/manager/world.mjs"
 import { watchLeaks } from "../support/leaks.mjs"
 import { noLeftovers, pgbouncer, postgres } from "../support/servers.mjs"
+import { limitPostgres, recoversWhenFull } from "./full.mjs"
 import { HOUR, suite } from "./suite.mjs"
 
 watchLeaks()
@@ -32,3 +34,8 @@ test("locks alone create no table, and close() ends the connections of reservati
     await locks.close()
     await noLeftovers(own)
 })
+
+recoversWhenFull("the table of advisory locks", async (t) => {
+    const own = await postgres(t, OWNED), url = worldOf(own).url(""), recordsUrl = tableUrl(url)
+    return { url, recordsUrl, write: await limitPostgres(own, recordsUrl) }
+}, { reservation: "ERR_SERVER", interrupt: "ERR_SERVER" })
