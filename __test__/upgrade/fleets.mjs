@@ -10,6 +10,7 @@ import { contractStores } from "../support/servers.mjs"
 import { testCopiesOn, testLocalCopies } from "./copies.mjs"
 import { HAND_OVERS } from "./hand-overs.mjs"
 import { sharesInterrupts } from "./interrupts.mjs"
+import { interruptsInOrder } from "./interrupt-history.mjs"
 import { MARKS } from "./marks.mjs"
 import { movesToScheduled } from "./nestjs.mjs"
 import { RELEASES, mutexes as fleet } from "./releases.mjs"
@@ -144,6 +145,8 @@ for (const name of only.length > 0 ? only : STORES)
         if ([ "redis", "pgsql+table" ].includes(name))
             await t.test("NestJS moves from @Cron with @Once to @Scheduled, and each night runs once", (t) =>
                 movesToScheduled(t, place(), RELEASES.earlier, name === "redis" ? {} : { retry: true, record: true }))
+        if ([ "redis", "pgsql+table" ].includes(name))
+            await t.test("under jitter and cuts, an interrupt of either release stops only the calls before it", (t) => interruptsInOrder(t, store))
         for (const each of ROLLS.filter(({ store }) => store === name))
             await t.test(`a busy fleet is upgraded and rolled back, process by process, on ${each.on}`, (t) => roll(t, each))
         if (!hasRecords(name))
