@@ -147,7 +147,7 @@ class Interrupts {
         /** @type {import("./watcher.js").Call} */
         const call = { stop: () => tell(interrupted = new MutexError("ERR_INTERRUPTED", `a later call has interrupted this call for lock "${name}"`)) }
         /**
-         * Like a request for a lock, a step outlasts an outage, and obeys the call's timeout and signal. The step of a try fails at once.
+         * Like a request for a lock, a step outlasts an outage, and obeys the call's timeout and signal. The step of a try fails after `connect_timeout`.
          * @param {(turn: Turn) => Promise<unknown>} attempt
          */
         const step = (attempt) => {
