@@ -95,6 +95,13 @@ for (const title of Object.keys(CALLERS))
             })
         }
 
+        test("the error of a mixed array fails the call, even if another promise outlasts the 10 s", async (t) => {
+            const { call, work, lasts } = await begin(t, title, (promise) => [ false, new Promise(() => {}), promise ]), error = new Error("declined")
+            work.reject(error)
+            assert.deepEqual([ await lasts(LIMIT - 1), await lasts(1) ], [ true, false ])
+            await assert.rejects(call, (thrown) => thrown === error)
+        })
+
         for (const [ kind, shape ] of Object.entries(HANDED_OUT))
             test(`${kind} is handed out at once`, async (t) => {
                 const { call, lasts } = await begin(t, title, shape)
