@@ -54,6 +54,15 @@ test("values of other releases", async (t) => {
         })
     }
 
+    await t.test("a release that hands the lock to another process's waiter writes the time of the grant", async (t) => {
+        const mutex = await opened(t, server.url("heir"))
+        await mutex.acquire()
+        await put("heir-queue/other-1-0000", NOTE.replace("MODE", "exclusive"))
+        await mutex.release()
+        const { owner, since, granted } = JSON.parse((await below("heir-lock"))[0].value)
+        assert.deepEqual([ owner, since, granted > 0 ], [ "other-1", JSON.parse(NOTE).since, true ])
+    })
+
     await t.test("a value has the fields of 2.12.0, in the same order", async (t) => {
         const mutex = await opened(t, server.url("own"))
         await mutex.lock({ shared: true })

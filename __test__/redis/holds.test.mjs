@@ -143,6 +143,17 @@ test("a holder is told when its key is deleted, and does not free what others to
     assert.equal(await server.admin.command("GET", "foo/lock.IPC-Mutex-rpm"), "1700000000000")
 })
 
+// With max_hold, a release goes past the express lane, which has a script of its own.
+for (const limit of [ {}, { max_hold: 6000 } ])
+    test(`a release after an unnoticed loss leaves the next holder its lock${limit.max_hold ? ", with max_hold" : ""}`, async (t) => {
+        const server = await redis(t), key = "foo/lock.IPC-Mutex-rpm"
+        const lock = await (await opened(t, server.url("foo", { ttl: 900, connect_timeout: 60, ...limit }))).lock()
+        const value = (await server.admin.command("GET", key)).replace(/^ipc-mutex:x \S+/, "ipc-mutex:x other")
+        await server.admin.command("SET", key, value, "PX", 900_000)
+        const outcome = await lock.release().catch(({ code }) => code)
+        assert.deepEqual([ await server.admin.command("GET", key), outcome ], [ value, "ERR_LOCK_LOST" ])
+    })
+
 test("close() frees the lock although another mutex keeps the connection open", async (t) => {
     const url = (await redis(t)).url("foo", { ttl: 900, connect_timeout: 60 }), mutex = await opened(t, url), other = await opened(t, url)
     await mutex.lock()

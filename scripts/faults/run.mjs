@@ -9,7 +9,7 @@ import { IN_JAVASCRIPT, IN_RUST, SWITCH, planted, plantedInRust } from "./list.m
 import { tryInNode, tryInRust } from "./trial.mjs"
 
 const { values: { only = [ "" ] } } = parseArgs({ options: { only: { type: "string", multiple: true } } })
-const chosen = [ ...IN_JAVASCRIPT, ...IN_RUST ].filter(({ name }) => only.some((text) => name.includes(text)))
+const chosen = [ ...IN_RUST, ...IN_JAVASCRIPT ].filter(({ name }) => only.some((text) => name.includes(text)))
 
 /** The tests get the seeds and settings of an ordinary run, and the addon of the copy. */
 const ENV = {

@@ -58,8 +58,8 @@ export const OF_STORES = [
     },
     {
         name: "consul: a sweep removes a reservation as soon as the agent's clock has passed its end", // 8e9a9f91
-        changes: [ [ "crates/consul/src/reservation.rs", "date(&self.link)?.millis, TERMS)",
-            "date(&self.link)?.millis, if BROKEN { Terms { sweep_after: Some(0), ..TERMS } } else { TERMS })" ] ],
+        changes: [ [ "crates/consul/src/reservation.rs", "date(link)?.millis, TERMS)",
+            "date(link)?.millis, if BROKEN { Terms { sweep_after: Some(0), ..TERMS } } else { TERMS })" ] ],
         tests: [ [ "__test__/reservations/consul.test.mjs", "a sweep removes a record ten minutes after its end" ] ]
     },
     {
@@ -71,7 +71,7 @@ export const OF_STORES = [
         name: "etcd: a lock that is handed over has no time of its grant", // 661b5183
         changes: [ [ "crates/etcd/src/mutex/release.rs", "&keys::dated(&first.value)",
             "&if BROKEN { first.value.to_vec() } else { keys::dated(&first.value) }" ] ],
-        tests: [ [ "__test__/conformance/etcd.test.mjs", "the time of a holder that has waited is that of its grant" ] ]
+        tests: [ [ "__test__/etcd/formats.test.mjs", "values of other releases" ] ]
     },
     {
         name: "kubernetes: scattered refusals fill the window", // b8249b46
@@ -95,12 +95,12 @@ export const OF_LEASES = [
         name: "lease dated from the answer",
         changes: [ [ "crates/backend/src/request.rs", "self.limit.confirm(span,",
             "let sent = if BROKEN { ipc_mutex_core::clock::now() } else { sent };\nself.limit.confirm(span," ] ],
-        tests: [ [ "crates/runtime/src/tests/leases.rs", "a_grant_that_is_older_than_its_lease_is_never_believed" ] ]
+        tests: [ [ "crates/runtime/src/tests/leases.rs", "a_renewal_counts_from_its_sending" ] ]
     },
     {
         name: "release without owner check",
         changes: inScript("leave.lua", "and holder == owner then\n        call('DEL', MAIN)", "then\n        call('DEL', MAIN)"),
-        tests: [ [ "__test__/conformance/redis.test.mjs", "an abort rejects with the signal's reason, and those behind move up" ] ]
+        tests: [ [ "__test__/redis/holds.test.mjs", "a release after an unnoticed loss leaves the next holder its lock" ] ]
     }
 ]
 
@@ -121,7 +121,7 @@ export const OF_THE_SHARED_TABLE = [
     {
         name: "the successor is not woken",
         changes: [ [ `${TABLE}/table.rs`, "news.push(slot);", "if !BROKEN { news.push(slot); }" ] ],
-        tests: [ [ `${TABLE}/tests/words.rs`, "whoever_dies_and_whatever_others_do_by_the_word" ] ]
+        tests: [ [ `${TABLE}/tests.rs`, "the_same_calls_have_the_same_answers" ] ]
     }
 ]
 

@@ -33,6 +33,23 @@ fn each_hold_lives_by_its_own_proof() {
 }
 
 #[test]
+fn a_renewal_counts_from_its_sending_however_late_it_is_answered() {
+    run("connect_timeout=60", |world| async move {
+        world.held(Mode::Exclusive).await;
+        world.pass(RENEW_EVERY);
+        until("a renewal", || world.server.renew.count() == 1).await;
+        let (request, sent) = (world.server.asked(0), clock::now());
+        world.pass(RENEW_EVERY / 2);
+        world.server.renew.says(Box::new(move |asks| {
+            asks.iter().for_each(|ask| ask.confirmed(sent));
+            Ok(vec![])
+        }));
+        until("the longer lease", || request.lease.is_valid(sent + TTL - SECOND)).await;
+        assert!(!request.lease.is_valid(sent + TTL));
+    });
+}
+
+#[test]
 fn a_renewal_that_fails_takes_nothing_back_and_comes_again_soon() {
     run("connect_timeout=60", |world| async move {
         let call = world.held(Mode::Exclusive).await;
