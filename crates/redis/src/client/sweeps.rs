@@ -69,11 +69,16 @@ impl Sweeps {
             return;
         };
         let (due, others): (Vec<_>, Vec<_>) = cluster.nodes().into_iter().partition(|node| self.is_due(node));
-        let found = join_all(due.iter().map(|node| self.run(client, cluster, node))).await;
-        if found.contains(&true) {
-            others.iter().for_each(|node| self.plan(&node.peer));
-            join_all(others.iter().map(|node| self.run(client, cluster, node))).await;
-        }
+        let others = &others;
+        let leaders = due.iter().map(|node| async move {
+            // At once, so that a `close()` during another node's sweep forgets these too.
+            if self.run(client, cluster, node).await {
+                others.iter().for_each(|node| self.plan(&node.peer));
+            }
+        });
+        join_all(leaders).await;
+        let followers = others.iter().filter(|node| self.is_due(node));
+        join_all(followers.map(|node| self.run(client, cluster, node))).await;
     }
 
     /// Trims each ledger of `node` at most once. Gives whether any page had its yield, or false if the client has closed.
