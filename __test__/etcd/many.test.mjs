@@ -19,6 +19,8 @@ const COUNT = 100
 const params = { ttl: 30, connect_timeout: 30 }
 /** A lease whose end came too late for close() runs out by itself. */
 const IN_TIME = { timeout: 60_000 }
+/** The bytes that HTTP/2 surely lets pass while no reply comes. Its window has 64 KiB, and etcd refills it only after a quarter is used. */
+const SURE_WINDOW = 48 * 1024
 const ids = Array.from({ length: COUNT }, (_, at) => `foo${at}`)
 
 async function openAll (server, params, where) {
@@ -129,16 +131,19 @@ for (const lost of [ "asked for", "released" ])
     test(`many locks are ${lost} once and for all, though their common answer is lost`, async (t) => {
         const server = await etcd(t, { params })
         const proxy = await startProxy(server, t)
-        // Half of them: HTTP/2 lets 48 kB pass for sure while nothing is answered, and all would need 55.
         const all = await openAll(server, {}, proxy.port)
-        const mutexes = all.slice(0, COUNT / 2)
+        // A release takes about 1 kB of the window.
+        const mutexes = all.slice(0, COUNT / 5)
         const held = async () => (await server.admin.keys()).length
         const asking = lost === "asked for"
         const before = asking ? undefined : await lockAll(mutexes)
+        const sentBefore = proxy.bytes.requests
         proxy.dropReplies()
         const answered = asking ? lockAll(mutexes) : releaseAll(before)
         const wanted = asking ? mutexes.length : 0
         await waitFor(async () => await held() === wanted, { timeout: 20_000, what: `${wanted} to be held at the server` })
+        const sent = proxy.bytes.requests - sentBefore
+        assert.ok(sent < SURE_WINDOW, `${sent} bytes have passed only by chance: use fewer locks`)
         await proxy.pass()
         const locks = await answered
         assert.equal(await held(), wanted)
