@@ -211,7 +211,10 @@ export declare function laneOf(mutex: number): number
 /** Removes the mark. Returns the previous mark, or 0. */
 export declare function localClearMark(id: string): number
 
-/** As `localSnapshot`, but the only waiter shown is the first of process `pid`. `of_cluster` chooses the table of `mpm:`. */
+/**
+ * As `localSnapshot`, but the only waiter shown is the first of process `pid`. With the `pid` 0, it shows only the first holder.
+ * `of_cluster` chooses the table of `mpm:`.
+ */
 export declare function localHolders(id: string, pid: number, ofCluster: boolean): string
 
 /** What the handle's owner needs to take locks by name; undefined where there can be no view of that. */
@@ -262,8 +265,8 @@ export declare function machineChangeMarks(session: number, calls: string): bool
 /** Ends all that the threads of a process have in the table of `machinePrivate`. */
 export declare function machineEvict(pid: number): void
 
-/** As `machineSnapshot`, but the only waiter shown is the first of this process. */
-export declare function machineHolders(session: number, handle: number): string | Failure
+/** As `machineSnapshot`, but the only waiter shown is the first of this process. Without `with_waiter`, it shows only the first holder. */
+export declare function machineHolders(session: number, handle: number, withWaiter: boolean): string | Failure
 
 /** Whether a living process holds the lock by a request. */
 export declare function machineIsTaken(session: number, handle: number): boolean | Failure
@@ -340,7 +343,7 @@ export declare function remoteGraceLeft(env: number, call: number, mutex: number
 /** The mutex's holds are lost unless the next call comes within `limit` milliseconds. */
 export declare function remoteHeartbeat(mutex: number, limit: number): void
 
-/** As `remoteQuery`, but without waiters. `with_waiters` shows those at the server, and the first that still waits inside this process. */
+/** As `remoteQuery`, but perhaps only one holder. `with_waiters` shows all holders, the waiters at the server, and the first inside this process. */
 export declare function remoteHolders(env: number, call: number, mutex: number, id: string, withWaiters: boolean): void
 
 /**

@@ -313,11 +313,14 @@ pub fn machine_snapshot(session: u32, handle: u32) -> guard::Result<Either<Strin
     })
 }
 
-/// As `machineSnapshot`, but the only waiter shown is the first of this process.
+/// As `machineSnapshot`, but the only waiter shown is the first of this process. Without `with_waiter`, it shows only the first holder.
 #[napi]
-pub fn machine_holders(session: u32, handle: u32) -> guard::Result<Either<String, Failure>> {
+pub fn machine_holders(session: u32, handle: u32, with_waiter: bool) -> guard::Result<Either<String, Failure>> {
     guard::run(|| {
-        let seen = find_session(session).and_then(|joined| joined.session.holders(Handle(handle)));
+        let seen = find_session(session).and_then(|joined| match with_waiter {
+            true => joined.session.holders(Handle(handle)),
+            false => joined.session.first_holder(Handle(handle)),
+        });
         or_failure(seen.map(|seen| snapshot_json(&shown(seen))))
     })
 }

@@ -302,7 +302,7 @@ pub fn remote_query(env: u32, call: u32, mutex: u32, id: Option<String>) -> guar
     })
 }
 
-/// As `remoteQuery`, but without waiters. `with_waiters` shows those at the server, and the first that still waits inside this process.
+/// As `remoteQuery`, but perhaps only one holder. `with_waiters` shows all holders, the waiters at the server, and the first inside this process.
 #[napi]
 pub fn remote_holders(env: u32, call: u32, mutex: u32, id: String, with_waiters: bool) -> guard::Result<()> {
     guard::run(|| {

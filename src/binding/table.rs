@@ -325,13 +325,16 @@ pub fn cluster_snapshot(id: String) -> guard::Result<String> {
     guard::run(|| snapshot_json(&shown(Cluster::table().snapshot(&id))))
 }
 
-/// As `localSnapshot`, but the only waiter shown is the first of process `pid`. `of_cluster` chooses the table of `mpm:`.
+/// As `localSnapshot`, but the only waiter shown is the first of process `pid`. With the `pid` 0, it shows only the first holder.
+/// `of_cluster` chooses the table of `mpm:`.
 #[napi]
 pub fn local_holders(id: String, pid: u32, of_cluster: bool) -> guard::Result<String> {
     guard::run(|| {
-        let seen = match of_cluster {
-            true => Cluster::table().holders(&id, pid),
-            false => Process::table().holders(&id, pid),
+        let seen = match (of_cluster, pid) {
+            (true, 0) => Cluster::table().first_holder(&id),
+            (true, _) => Cluster::table().holders(&id, pid),
+            (false, 0) => Process::table().first_holder(&id),
+            (false, _) => Process::table().holders(&id, pid),
         };
         snapshot_json(&shown(seen))
     })

@@ -9,10 +9,25 @@
 use super::net::tls::DetachedTls;
 use super::{Identity, LockRequest, Owner};
 use crate::url::Server;
+use async_trait::async_trait;
 use ipc_mutex_core::time::Moment;
 use std::net::SocketAddr;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
+
+/// What a [`Backend`](crate::Backend) does for its lane, on the runtime's thread.
+#[async_trait(?Send)]
+pub trait LaneSupport {
+    /// Where the lane leads. `None` if this URL or server allows no lane.
+    fn router(&self) -> Option<Box<dyn Router>>;
+
+    /// Takes over an ask that was granted on the lane, where the question for it was sent at `sent`: from now on it is looked after like any hold.
+    fn adopt(&self, ask: Rc<LockRequest>, sent: Moment);
+
+    /// Sees to it that nothing more arrives at the server by a connection of the lane which may still carry a request for `id`.
+    async fn cut(&self, id: &str, line: &Name) -> ipc_mutex_core::error::Result<()>;
+}
 
 /// Names the way to one node of a server. Never 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,6 +1,6 @@
 //! The limit of one hold (`maxHold`, `extend()`), and the leases that keep within it. No clock is read here.
 //!
-//! On most servers the limit is only a moment at which the runtime releases the hold. Where [each hold expires by itself](crate::Backend::expires_holds),
+//! On most servers the limit is only a moment at which the runtime releases the hold. Where [each hold expires by itself](crate::BackendTerms::expires_holds),
 //! the limit is *stored*: a message asks for a *span* that ends with the limit, in place of the `ttl`, so a crash frees the lock by then.
 //!
 //! Messages can overtake each other, so an ordinary message must never replace a longer span at the server with a shorter one. Only a *shortening* does:

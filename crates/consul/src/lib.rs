@@ -52,8 +52,8 @@ use client::plain_keys::PlainKeys;
 use client::route::Priority;
 use ipc_mutex_backend::url::Server;
 use ipc_mutex_backend::{
-    AcquireError, Backend, Capabilities, Context, Descriptor, Grant, LockRequest, MarkStorage, Owner, RecordStorage,
-    Released, Snapshot, Snapshots,
+    AcquireError, Backend, BackendTerms, Capabilities, Context, Descriptor, Extent, Grant, LockRequest, MarkStorage,
+    Owner, RecordStorage, Released, Snapshot, Snapshots,
 };
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::Result;
@@ -135,10 +135,10 @@ impl Consul {
 
 #[async_trait(?Send)]
 impl Backend for Consul {
-    fn terms(&self) -> LeaseConfig {
+    fn terms(&self) -> BackendTerms {
         let ttl = self.session.options.ttl;
         let renew_every = ttl / 2;
-        LeaseConfig { ttl, renew_every }
+        BackendTerms::new(LeaseConfig { ttl, renew_every })
     }
 
     fn answered_recently(&self) -> bool {
@@ -167,7 +167,7 @@ impl Backend for Consul {
         gone
     }
 
-    async fn query(&self, id: Arc<str>) -> Result<Snapshot> {
+    async fn query(&self, id: Arc<str>, _extent: Extent) -> Result<Snapshot> {
         query::one(&self.mutexes, &id).await
     }
 
@@ -179,7 +179,7 @@ impl Backend for Consul {
         Some(&self.plain_keys)
     }
 
-    async fn list(&self, _known: BTreeSet<Arc<str>>) -> Result<Snapshots> {
+    async fn list(&self, _known: BTreeSet<Arc<str>>, _prefixes: &[String]) -> Result<Snapshots> {
         query::all(&self.mutexes).await
     }
 

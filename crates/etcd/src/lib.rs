@@ -41,8 +41,8 @@ use client::cluster::Cluster;
 use futures_util::stream::{self, StreamExt};
 use ipc_mutex_backend::url::Server;
 use ipc_mutex_backend::{
-    AcquireError, Backend, Capabilities, Context, Descriptor, Grant, LockRequest, MarkStorage, Owner, RecordStorage,
-    Released, Snapshot, Snapshots,
+    AcquireError, Backend, BackendTerms, Capabilities, Context, Descriptor, Extent, Grant, LockRequest, MarkStorage,
+    Owner, RecordStorage, Released, Snapshot, Snapshots,
 };
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind, Result};
@@ -125,11 +125,11 @@ async fn name_stranger(error: Error, server: &Server, deadline: Instant) -> Erro
 
 #[async_trait(?Send)]
 impl Backend for Etcd {
-    fn terms(&self) -> LeaseConfig {
-        LeaseConfig {
+    fn terms(&self) -> BackendTerms {
+        BackendTerms::new(LeaseConfig {
             ttl: self.cluster.ttl,
             renew_every: self.cluster.ttl / 3,
-        }
+        })
     }
 
     fn answered_recently(&self) -> bool {
@@ -158,8 +158,8 @@ impl Backend for Etcd {
         renewal::renew_all(&self.mutexes, requests).await
     }
 
-    async fn query(&self, id: Arc<str>) -> Result<Snapshot> {
-        query::one(&self.cluster, &id).await
+    async fn query(&self, id: Arc<str>, extent: Extent) -> Result<Snapshot> {
+        query::one(&self.cluster, &id, extent).await
     }
 
     fn marks(&self) -> &dyn MarkStorage {
@@ -170,7 +170,7 @@ impl Backend for Etcd {
         Some(&self.reservations)
     }
 
-    async fn list(&self, _known: BTreeSet<Arc<str>>) -> Result<Snapshots> {
+    async fn list(&self, _known: BTreeSet<Arc<str>>, _prefixes: &[String]) -> Result<Snapshots> {
         query::all(&self.cluster).await
     }
 

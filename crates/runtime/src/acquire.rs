@@ -175,7 +175,7 @@ async fn try_once(server: &RemoteServer, request: &Request, deadline: Instant) -
             .await
             .unwrap_or_else(|_| Err(undecided(server, request)))?;
     }
-    if server.backend.bounds_tries() {
+    if server.backend.terms().bounds_tries {
         return attempt(server, request).await;
     }
     let answer = server.health.within(deadline, attempt(server, request)).await;

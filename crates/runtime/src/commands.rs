@@ -64,6 +64,7 @@ pub enum Waiters {
     All,
     /// Those at the server, and the first of those that still wait inside this process.
     FirstInside,
+    /// The caller needs only one of the holders.
     None,
 }
 

@@ -43,7 +43,9 @@ pub fn enter(server: &Rc<RemoteServer>, request: &Rc<Request>) {
 /// release, which may have freed the lock. The lane ensures that the local queue of an adopted hold is empty, so `enter` admits the hold at once.
 pub fn adopt(server: &Rc<RemoteServer>, request: &Rc<Request>, stage: Stage, sent: Moment, unanswered: bool) {
     if request.phase() == Phase::Held {
-        server.backend.adopt(request.spec().clone(), sent);
+        if let Some(lane) = server.backend.express() {
+            lane.adopt(request.spec().clone(), sent);
+        }
         server.doubt_if_flushed_since(sent);
         wake_renewer_for(server, request);
     }

@@ -8,7 +8,7 @@ use super::commands::Waiters;
 use super::lists::ListCall;
 use super::server::{RemoteServer, no_answer};
 use futures_util::FutureExt;
-use ipc_mutex_backend::{Info, Snapshot, Snapshots, catch_panic};
+use ipc_mutex_backend::{Extent, Info, Snapshot, Snapshots, catch_panic};
 use ipc_mutex_core::error::{Error, Kind, Result};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -45,7 +45,11 @@ pub async fn one(server: &RemoteServer, id: Arc<str>, waiters: Waiters) -> Resul
     };
     server.caught_up(current).await;
     still_open(server, "the mutex was closed")?;
-    let mut snapshot = repeat_if_cut(server, || server.backend.query(id.clone())).await?;
+    let extent = match waiters {
+        Waiters::All | Waiters::FirstInside => Extent::Everybody,
+        Waiters::None => Extent::FirstHolder,
+    };
+    let mut snapshot = repeat_if_cut(server, || server.backend.query(id.clone(), extent)).await?;
     match waiters {
         Waiters::All => snapshot.pending.extend(waiting_inside(server, &id, usize::MAX)),
         Waiters::FirstInside => snapshot.pending.extend(waiting_inside(server, &id, 1)),
@@ -57,7 +61,7 @@ pub async fn one(server: &RemoteServer, id: Arc<str>, waiters: Waiters) -> Resul
 /// Everybody at every lock of the server, in the order of the ids; `known` are those of this process.
 async fn all(server: &RemoteServer, known: BTreeSet<Arc<str>>, prefixes: &[String]) -> Result<Snapshots> {
     still_open(server, "the lock manager was closed")?;
-    let mut all: BTreeMap<_, _> = repeat_if_cut(server, || server.backend.list_within(known.clone(), prefixes))
+    let mut all: BTreeMap<_, _> = repeat_if_cut(server, || server.backend.list(known.clone(), prefixes))
         .await?
         .into_iter()
         .collect();

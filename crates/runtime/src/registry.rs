@@ -217,7 +217,7 @@ impl Registry {
     fn seat(&self, mutex: MutexId) {
         let mutexes = self.mutexes.borrow();
         if let (Some(open), Some(express)) = (mutexes.get(&mutex), self.process.express.upgrade())
-            && let Some(router) = open.server.backend.express_router()
+            && let Some(router) = open.server.backend.express().and_then(|lane| lane.router())
         {
             let (server, terms) = (&open.server.url, open.server.terms);
             let place = Place {
@@ -256,7 +256,7 @@ impl Registry {
             .fenced(ask.fenced)
             .deferring_token(ask.defers_token)
             .for_job(ask.is_job)
-            .limited(ask.max_hold, open.server.backend.expires_holds())
+            .limited(ask.max_hold, open.server.backend.terms().expires_holds)
             .shown_as(ask.label.or_else(|| open.label.clone()), open.thread, clock::wall_ms());
         let request = Request::new(serial, Caller { call, mutex }, spec, presence, open.server.timeout());
         lifecycle::enter(&open.server, &Rc::new(request));

@@ -138,8 +138,10 @@ async fn settle(server: &RemoteServer, request: &Request, mut late: Late) -> Res
         // JavaScript gives up its socket too, because the server may deny this user the right to end the connection in `cut` below.
         server.process.sink.notify(late.socket, Notice::LineGivenUp);
     }
-    if !matches!(answered, Ok(Ok(_))) {
-        catch_panic(server.backend.cut(&request.spec().id, &late.line)).await?;
+    if !matches!(answered, Ok(Ok(_)))
+        && let Some(lane) = server.backend.express()
+    {
+        catch_panic(lane.cut(&request.spec().id, &late.line)).await?;
     }
     request.settled();
     Ok(())

@@ -7,7 +7,7 @@ mod programs;
 mod stopped_clock;
 
 use ipc_mutex_backend::{
-    AcquireError, Attempt, Backend, Context, Event, Grant, Identity, LockRequest, Owner, Released,
+    AcquireError, Attempt, Backend, Context, Event, Extent, Grant, Identity, LockRequest, Owner, Released,
 };
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::Error;
@@ -107,7 +107,15 @@ pub async fn granted(waiter: JoinHandle<Result<Grant, AcquireError>>) -> Grant {
 /// Waits until as many wait as expected.
 pub async fn pending(process: &Process, count: usize) {
     let until = Instant::now() + LIMIT;
-    while process.backend.query("lock".into()).await.unwrap().pending.len() != count {
+    while process
+        .backend
+        .query("lock".into(), Extent::Everybody)
+        .await
+        .unwrap()
+        .pending
+        .len()
+        != count
+    {
         assert!(Instant::now() < until, "the queue did not reach {count}");
         tokio::time::sleep(Duration::from_millis(2)).await;
     }

@@ -107,6 +107,7 @@ class TestModel extends SpmModel {
 
     async queryHolders () {
         this.#link.onUse?.(this.session)
+        this.#link.check()
         return super.queryHolders()
     }
 

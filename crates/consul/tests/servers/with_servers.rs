@@ -3,7 +3,7 @@
 use ipc_mutex_backend::options::{Credentials, Own, RemoteOptions, Tls};
 use ipc_mutex_backend::secret::Secret;
 use ipc_mutex_backend::url::{Address, Server};
-use ipc_mutex_backend::{Attempt, Event, LockRequest, Owner, Released};
+use ipc_mutex_backend::{Attempt, Event, Extent, LockRequest, Owner, Released};
 use ipc_mutex_consul::options::Options;
 use ipc_mutex_consul::{STORE, connect};
 use ipc_mutex_core::clock;
@@ -238,7 +238,7 @@ fn a_query_shows_the_holders_token_and_each_reader_gets_a_larger_one_of_its_own(
         let (p1, p2) = (process(&server, "p1").await, process(&server, "p2").await);
         let (w, r1, r2) = (exclusive("w"), shared("r1"), shared("r2"));
         let token = take(&p1, &w).await.token;
-        let held = p2.backend.query("lock".into()).await.unwrap().held;
+        let held = p2.backend.query("lock".into(), Extent::Everybody).await.unwrap().held;
         assert_eq!((held[0].token, held[0].label.as_deref()), (token, Some("some label")));
         let first = begin(&p1, &r1);
         pending(&p1, 1).await;
@@ -483,7 +483,7 @@ fn an_old_contender_excludes_and_is_excluded() {
         assert_eq!(server.put(&acquire).await, "false");
         free(&p1, &a).await;
         assert_eq!(server.put(&acquire).await, "true");
-        let held = p1.backend.query("lock".into()).await.unwrap().held;
+        let held = p1.backend.query("lock".into(), Extent::Everybody).await.unwrap().held;
         assert!(held.len() == 1 && held[0].pid.is_none() && held[0].host.is_none());
         assert!(busy(&p1, Mode::Exclusive).await && busy(&p1, Mode::Shared).await);
         let waiting = begin(&p1, &r);
@@ -604,7 +604,7 @@ fn a_holder_that_renews_keeps_the_lock_while_others_look_after_it() {
             lives_on(&p1, &r1).await;
             lives_on(&p3, &w).await;
             assert!(!waiting.is_finished());
-            let held = p1.backend.query("lock".into()).await.unwrap().held;
+            let held = p1.backend.query("lock".into(), Extent::Everybody).await.unwrap().held;
             clock.elapsed() > 4 * TTL && held.len() == 1
         };
         clock

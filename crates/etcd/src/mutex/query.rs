@@ -3,8 +3,8 @@
 use super::keys::{self, Keys, SHARED, info_of};
 use crate::client::cluster::Cluster;
 use crate::client::kv::{PROBE, every, pairs};
-use etcd_client::{KeyValue, Txn, TxnOp};
-use ipc_mutex_backend::{Snapshot, Snapshots};
+use etcd_client::{GetOptions, KeyValue, Txn, TxnOp};
+use ipc_mutex_backend::{Extent, Snapshot, Snapshots};
 use ipc_mutex_core::error::Result;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,13 +12,17 @@ use std::sync::Arc;
 /// How many keys are read together where there may be many.
 const PAGE: u32 = 1000;
 
-pub async fn one(cluster: &Cluster, id: &str) -> Result<Snapshot> {
+pub async fn one(cluster: &Cluster, id: &str, extent: Extent) -> Result<Snapshot> {
     let keys = Keys::new(id);
-    let reads = [
-        TxnOp::get(&*keys.main, None),
-        keys::all(&keys.readers),
-        keys::all(&keys.queue),
-    ];
+    let main = TxnOp::get(&*keys.main, None);
+    let reads = match extent {
+        Extent::Everybody => vec![main, keys::all(&keys.readers), keys::all(&keys.queue)],
+        Extent::FirstHolder => {
+            // Unsorted, because the server reads every key that it sorts.
+            let any = GetOptions::new().with_prefix().with_limit(1);
+            vec![main, TxnOp::get(&*keys.readers, Some(any))]
+        }
+    };
     let answers = cluster.read(Txn::new().and_then(reads)).await?.response.op_responses();
     Ok(shown([0, 1, 2].map(|index| pairs(&answers, index))))
 }

@@ -23,6 +23,15 @@ pub struct Opened {
     pub handle: Handle,
 }
 
+/// Who is in a snapshot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Shown {
+    Everybody,
+    /// All holders, and the first waiter of the process with this pid.
+    HoldersAndWaiterOf(u32),
+    FirstHolder,
+}
+
 /// The handle is not open, or the owner was never made or has gone away.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Unknown;
@@ -499,10 +508,13 @@ impl State {
         }
     }
 
-    /// With `waiter_of`, the only waiter shown is the first of that process.
-    pub(super) fn snapshot(&mut self, id: &str, waiter_of: Option<u32>) -> Snapshot {
+    pub(super) fn snapshot(&mut self, id: &str, shown: Shown) -> Snapshot {
+        let (most_holders, most, waiter_of) = match shown {
+            Shown::Everybody => (usize::MAX, usize::MAX, None),
+            Shown::HoldersAndWaiterOf(pid) => (usize::MAX, 1, Some(pid)),
+            Shown::FirstHolder => (1, 0, None),
+        };
         let is_wanted = |who: &Who| waiter_of.is_none_or(|pid| pid == who.pid);
-        let most = waiter_of.map_or(usize::MAX, |_| 1);
         self.show_name(id);
         let Some(lock) = self.table.key(id) else {
             return Snapshot::default();
@@ -528,7 +540,7 @@ impl State {
             token: one.token,
             tag: one.tag.clone(),
         };
-        let mut held: Vec<_> = self.table.holders(id).map(info).collect();
+        let mut held: Vec<_> = self.table.holders(id).take(most_holders).map(info).collect();
         let waiters = self.table.waiters(id).filter(|one| is_wanted(&one.tag.who));
         let mut pending: Vec<_> = waiters.take(most).map(info).collect();
         if let [holder] = held.as_mut_slice()

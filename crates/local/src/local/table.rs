@@ -3,7 +3,7 @@
 use super::deliver::{Deliver, Granted, Stolen};
 use super::names::Place;
 use super::stamps::Stamp;
-use super::state::{NOBODY, State};
+use super::state::{NOBODY, Shown, State};
 pub use super::state::{Opened, Unknown};
 use super::sync::Mutex;
 use super::who::{Snapshot, Who};
@@ -196,12 +196,17 @@ impl LocalTable {
 
     /// Everybody at lock `id`.
     pub fn snapshot(&self, id: &str) -> Snapshot {
-        self.guarded.lock().state.snapshot(id, None)
+        self.guarded.lock().state.snapshot(id, Shown::Everybody)
     }
 
     /// The holders of lock `id`, and the first waiter of process `pid`.
     pub fn holders(&self, id: &str, pid: u32) -> Snapshot {
-        self.guarded.lock().state.snapshot(id, Some(pid))
+        self.guarded.lock().state.snapshot(id, Shown::HoldersAndWaiterOf(pid))
+    }
+
+    /// The first holder of lock `id`, and no waiter.
+    pub fn first_holder(&self, id: &str) -> Snapshot {
+        self.guarded.lock().state.snapshot(id, Shown::FirstHolder)
     }
 
     /// How many mutex objects are open.

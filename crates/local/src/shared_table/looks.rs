@@ -159,6 +159,13 @@ impl Table {
         Ok((held, self.all_seen(Vec::from_iter(first_own))?))
     }
 
+    /// The first holder of that lock, and no waiter.
+    pub fn first_holder(&self, handle: Handle, slot: u32) -> Result<Crowd> {
+        let at = self.inflated(self.memory.load(self.own(handle, slot)? + HANDLE_PLACE)?)?;
+        let first = self.memory.find_member(holders(at), |_| Ok(true))?;
+        Ok((self.all_seen(Vec::from_iter(first))?, Vec::new()))
+    }
+
     /// Holders and waiters of all locks that are held or waited for, with their ids.
     pub fn snapshots(&self) -> Result<Vec<(String, Crowd)>> {
         let (mut all, mut count) = (Vec::new(), 0);

@@ -227,6 +227,12 @@ impl Session {
         self.enter(0, |table, _| table.holders(handle, self.slot))
     }
 
+    /// The first holder of a lock. The holds of dead processes end before.
+    pub fn first_holder(&self, handle: Handle) -> Result<Crowd> {
+        self.member.sweep()?;
+        self.enter(0, |table, _| table.first_holder(handle, self.slot))
+    }
+
     /// Holders and waiters of all locks, with their ids.
     pub fn snapshots(&self) -> Result<Vec<(String, Crowd)>> {
         self.member.sweep()?;

@@ -2,7 +2,7 @@
 
 use ipc_mutex_backend::options::{Credentials, RemoteOptions};
 use ipc_mutex_backend::url::{Address, Server};
-use ipc_mutex_backend::{AcquireError, Attempt, Event, Released};
+use ipc_mutex_backend::{AcquireError, Attempt, Event, Extent, Released};
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind};
 use ipc_mutex_core::mode::Mode;
@@ -291,7 +291,7 @@ async fn contemporaries(a: &Process, plain: &Client) {
     let ask = exclusive("c1");
     let waiter = begin(a, &ask);
     becomes(plain, WAITING, 1).await;
-    let seen = a.backend.query("lock".into()).await.unwrap();
+    let seen = a.backend.query("lock".into(), Extent::Everybody).await.unwrap();
     assert_eq!((seen.held[0].host.as_deref(), seen.held[0].pid), (None, None));
     assert_eq!(seen.pending[0].label.as_deref(), Some("some label"));
     plain
@@ -387,7 +387,7 @@ async fn together(a: &Process, b: &Process, plain: &Client) {
     let readers: Vec<_> = (1..=12).map(|n| shared(&format!("t{n}"))).collect();
     let waiters: Vec<_> = readers.iter().map(|ask| begin(a, ask)).collect();
     becomes(plain, WAITING, 1).await;
-    let seen = b.backend.query("lock".into()).await.unwrap();
+    let seen = b.backend.query("lock".into(), Extent::Everybody).await.unwrap();
     assert_eq!((seen.held.len(), seen.pending.len()), (1, 1));
     wait_as_one(a, 12).await;
     free(b, &holder).await;
@@ -399,7 +399,15 @@ async fn together(a: &Process, b: &Process, plain: &Client) {
     tokens.dedup();
     assert_eq!(tokens.len(), 12, "each has a token of its own");
     becomes(plain, LOCKS, 1).await;
-    assert_eq!(a.backend.query("lock".into()).await.unwrap().held.len(), 12);
+    assert_eq!(
+        a.backend
+            .query("lock".into(), Extent::Everybody)
+            .await
+            .unwrap()
+            .held
+            .len(),
+        12
+    );
     for (n, ask) in readers.iter().enumerate() {
         assert!(busy(b, Mode::Exclusive).await, "{n} of 12 have left");
         assert_eq!(free(a, ask).await, Released::Freed);
@@ -411,7 +419,7 @@ async fn together(a: &Process, b: &Process, plain: &Client) {
 /// behind the answer to another all have tried in vain. The same for the questions whether they may join.
 async fn wait_as_one(process: &Process, count: usize) {
     assert!(busy(process, Mode::Shared).await);
-    let seen = process.backend.query("lock".into()).await.unwrap();
+    let seen = process.backend.query("lock".into(), Extent::Everybody).await.unwrap();
     assert_eq!(seen.pending.len(), count);
 }
 

@@ -3,7 +3,7 @@
 use super::world::{MODELS, Model, NEAR, Setup, World, millis, secs};
 use crate::format::GRANTS_PER_WRITE;
 use futures_util::future::{FutureExt, join, join_all};
-use ipc_mutex_backend::{Attempt, Backend};
+use ipc_mutex_backend::{Attempt, Backend, Extent};
 use ipc_mutex_core::clock;
 use ipc_mutex_core::mode::Mode;
 
@@ -22,7 +22,13 @@ fn a_full_record_admits_a_thief_and_later_all_who_wait_outside() {
         });
         world.run(&world.start(NEAR), async |thief| {
             clock::sleep(millis(100)).await;
-            let queued = thief.engine.query("a".into()).await.unwrap().pending.len();
+            let queued = thief
+                .engine
+                .query("a".into(), Extent::Everybody)
+                .await
+                .unwrap()
+                .pending
+                .len();
             assert!((1..8).contains(&queued), "{queued}");
             assert!(!thief.is_free("a", Mode::Exclusive).await);
             let theft = thief.request("a", Mode::Exclusive, Attempt::Steal);

@@ -2,7 +2,7 @@
 
 use super::world::{Model, NEAR, Options, Process, World, millis, secs};
 use futures_util::future::{join, join_all};
-use ipc_mutex_backend::Backend;
+use ipc_mutex_backend::{Backend, Extent};
 use ipc_mutex_core::clock;
 use ipc_mutex_core::mode::{Mode, Permits};
 use std::cell::Cell;
@@ -99,7 +99,13 @@ fn a_query_shows_the_backlog_of_its_own_process() {
     }
     let [others, own] = [&holder, &waiter].map(|process| {
         world.run(process, async |process| {
-            process.engine.query("pool".into()).await.unwrap().pending.len()
+            process
+                .engine
+                .query("pool".into(), Extent::Everybody)
+                .await
+                .unwrap()
+                .pending
+                .len()
         })
     });
     assert!(others < 30 && own == 50, "{others} and {own}");

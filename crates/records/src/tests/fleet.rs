@@ -4,7 +4,7 @@ use super::world::{Check, MODELS, Model, NEAR, Options, Process, World, millis, 
 use crate::format::Heartbeat;
 use crate::store::Space;
 use futures_util::future::join_all;
-use ipc_mutex_backend::{Attempt, Backend, Event, LockRequest};
+use ipc_mutex_backend::{Attempt, Backend, Event, Extent, LockRequest};
 use ipc_mutex_core::clock;
 use ipc_mutex_core::mode::{Mode, Permits};
 use std::rc::Rc;
@@ -128,7 +128,9 @@ fn sealed_by_mistake(held: Duration) -> (World, Rc<Process>, Rc<Process>) {
     world.run(&owner, async |owner| owner.lock("a").await);
     world.pass(held).unwrap();
     world.server.step(secs(15));
-    let snapshot = world.run(&observer, async |observer| observer.engine.query("a".into()).await);
+    let snapshot = world.run(&observer, async |observer| {
+        observer.engine.query("a".into(), Extent::Everybody).await
+    });
     assert!(snapshot.unwrap().is_empty());
     (world, owner, observer)
 }

@@ -3,7 +3,7 @@
 use super::world::{Check, Model, NEAR, World, millis, secs, within};
 use crate::format::LockRecord;
 use crate::store::Space;
-use ipc_mutex_backend::{AcquireError, Attempt, Backend, LockRequest, MarkStorage, Owner};
+use ipc_mutex_backend::{AcquireError, Attempt, Backend, Extent, LockRequest, MarkStorage, Owner};
 use ipc_mutex_core::fuzz::fuzz;
 use ipc_mutex_core::mode::{Mode, Permits};
 use serde_json::{Value, json};
@@ -57,7 +57,7 @@ fn format_1_is_written_as_recorded() {
             (PERMITS, Attempt::Wait),
         ] {
             let owner = Owner(format!("{attempt:?}").into());
-            let request = LockRequest::new("a".into(), owner.clone(), mode, attempt, process.engine.terms());
+            let request = LockRequest::new("a".into(), owner.clone(), mode, attempt, process.engine.terms().lease);
             within(
                 millis(10),
                 process.acquire(&Rc::new(request.shown_as(Some(owner.0), 7, 9))),
@@ -79,7 +79,7 @@ fn format_1_is_written_as_recorded() {
 fn format_1_is_read_as_recorded() {
     let world = world_with(&RECORDED);
     world.run(&world.start(NEAR), async |process| {
-        let snapshot = process.engine.query("a".into()).await.unwrap();
+        let snapshot = process.engine.query("a".into(), Extent::Everybody).await.unwrap();
         let entries = snapshot.held.iter().chain(&snapshot.pending);
         let shown: Vec<_> = entries
             .map(|info| (info.mode, info.token, info.label.as_deref()))
@@ -109,7 +109,16 @@ fn an_unreadable_or_later_lock_counts_as_held_and_is_never_written() {
         let world = world_with(&[(Space::Lock, "a", body)]);
         world.run(&world.start(NEAR), async |process| {
             assert!(!process.is_free("a", Mode::Shared).await);
-            assert_eq!(process.engine.query("a".into()).await.unwrap().held.len(), 1);
+            assert_eq!(
+                process
+                    .engine
+                    .query("a".into(), Extent::Everybody)
+                    .await
+                    .unwrap()
+                    .held
+                    .len(),
+                1
+            );
             let [waiter, thief] = [Attempt::Wait, Attempt::Steal].map(|how| process.request("a", Mode::Exclusive, how));
             assert_eq!(within(secs(30), process.acquire(&waiter)).await, None);
             let cause = waiter.explanation().unwrap();
@@ -142,7 +151,16 @@ fn unknown_fields_are_kept_and_an_unknown_mode_is_exclusive() {
     world.run(&world.start(NEAR), async |process| {
         let reader = process.request("a", Mode::Shared, Attempt::Wait);
         assert_eq!(within(secs(1), process.acquire(&reader)).await, None);
-        assert_eq!(process.engine.query("a".into()).await.unwrap().pending.len(), 1);
+        assert_eq!(
+            process
+                .engine
+                .query("a".into(), Extent::Everybody)
+                .await
+                .unwrap()
+                .pending
+                .len(),
+            1
+        );
         process.release(&reader).await;
     });
     assert_eq!(
@@ -162,7 +180,7 @@ fn whatever_is_stored_a_query_and_a_try_end_and_an_unreadable_lock_stays_held() 
         world.server.set(&Space::Lock.key("a"), Some(lock.into()));
         let is_foreign = LockRecord::decode(world.server.get(&Space::Lock.key("a")).as_ref()).is_foreign();
         world.run(&world.start(NEAR), async move |process| {
-            let snapshot = process.engine.query("a".into()).await.unwrap();
+            let snapshot = process.engine.query("a".into(), Extent::Everybody).await.unwrap();
             let outcome = process
                 .engine
                 .acquire(process.request("a", PERMITS, Attempt::Try))

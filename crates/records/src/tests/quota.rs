@@ -17,7 +17,7 @@ fn worlds() -> impl Iterator<Item = World> {
 }
 
 fn limit(engine: &impl Backend) -> u64 {
-    engine.terms().ttl.as_secs() * 2
+    engine.terms().lease.ttl.as_secs() * 2
 }
 
 #[test]
@@ -36,7 +36,7 @@ fn a_lock_beyond_the_limit_is_refused_at_once_and_the_others_stay_held() {
                 assert!(error.message.contains(&format!("{limit} locks, the limit for ttl=")));
                 process.release(&request).await;
             }
-            clock::sleep(process.engine.terms().ttl * 2).await;
+            clock::sleep(process.engine.terms().lease.ttl * 2).await;
             assert!(holds.iter().all(|hold| hold.lease.is_valid(clock::now())));
             process.release(&holds[0]).await;
             process.lock("more").await;

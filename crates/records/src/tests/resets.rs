@@ -2,7 +2,7 @@
 
 use super::world::{Check, MODELS, Model, NEAR, Process, World, millis, secs};
 use crate::store::Space;
-use ipc_mutex_backend::{Backend, Event, LockRequest};
+use ipc_mutex_backend::{Backend, Event, Extent, LockRequest};
 use ipc_mutex_core::clock;
 use ipc_mutex_core::mode::Mode;
 use std::rc::Rc;
@@ -56,7 +56,9 @@ fn after_a_wrong_seal_and_a_renewal_either_the_owner_or_the_observer_holds() {
         let (owner, observer) = (used_before(&world), world.start(NEAR));
         let hold = world.run(&owner, async |owner| owner.lock("a").await);
         world.server.step(secs(15));
-        let snapshot = world.run(&observer, async |observer| observer.engine.query("a".into()).await);
+        let snapshot = world.run(&observer, async |observer| {
+            observer.engine.query("a".into(), Extent::Everybody).await
+        });
         assert!(snapshot.unwrap().is_empty());
         let trying = observer.spawn(async move |observer| {
             clock::sleep(millis(delay)).await;

@@ -7,7 +7,7 @@ use super::{info, scripts};
 use crate::client::node::Node;
 use crate::client::scan;
 use futures_util::future::try_join_all;
-use ipc_mutex_backend::{Snapshot, Snapshots};
+use ipc_mutex_backend::{Extent, Snapshot, Snapshots};
 use ipc_mutex_core::error::Result;
 use redis::Value;
 use std::collections::BTreeMap;
@@ -17,9 +17,9 @@ use std::time::Duration;
 /// How many locks are asked about together.
 const TOGETHER: usize = 100;
 
-pub async fn query(locks: &Locks, id: &str) -> Result<Snapshot> {
+pub async fn query(locks: &Locks, id: &str, extent: Extent) -> Result<Snapshot> {
     let key = scripts::main_key(id);
-    let reply = locks.client.call(&key, |_| locks.calls.query(id)).await?;
+    let reply = locks.client.call(&key, |_| locks.calls.query(id, extent)).await?;
     info::read(&reply.value).ok_or_else(|| reply.node.peer.unexpected())
 }
 
@@ -54,14 +54,14 @@ async fn scan(locks: &Locks, node: &Node) -> Result<BTreeMap<Arc<str>, Snapshot>
         fresh.sort_unstable();
         fresh.dedup();
         for ids in fresh.chunks(TOGETHER) {
-            let calls: Vec<_> = ids.iter().map(|id| locks.calls.query(id)).collect();
+            let calls: Vec<_> = ids.iter().map(|id| locks.calls.query(id, Extent::Everybody)).collect();
             let (_, values) = link.call_all(&live, &calls, peer.timeout()).await?;
             for (&id, value) in ids.iter().zip(values) {
                 let snapshot = match value {
                     // The key belongs to another program. Before Redis 7, `WRONGTYPE` is not the error's code, but part of its text.
                     Value::ServerError(error) if error.to_string().contains("WRONGTYPE") => continue,
                     // Repeats the call through `Client::call`, which follows a redirection, or fails with the right error.
-                    Value::ServerError(_) => query(locks, id).await?,
+                    Value::ServerError(_) => query(locks, id, Extent::Everybody).await?,
                     value => info::read(&value).ok_or_else(|| peer.unexpected())?,
                 };
                 found.insert(Arc::from(id), snapshot);

@@ -5,7 +5,7 @@ mod sharing;
 use ipc_mutex_backend::options::{Credentials, RemoteOptions, Tls};
 use ipc_mutex_backend::secret::Secret;
 use ipc_mutex_backend::url::{Address, Server};
-use ipc_mutex_backend::{AcquireError, Attempt, Event, LockRequest, Owner, Released};
+use ipc_mutex_backend::{AcquireError, Attempt, Event, Extent, LockRequest, Owner, Released};
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind};
 use ipc_mutex_core::lease::LeaseConfig;
@@ -208,7 +208,7 @@ fn old_and_new_processes_exclude_each_other() {
         let taken: Option<String> = set(OLD_TTL_MS).query_async(&mut old).await.unwrap();
         assert!(taken.is_some());
         assert!(busy(&a, Mode::Exclusive).await && busy(&a, Mode::Shared).await);
-        let snapshot = a.backend.query("lock".into()).await.unwrap();
+        let snapshot = a.backend.query("lock".into(), Extent::Everybody).await.unwrap();
         assert_eq!(snapshot.held[0].since, Some(1_700_000_000_000));
         let ask = exclusive("a1");
         let waiting = begin(&a, &ask);

@@ -9,8 +9,8 @@ use crate::{Attempt, renew};
 use async_trait::async_trait;
 use ipc_mutex_backend::url::Target;
 use ipc_mutex_backend::{
-    AcquireError, Backend, Event, Grant, Identity, LockRequest, MarkStorage, MaxHold, Owner, RecordStorage, Released,
-    Snapshot, Snapshots,
+    AcquireError, Backend, BackendTerms, Event, Extent, Grant, Identity, LockRequest, MarkStorage, MaxHold, Owner,
+    RecordStorage, Released, Snapshot, Snapshots,
 };
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind, Result};
@@ -102,10 +102,14 @@ impl Server {
 
 #[async_trait(?Send)]
 impl Backend for Server {
-    fn terms(&self) -> LeaseConfig {
-        LeaseConfig {
+    fn terms(&self) -> BackendTerms {
+        let lease = LeaseConfig {
             ttl: TTL,
             renew_every: RENEW_EVERY,
+        };
+        BackendTerms {
+            expires_holds: self.expires_holds.get(),
+            ..BackendTerms::new(lease)
         }
     }
 
@@ -129,10 +133,6 @@ impl Backend for Server {
         self.pipelines.get()
     }
 
-    fn expires_holds(&self) -> bool {
-        self.expires_holds.get()
-    }
-
     fn remembers_marks(&self) -> bool {
         self.remembers_marks.get()
     }
@@ -145,7 +145,7 @@ impl Backend for Server {
         self.renew.ask(asks.clone()).await(&asks)
     }
 
-    async fn query(&self, _id: Arc<str>) -> Result<Snapshot> {
+    async fn query(&self, _id: Arc<str>, _extent: Extent) -> Result<Snapshot> {
         Ok(Snapshot::default())
     }
 
@@ -157,7 +157,7 @@ impl Backend for Server {
         None
     }
 
-    async fn list(&self, _known: BTreeSet<Arc<str>>) -> Result<Snapshots> {
+    async fn list(&self, _known: BTreeSet<Arc<str>>, _prefixes: &[String]) -> Result<Snapshots> {
         Ok(Vec::new())
     }
 

@@ -36,7 +36,13 @@ pub async fn live<S: Server>(number: usize, backend: Rc<S::Backend>, client: Rc<
     for (at, (mode, attempt)) in script.iter().enumerate() {
         client.phase.set(Phase::Asking);
         let owner = Owner(format!("{number}-{at}").into());
-        let ask = Rc::new(LockRequest::new("x".into(), owner, *mode, *attempt, backend.terms()));
+        let ask = Rc::new(LockRequest::new(
+            "x".into(),
+            owner,
+            *mode,
+            *attempt,
+            backend.terms().lease,
+        ));
         let taken = loop {
             tokio::select! {
                 biased;

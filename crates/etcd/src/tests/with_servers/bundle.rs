@@ -168,7 +168,11 @@ fn those_that_are_cancelled_among_many_leave_nothing_and_the_others_come_in() {
                 timeout(LIMIT, task).await.unwrap().unwrap();
             }
             for n in (0..MANY).step_by(10) {
-                let seen = b.backend.query(format!("x{n}").into()).await.unwrap();
+                let seen = b
+                    .backend
+                    .query(format!("x{n}").into(), Extent::Everybody)
+                    .await
+                    .unwrap();
                 assert_eq!(seen, Snapshot::default(), "x{n} after {micros} us");
             }
             let stayed: Vec<_> = mine.iter().skip(1).step_by(2).cloned().collect();

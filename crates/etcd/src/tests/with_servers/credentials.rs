@@ -60,7 +60,7 @@ fn a_password_that_has_changed_is_asked_for_anew() {
         // Each check of a password costs the server a tenth of a second: many who ask together hear of one refusal.
         root.user_change_password("app", "newest").await.unwrap();
         count.store(0, Relaxed);
-        let refused = join_all((0..30).map(|_| a.backend.query("x".into()))).await;
+        let refused = join_all((0..30).map(|_| a.backend.query("x".into(), Extent::Everybody))).await;
         assert!(
             refused
                 .iter()

@@ -20,7 +20,7 @@ use crate::*;
 use etcd_client::{Client, Txn};
 use ipc_mutex_backend::options::{Credentials, RemoteOptions, Tls};
 use ipc_mutex_backend::url::Address;
-use ipc_mutex_backend::{Attempt, Event, Identity};
+use ipc_mutex_backend::{Attempt, Event, Extent, Identity};
 use ipc_mutex_core::mode::Mode;
 use ipc_mutex_testing::free_port;
 use std::cell::{Cell, RefCell};
@@ -156,7 +156,13 @@ impl Process {
     fn ask(&self, id: &str, mode: Mode, attempt: Attempt) -> Rc<LockRequest> {
         self.count.set(self.count.get() + 1);
         let owner = Owner(format!("{}-{}", self.name, self.count.get()).into());
-        Rc::new(LockRequest::new(id.into(), owner, mode, attempt, self.backend.terms()))
+        Rc::new(LockRequest::new(
+            id.into(),
+            owner,
+            mode,
+            attempt,
+            self.backend.terms().lease,
+        ))
     }
 
     async fn take(&self, ask: &Rc<LockRequest>) -> Grant {
@@ -174,7 +180,7 @@ impl Process {
         let backend = self.backend.clone();
         spawn_local(async move {
             loop {
-                sleep(backend.terms().renew_every).await;
+                sleep(backend.terms().lease.renew_every).await;
                 backend.renew(vec![]).await.unwrap();
             }
         })
@@ -190,7 +196,7 @@ impl Process {
 async fn until_pending(process: &Process, id: &str, count: usize) {
     let deadline = Instant::now() + LIMIT;
     loop {
-        let seen = process.backend.query(id.into()).await.unwrap();
+        let seen = process.backend.query(id.into(), Extent::Everybody).await.unwrap();
         if seen.pending.len() == count {
             return;
         }

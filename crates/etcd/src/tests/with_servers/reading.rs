@@ -30,9 +30,9 @@ fn a_read_that_nobody_waits_for_any_more_is_not_cancelled_at_the_server() {
         let before: u64 = ended(etcd.port).await.iter().map(|(_, count)| count).sum();
         for n in 0..READS {
             let patience = Duration::from_micros(100 + 10 * (n % 100));
-            let _ = timeout(patience, a.backend.query("foo".into())).await;
+            let _ = timeout(patience, a.backend.query("foo".into(), Extent::Everybody)).await;
         }
-        a.backend.query("foo".into()).await.unwrap();
+        a.backend.query("foo".into(), Extent::Everybody).await.unwrap();
         let deadline = Instant::now() + LIMIT;
         loop {
             let ends = ended(etcd.port).await;

@@ -97,7 +97,7 @@ fn many_shared_holds_are_renewed_in_a_few_rounds() {
         let renewer = rounds.counts.borrow().len() - 1;
         rounds.counts.borrow_mut()[renewer] = 0;
         rounds.slow.set(true);
-        let lost = direct.backend.query("x7".into()).await.unwrap();
+        let lost = direct.backend.query("x7".into(), Extent::Everybody).await.unwrap();
         assert_eq!(lost.held.len(), 1);
         assert_eq!(a.backend.renew(held.clone()).await.unwrap(), vec![]);
         let count = rounds.counts.borrow()[renewer];
@@ -127,7 +127,7 @@ fn a_shared_ask_that_is_withdrawn_at_any_moment_leaves_no_key_and_no_lease() {
             let ask = a.ask("x", Mode::Shared, Attempt::Wait);
             let _ = timeout(Duration::from_micros(micros), a.backend.acquire(ask.clone())).await;
             a.backend.release(ask).await.unwrap();
-            let seen = a.backend.query("x".into()).await.unwrap();
+            let seen = a.backend.query("x".into(), Extent::Everybody).await.unwrap();
             assert_eq!(seen, Snapshot::default());
         }
         until_leases(&mut raw, 1).await;

@@ -51,12 +51,11 @@ use crate::session::group::Purpose;
 use async_trait::async_trait;
 use ipc_mutex_backend::url::Server;
 use ipc_mutex_backend::{
-    AcquireError, Attempt, Backend, Grant, LockRequest, MarkStorage, Owner, Receipt, RecordStorage, Released, Snapshot,
-    Snapshots, Stage,
+    AcquireError, Attempt, Backend, BackendTerms, Extent, Grant, LockRequest, MarkStorage, Owner, Receipt,
+    RecordStorage, Released, Snapshot, Snapshots, Stage,
 };
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind, Result};
-use ipc_mutex_core::lease::LeaseConfig;
 use ipc_mutex_core::mark::Listed;
 use ipc_mutex_core::mode::Mode;
 use std::cell::Cell;
@@ -167,8 +166,8 @@ impl MarkStorage for Direct {
 
 #[async_trait(?Send)]
 impl Backend for Direct {
-    fn terms(&self) -> LeaseConfig {
-        self.locks.group.login.terms
+    fn terms(&self) -> BackendTerms {
+        BackendTerms::new(self.locks.group.login.terms)
     }
 
     fn answered_recently(&self) -> bool {
@@ -297,7 +296,7 @@ impl Backend for Direct {
         Ok(asks.iter().filter(gone).map(|ask| ask.owner.clone()).collect())
     }
 
-    async fn query(&self, id: Arc<str>) -> Result<Snapshot> {
+    async fn query(&self, id: Arc<str>, _extent: Extent) -> Result<Snapshot> {
         let wanted = Wanted::one(id, Options::of(&self.locks.group.login.options).lock_key);
         Ok(self.snapshots(wanted).await?.pop().unwrap_or_default().1)
     }
@@ -310,7 +309,7 @@ impl Backend for Direct {
         None
     }
 
-    async fn list(&self, known: BTreeSet<Arc<str>>) -> Result<Snapshots> {
+    async fn list(&self, known: BTreeSet<Arc<str>>, _prefixes: &[String]) -> Result<Snapshots> {
         self.snapshots(Wanted::named(
             known,
             Options::of(&self.locks.group.login.options).lock_key,

@@ -20,12 +20,11 @@ use crate::session::pool::Pool;
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use ipc_mutex_backend::{
-    AcquireError, Attempt, Backend, Grant, LockRequest, MarkStorage, Owner, RecordStorage, Released, Snapshot,
-    Snapshots,
+    AcquireError, Attempt, Backend, BackendTerms, Extent, Grant, LockRequest, MarkStorage, Owner, RecordStorage,
+    Released, Snapshot, Snapshots,
 };
 use ipc_mutex_core::clock;
 use ipc_mutex_core::error::{Error, Kind, Result};
-use ipc_mutex_core::lease::LeaseConfig;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -70,8 +69,11 @@ impl Pooled {
 
 #[async_trait(?Send)]
 impl Backend for Pooled {
-    fn terms(&self) -> LeaseConfig {
-        self.locks.pool.login.terms
+    fn terms(&self) -> BackendTerms {
+        BackendTerms {
+            bounds_tries: true,
+            ..BackendTerms::new(self.locks.pool.login.terms)
+        }
     }
 
     fn answered_recently(&self) -> bool {
@@ -132,10 +134,6 @@ impl Backend for Pooled {
         outcome
     }
 
-    fn bounds_tries(&self) -> bool {
-        true
-    }
-
     /// If the rollback gets no answer, this process can only close the connection. The server then ends the idle transaction after about `ttl`.
     async fn release(&self, request: Rc<LockRequest>) -> Result<Released> {
         let Some(member) = self.locks.find(&request.owner) else {
@@ -175,14 +173,14 @@ impl Backend for Pooled {
         };
         // A silent transaction must not hold up the next renewal of the others.
         let _ = timeout(
-            self.terms().renew_every,
+            self.terms().lease.renew_every,
             join_all(self.locks.held().into_iter().map(heartbeat)),
         )
         .await;
         Ok(Vec::new())
     }
 
-    async fn query(&self, id: Arc<str>) -> Result<Snapshot> {
+    async fn query(&self, id: Arc<str>, _extent: Extent) -> Result<Snapshot> {
         let wanted = Wanted::one(id, Options::of(&self.locks.pool.login.options).lock_key);
         Ok(self.snapshots(wanted).await?.pop().unwrap_or_default().1)
     }
@@ -195,7 +193,7 @@ impl Backend for Pooled {
         None
     }
 
-    async fn list(&self, known: BTreeSet<Arc<str>>) -> Result<Snapshots> {
+    async fn list(&self, known: BTreeSet<Arc<str>>, _prefixes: &[String]) -> Result<Snapshots> {
         self.snapshots(Wanted::named(
             known,
             Options::of(&self.locks.pool.login.options).lock_key,

@@ -4,7 +4,7 @@
 use super::{Private, assert_clean, server};
 use futures_util::future::join_all;
 use ipc_mutex_backend::url::Server;
-use ipc_mutex_backend::{AcquireError, Attempt, Grant, LockRequest, Released};
+use ipc_mutex_backend::{AcquireError, Attempt, Extent, Grant, LockRequest, Released};
 use ipc_mutex_core::error::{Kind, Result};
 use ipc_mutex_core::mode::Mode;
 use ipc_mutex_testing::{LIMIT, Process, TTL, ask_for, begin, free, free_port, granted, pending, run, take};
@@ -111,7 +111,10 @@ fn sixty_four_calls_share_a_script_call_and_a_reading_of_the_clock() {
         for ((id, grant), earlier) in ids.iter().zip(grants).zip(earlier) {
             let token = grant.unwrap().token;
             assert!(token > earlier.unwrap().token);
-            assert_eq!(b.backend.query((*id).into()).await.unwrap().held[0].token, token);
+            assert_eq!(
+                b.backend.query((*id).into(), Extent::Everybody).await.unwrap().held[0].token,
+                token
+            );
         }
 
         let tries = take_all(&a, &asks("try", Attempt::Try, &ids)).await;

@@ -83,7 +83,7 @@ impl Client {
         let mut state = self.state.borrow_mut();
         state.ids.push(id.into());
         let owner = Owner(format!("{}-{:x}", state.instance, state.ids.len()).into());
-        let spec = LockRequest::new(id.into(), owner, mode, attempt, self.backend.terms());
+        let spec = LockRequest::new(id.into(), owner, mode, attempt, self.backend.terms().lease);
         Request {
             client: self.clone(),
             spec: Rc::new(spec.shown_as(Some(LABEL.into()), 3, clock::wall_ms())),

@@ -2,7 +2,7 @@
 
 use super::client::{Client, LABEL, LOCK};
 use super::registry::on_every_store;
-use ipc_mutex_backend::{Attempt, Info};
+use ipc_mutex_backend::{Attempt, Extent, Info};
 use ipc_mutex_core::error::Kind;
 use ipc_mutex_core::mode::Mode::{Exclusive, Shared};
 use ipc_mutex_testing::free_port;
@@ -27,7 +27,7 @@ fn a_query_shows_the_holder_and_the_waiters_in_order() {
         assert!(store.query(LOCK).await.is_empty());
         let holder = a.reader().take().await;
         let waiters = [store.enqueue(b.writer()).await, store.enqueue(c.reader()).await];
-        let seen = b.backend.query(LOCK.into()).await.unwrap();
+        let seen = b.backend.query(LOCK.into(), Extent::Everybody).await.unwrap();
         let modes = |infos: &[Info]| infos.iter().map(|info| info.mode).collect::<Vec<_>>();
         assert_eq!(modes(&seen.held), [Shared]);
         assert_eq!(modes(&seen.pending), [Exclusive, Shared]);
@@ -36,6 +36,8 @@ fn a_query_shows_the_holder_and_the_waiters_in_order() {
         }
         assert!(seen.held[0].token.is_none_or(|token| token == holder.token()));
         assert_eq!(seen.pending[0].label.as_deref(), Some(LABEL));
+        let first = b.backend.query(LOCK.into(), Extent::FirstHolder).await.unwrap();
+        assert_eq!(first.held, seen.held);
         holder.free().await;
         for waiter in waiters {
             waiter.granted().await.free().await;
@@ -54,7 +56,7 @@ fn a_list_has_each_lock_in_use_once() {
         }
         let waiter = store.enqueue(b.writer()).await;
         let known = a.ids().into_iter().chain(b.ids()).collect();
-        let mut list = store.observer.list(known).await.unwrap();
+        let mut list = store.observer.list(known, &[]).await.unwrap();
         // As the runtime does: a store may list a free lock.
         list.retain(|(_, seen)| !seen.is_empty());
         let mut counts: Vec<_> = list

@@ -2,7 +2,7 @@
 
 use super::client::{Client, Request, Waiter, eventually, in_time};
 use ipc_mutex_backend::url::{Server, Target};
-use ipc_mutex_backend::{Backend, Snapshot};
+use ipc_mutex_backend::{Backend, Extent, Snapshot};
 use ipc_mutex_runtime::stores;
 use serde::Deserialize;
 use std::cell::RefCell;
@@ -57,7 +57,9 @@ impl Store {
     }
 
     pub async fn query(&self, id: &str) -> Snapshot {
-        in_time("a query", self.observer.query(id.into())).await.unwrap()
+        in_time("a query", self.observer.query(id.into(), Extent::Everybody))
+            .await
+            .unwrap()
     }
 
     /// Waits until lock `id` has so many holders and waiters.
@@ -84,7 +86,7 @@ impl Store {
         eventually("all locks to be free", async || {
             let known = clients.iter().flat_map(Client::ids).collect();
             self.observer
-                .list(known)
+                .list(known, &[])
                 .await
                 .unwrap()
                 .iter()
