@@ -45,10 +45,11 @@ pub fn answer_json(answer: &Answer) -> String {
         swapped, now, terms, ..
     } = answer;
     format!(
-        r#"{{"swapped":{swapped},"records":[{}],"next":{},"now":{now},"resolution":{},"sweepAfter":{}}}"#,
+        r#"{{"swapped":{swapped},"records":[{}],"next":{},"now":{now},"resolution":{},"sweepAfter":{},"hasCheapReads":{}}}"#,
         Vec::from_iter(answer.records.iter().map(entry)).join(","),
         Value::from(answer.next.as_deref()),
         terms.resolution,
-        Value::from(terms.sweep_after)
+        Value::from(terms.sweep_after),
+        terms.has_cheap_reads
     )
 }

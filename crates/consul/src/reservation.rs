@@ -19,6 +19,7 @@ use std::time::Duration;
 const TERMS: Terms = Terms {
     resolution: 1000,
     sweep_after: Some(10 * 60 * 1000),
+    ..Terms::PLAIN
 };
 /// How long a `Date` header is used to date writes. Within this time, the clocks of process and agent drift apart by less than a round trip takes.
 const FRESH: Duration = Duration::from_secs(30);

@@ -108,6 +108,8 @@ pub struct Terms {
     pub resolution: u64,
     /// How long after a reservation's end a client may delete its record as garbage. `None` if the store removes records itself.
     pub sweep_after: Option<u64>,
+    /// Whether concurrent reads now share a request, and cost the server so little that a client may poll thousands of records.
+    pub has_cheap_reads: bool,
 }
 
 impl Terms {
@@ -115,6 +117,7 @@ impl Terms {
     pub const PLAIN: Self = Self {
         resolution: 1,
         sweep_after: Some(0),
+        has_cheap_reads: false,
     };
 }
 

@@ -29,6 +29,7 @@ const { Watcher } = require("./watcher.js")
  * @typedef {object} Records
  * @property {<T>(id: string, call: (turn: Turn) => Promise<T>) => Promise<T>} run runs `call` after the manager's earlier calls for this record
  * @property {<T>(id: string, call: (turn: Turn) => Promise<T>) => Promise<T>} poll runs `call` beside those calls, and retries none of its reads
+ * @property {() => boolean} hasCheapReads whether concurrent reads share a request, by the store's last answer
  * @property {(name: string, timeout: number | undefined, expiry: string) => import("../../reservations/wait.js").Wait} wait
  */
 
@@ -85,7 +86,7 @@ class Interrupts {
         this.#setup      = setup
         this.#connection = connection
         this.#records    = records
-        this.#watcher    = new Watcher(setup, interruptInterval, (id) => records.poll(id, readToken))
+        this.#watcher    = new Watcher(setup, interruptInterval, (id) => records.poll(id, readToken), records.hasCheapReads)
     }
 
     /** @param {string} name */

@@ -7,13 +7,17 @@ const { outsideFrames } = require("./enclosing.js")
 
 /** @typedef {{ since?: bigint, stop: () => void }} Call `since` is the record's token at the call's arrival, once the store has answered */
 
-/** For how many names `interval` holds. With more, the pause grows in proportion, so the number of reads per second has a limit. */
-const MAX_NAMES = 200
+/**
+ * For how many names `interval` holds. With more, the pause grows in proportion, so the number of reads per second has a limit.
+ * Where the server hardly notices a read, the limit protects this process.
+ */
+const MAX_NAMES = 200, MAX_NAMES_OF_CHEAP_READS = 2000
 
 class Watcher {
     #setup
     #interval
     #read
+    #hasCheapReads
     /**
      * @type {Map<string, { calls: Set<Call>, isReading: boolean, lowest?: bigint }>} by the record's id, the calls that have not been interrupted, oldest
      *     first. No call has a `since` below `lowest`
@@ -26,11 +30,13 @@ class Watcher {
      * @param {import("../../manager/setup.js").Setup} setup
      * @param {number} interval in milliseconds
      * @param {(id: string) => Promise<bigint>} read gives the token of a record
+     * @param {() => boolean} hasCheapReads
      */
-    constructor (setup, interval, read) {
-        this.#setup    = setup
-        this.#interval = interval
-        this.#read     = read
+    constructor (setup, interval, read, hasCheapReads) {
+        this.#setup         = setup
+        this.#interval      = interval
+        this.#read          = read
+        this.#hasCheapReads = hasCheapReads
     }
 
     /**
@@ -95,7 +101,7 @@ class Watcher {
     }
 
     #pollLater () {
-        const pause = this.#interval * Math.max(1, this.#watched.size / MAX_NAMES)
+        const pause = this.#interval * Math.max(1, this.#watched.size / (this.#hasCheapReads() ? MAX_NAMES_OF_CHEAP_READS : MAX_NAMES))
         const timer = this.#timer = outsideFrames(() => this.#setup.place.clock.setTimeout(() => this.#poll(), pause))
         timer.unref?.()
     }

@@ -3,7 +3,7 @@
 
 const native = require("../../addon/native.js")
 const port = require("../../addon/port.js")
-const { gather } = require("../../addon/together.js")
+const { gather, together } = require("../../addon/together.js")
 const { setImmediate } = require("../../host/timing.js")
 
 /**
@@ -31,7 +31,7 @@ class RecordBatch {
      */
     async submit (operation) {
         const answer = await port.call((number) => {
-            if (this.#calls.push({ ...operation, number }) > 1)
+            if (this.#calls.push({ number, ...operation }) > 1)
                 return
             if (gather())
                 this.#flush()
@@ -41,8 +41,12 @@ class RecordBatch {
         return JSON.parse(String(answer))
     }
 
+    /** The addon's thread gets the operations in one piece. It would otherwise wake at the first, and send that one alone. */
     #flush () {
-        native[this.#send](port.attach(), this.#mutex, JSON.stringify(this.#calls.splice(0)))
+        together(() => {
+            gather()
+            native[this.#send](port.attach(), this.#mutex, JSON.stringify(this.#calls.splice(0)))
+        })
     }
 }
 

@@ -1,11 +1,12 @@
 //! The scripts for reservations and for the trim, at a server that evicts.
 
+use super::records::{answers, outcome};
 use super::server::{Data, Interpreter, Server};
 use crate::client::eviction::ledger_key;
 use crate::client::trims;
-use crate::mutex::reservation::arguments;
-use crate::mutex::scripts::{Layout, RESERVATION};
-use ipc_mutex_core::reservation::{Swap, split_number};
+use crate::mutex::record_script::{Access, NOT_PERFORMED, Setting};
+use crate::mutex::scripts::Layout;
+use ipc_mutex_core::reservation::{Space, Swap, split_number};
 use redis::Value;
 use std::collections::HashSet;
 
@@ -41,23 +42,21 @@ const STEPS: [Step; 7] = [
     Step::Tick,
 ];
 
-fn run(lua: &Interpreter, server: &mut Server, process: Process, swap: Option<&Swap>, room: Option<u64>) -> Value {
-    let layout = Layout {
-        is_cluster: false,
-        has_ledger: process != Process::Unaware,
-    };
-    let words = swap.map(|swap| arguments(swap, process == Process::Keeping, room));
-    let used = words.iter().flatten().take(if layout.has_ledger { 5 } else { 3 });
-    lua.run(
-        server,
-        &RESERVATION.call("a", layout, &Vec::from_iter(used.map(String::as_str))),
-    )
+fn setting(process: Process, room: Option<u64>) -> Setting {
+    Setting {
+        space: Space::Reservation,
+        layout: Layout {
+            is_cluster: false,
+            has_ledger: process != Process::Unaware,
+        },
+        keeps_ledger: process == Process::Keeping,
+        room,
+    }
 }
 
-/// Whether the swap took place, and the record.
-fn outcome(answer: Value) -> (bool, Option<String>) {
-    let (_, swapped, record): (u64, bool, Option<String>) = redis::from_redis_value(answer).unwrap();
-    (swapped, record)
+fn access(id: &str, swap: Option<&Swap>) -> Access {
+    let (id, swap) = (id.into(), swap.cloned());
+    Access { id, swap }
 }
 
 fn trim(lua: &Interpreter, server: &mut Server) -> Value {
@@ -85,9 +84,31 @@ struct World {
     /// The record of the living reservation, and its end.
     truth: Option<(String, u64)>,
     history: Vec<Step>,
+    /// Whether each operation shares its script with a read of another name.
+    is_shared: bool,
 }
 
 impl World {
+    fn new(is_shared: bool) -> Self {
+        Self {
+            server: server_with([]),
+            truth: None,
+            history: Vec::new(),
+            is_shared,
+        }
+    }
+
+    /// Whether the swap took place, and the record.
+    fn run(&mut self, lua: &Interpreter, process: Process, swap: Option<&Swap>) -> (bool, Option<String>) {
+        let accesses = [access("b", None), access("a", swap)];
+        let sent = &accesses[usize::from(!self.is_shared)..];
+        outcome(
+            answers(lua, &mut self.server, &setting(process, None), sent)
+                .pop()
+                .unwrap(),
+        )
+    }
+
     fn take(&mut self, lua: &Interpreter, step: Step) {
         self.history.push(step);
         let expect = (self.truth.as_ref()).map(|(record, _)| split_number(record).unwrap().0.into());
@@ -99,7 +120,7 @@ impl World {
                     body: Some(format!("{{{}}}", self.history.len()).into()),
                     life: Some(life),
                 };
-                let (swapped, record) = outcome(run(lua, &mut self.server, Process::Keeping, Some(&swap), None));
+                let (swapped, record) = self.run(lua, Process::Keeping, Some(&swap));
                 assert!(swapped, "{:?}", self.history);
                 self.truth = Some((record.unwrap(), self.server.ms() + life));
             }
@@ -110,7 +131,7 @@ impl World {
                     body: None,
                     life: None,
                 };
-                let (swapped, _) = outcome(run(lua, &mut self.server, process, Some(&swap), None));
+                let (swapped, _) = self.run(lua, process, Some(&swap));
                 assert_eq!(swapped, is_seen, "{:?}", self.history);
                 self.truth.take_if(|_| swapped);
             }
@@ -133,7 +154,7 @@ impl World {
         let members = self.server.sorted(&ledger_key(None)).len();
         assert_eq!(members, 2 * self.truth.iter().count(), "{:?}", self.history);
         self.take(lua, Step::Evict);
-        let (_, record) = outcome(run(lua, &mut self.server, Process::Keeping, None, None));
+        let (_, record) = self.run(lua, Process::Keeping, None);
         assert_eq!(record, self.truth.map(|(record, _)| record), "{:?}", self.history);
     }
 
@@ -151,22 +172,15 @@ impl World {
 
 #[test]
 fn no_order_of_steps_loses_a_living_record_or_brings_back_another() {
-    let world = World {
-        server: server_with([]),
-        truth: None,
-        history: Vec::new(),
-    };
-    world.explore(&Interpreter::new(), 4);
+    for is_shared in [false, true] {
+        World::new(is_shared).explore(&Interpreter::new(), 4);
+    }
 }
 
 #[test]
 fn records_with_the_same_end_get_different_scores() {
     let (lua, mut scores) = (Interpreter::new(), HashSet::new());
-    let mut world = World {
-        server: server_with([]),
-        truth: None,
-        history: Vec::new(),
-    };
+    let mut world = World::new(false);
     for _ in 0..100 {
         world.take(&lua, Step::Write(0));
         scores.insert(world.server.sorted(&ledger_key(None))[0].0);
@@ -208,14 +222,47 @@ fn a_new_reservation_is_refused_once_the_living_members_take_the_room() {
         (32, 0, 0, true),
     ] {
         let mut server = server_with((1..=ended).chain(NOW + 1..=NOW + living));
-        let answer = run(
-            &Interpreter::new(),
-            &mut server,
-            Process::Keeping,
-            Some(&swap),
-            Some(room),
-        );
-        assert_eq!(answer == Value::Int(0), is_refused, "{living} and {ended} in {room}");
+        let setting = setting(Process::Keeping, Some(room));
+        let answer = answers(&Interpreter::new(), &mut server, &setting, &[access("a", Some(&swap))]);
+        assert_eq!(answer == [NOT_PERFORMED], is_refused, "{living} and {ended} in {room}");
         assert_eq!(server.get(RECORD).is_none(), is_refused);
+    }
+}
+
+fn hundred_new_reservations() -> Vec<Access> {
+    let swap = Swap {
+        expect: None,
+        body: Some("{}".into()),
+        life: Some(TICK),
+    };
+    Vec::from_iter((100..200).map(|at| access(&at.to_string(), Some(&swap))))
+}
+
+#[test]
+fn the_records_of_one_script_get_different_scores() {
+    let (mut server, setting) = (server_with([]), setting(Process::Keeping, None));
+    answers(&Interpreter::new(), &mut server, &setting, &hundred_new_reservations());
+    let members = server.sorted(&ledger_key(None));
+    assert_eq!(
+        members.iter().map(|(score, _)| score).collect::<HashSet<_>>().len(),
+        100
+    );
+}
+
+#[test]
+fn a_shared_script_fills_the_ledger_as_far_as_lone_scripts_do() {
+    let (lua, accesses) = (Interpreter::new(), hundred_new_reservations());
+    for (living, room) in [(0, 0), (0, 20_000), (40, 30_000), (900, 200_000), (1000, 200_000)] {
+        let granted = |at_once: usize| {
+            let mut server = server_with(NOW + 1..=NOW + living);
+            let run = |some| answers(&lua, &mut server, &setting(Process::Keeping, Some(room)), some);
+            let all = accesses.chunks(at_once).flat_map(run);
+            all.filter(|answer| *answer != NOT_PERFORMED).count()
+        };
+        let (shared, alone) = (granted(100), granted(1));
+        assert!(
+            alone < 100 && shared.abs_diff(alone) <= 2,
+            "{living} in {room}: {shared} and {alone}"
+        );
     }
 }

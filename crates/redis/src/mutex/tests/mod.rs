@@ -10,6 +10,7 @@
 //! Behind a `-`, the server evicts keys: any key with an expiry may go, which counts as one thing that goes wrong. The clock is then not set back.
 
 mod ledger;
+mod records;
 mod server;
 mod world;
 

@@ -28,6 +28,12 @@ pub struct Server {
     pub heard: Vec<Text>,
     /// Channels and texts of what was published since this was last taken.
     pub published: Vec<(Text, Text)>,
+    /// Whether a script's first write is refused if it needs memory.
+    pub is_full: bool,
+    /// Commands that are refused for a key.
+    pub refused: Vec<(&'static str, Text)>,
+    /// Whether the running script has written.
+    pub has_written: bool,
 }
 
 impl Server {
@@ -86,6 +92,18 @@ impl Server {
         if is_empty {
             self.keys.remove(key);
         }
+    }
+
+    fn refusal(&mut self, words: &[Text]) -> Option<&'static str> {
+        let needs_memory = matches!(&*words[0], "SET" | "ZADD" | "HSET");
+        let is_meant = |(command, key): &(&str, Text)| *command == &*words[0] && Some(key) == words.get(1);
+        if self.refused.iter().any(is_meant) {
+            return Some("NOPERM");
+        } else if needs_memory && self.is_full && !self.has_written {
+            return Some("OOM");
+        }
+        self.has_written |= needs_memory || matches!(&*words[0], "DEL" | "ZREM" | "HDEL" | "PEXPIRE");
+        None
     }
 
     fn command(&mut self, words: &[Text]) -> Reply {
@@ -149,6 +167,10 @@ impl Server {
                     _ => false,
                 };
                 Reply::Number(i64::from(is_new))
+            }
+            ("ZADD", [_, pairs @ ..]) => {
+                let add = |pair: &&[Text]| matches!(self.command(&[&words[..2], *pair].concat()), Reply::Number(1));
+                Reply::Number(pairs.chunks(2).filter(add).count() as i64)
             }
             ("ZREM", [_, names @ ..]) => {
                 let found = match self.data(key) {
@@ -277,14 +299,20 @@ pub struct Interpreter {
 impl Interpreter {
     pub fn new() -> Self {
         let (lua, server) = (Lua::new(), Rc::<RefCell<Server>>::default());
-        let called = server.clone();
-        let call = lua.create_function(move |lua, words: MultiValue| {
-            let words: Vec<Text> = words.iter().map(written).collect();
-            called.borrow_mut().command(&words).into_lua(lua)
-        });
+        let call = |is_protected: bool| {
+            let called = server.clone();
+            lua.create_function(move |lua, words: MultiValue| {
+                let (words, mut server) = (Vec::from_iter(words.iter().map(written)), called.borrow_mut());
+                match server.refusal(&words) {
+                    None => server.command(&words).into_lua(lua),
+                    Some(code) if is_protected => lua.create_table_from([("err", code)]).map(Word::Table),
+                    Some(code) => Err(mlua::Error::runtime(code)),
+                }
+            })
+        };
         let redis = lua.create_table().unwrap();
-        redis.set("pcall", call.clone().unwrap()).unwrap();
-        redis.set("call", call.unwrap()).unwrap();
+        redis.set("pcall", call(true).unwrap()).unwrap();
+        redis.set("call", call(false).unwrap()).unwrap();
         lua.globals().set("redis", redis).unwrap();
         Self {
             lua,
@@ -324,6 +352,7 @@ impl Interpreter {
         std::mem::swap(&mut *self.server.borrow_mut(), server);
         let answer: Word = script.call(()).unwrap_or_else(|error| panic!("{error}"));
         std::mem::swap(&mut *self.server.borrow_mut(), server);
+        server.has_written = false;
         answered(&answer)
     }
 }
@@ -351,6 +380,7 @@ fn answered(word: &Word) -> Value {
         Word::String(text) => Value::BulkString(text.as_bytes().to_vec()),
         Word::Integer(number) => Value::Int(*number),
         Word::Number(number) => Value::Int(*number as i64),
+        Word::Table(error) if error.contains_key("err").unwrap() => redis::parse_redis_value(b"-ERR\r\n").unwrap(),
         Word::Table(parts) => Value::Array(
             Table::sequence_values(parts)
                 .map(|part| answered(&part.unwrap()))
