@@ -120,6 +120,15 @@ test("a script has a limited number of arguments and bytes", async (t) => {
     assert.ok(calls.length < 20 && calls.every((call) => parseInt(call.slice(1)) < 3999 && call.length < 100_000), `${calls.map(({ length }) => length)}`)
 })
 
+test("2,000 reads and a write behind them leave without waiting for a reply", async (t) => {
+    const { server, proxy, locks } = await sharing(t)
+    proxy.dropReplies()
+    const calls = Promise.all([ ...named(2000).map((name) => locks.reservation(name)), locks.tryReserve("behind", HOUR) ])
+    await waitFor(async () => await server.admin.command("EXISTS", keyOf("behind")) === 1, { what: "the write" })
+    await proxy.pass()
+    assert.equal((await calls).at(-1).name, "behind")
+})
+
 test("the records of runs share a script too", async (t) => {
     const { locks, scripts } = await sharing(t)
     const calls = await scripts(() => Promise.all(named(50).map((name) => locks.lastRun(name))))

@@ -18,6 +18,8 @@ use std::sync::{Arc, LazyLock};
 pub(super) const AFTERLIFE: u64 = 1000;
 /// The answer to an operation that has left its record alone. For a lone operation, it means that the ledger has no room.
 pub(super) const NOT_PERFORMED: Value = Value::Int(0);
+/// So many shared reads count as one caller towards a connection's limit. Otherwise thousands of polls would keep other calls waiting for round trips.
+const READS_PER_CALLER: usize = 16;
 
 static PLAIN: LazyLock<Script> = LazyLock::new(|| {
     Script::new(concat!(
@@ -102,7 +104,8 @@ impl Setting {
                 self.write_swap(swap, command);
             }
         });
-        call.callers = accesses.len() as u32;
+        let reads = accesses.iter().filter(|access| access.swap.is_none()).count();
+        call.callers = (accesses.len() - reads + reads.div_ceil(READS_PER_CALLER)) as u32;
         call
     }
 

@@ -13,7 +13,7 @@
 -- KEYS[8] HIGH     string, the high-water mark of the clock, for the tokens of all locks in a cluster's slot. Other servers have one such key,
 --                  which is not declared: a user who may not use it could not run the script. The server may refuse it
 --
--- A script with other keys has HIGH after its last one: thefts.lua, reservation.lua and express_acquire.lua.
+-- A script with other keys has HIGH after its last one: thefts.lua, records.lua and express_acquire.lua.
 --
 -- <mode> is x or s, <fenced> 1 or 0, <ttl> milliseconds, <channel> that of the waiter's own connection or 'poll', <token> digits or -, <asked> when the
 -- waiter asked last (microseconds), <info> JSON for query.lua. All times are the server's own. Every key runs out by itself when nobody renews it.
