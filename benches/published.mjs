@@ -76,6 +76,19 @@ export const SECTIONS = [
     ] }
 ]
 
+const cpuRow = (name, title) => ({ id: `cpu/${name}`, title, peer: "pipelined redis-semaphore" })
+
+/** @type {Row[]} the rows of `npm run bench -- cpu`. A row without a `peer` shows only the figure of ipc-mutex */
+export const CPU_TIME = [
+    cpuRow("lock", "A lock, the server alone"),
+    cpuRow("evictinglock", "A lock under `volatile-lru`, the server alone"),
+    cpuRow("reserve", "A reservation, client and server"),
+    cpuRow("evictingreserve", "A reservation under `volatile-lru`, client and server"),
+    cpuRow("cart", "A cart of six seats, client and server"),
+    { id: "cpu/polls", title: "Scripts for the polls of 100 idle interruptible holds" },
+    { id: "cpu/notice", title: "Time until an interrupt is noticed, with 2,000 holds", peer: "ipc-mutex with 200 holds" }
+]
+
 /** The panels of docs/hand-over.svg. Each shows the first metric of its scenario. */
 export const PANELS = [
     { id: "redis/handover", title: "Hand-over to a waiting process", hint: "median time on Redis; less is better" },
@@ -105,5 +118,6 @@ export const STANDBY_IDS = Object.keys(STANDBYS.stores).flatMap((store) => STAND
 export const PUBLISHED = new Map([
     ...[ ...ROUTE, ...SECTIONS.flatMap(({ rows }) => rows) ]
         .map(({ id }, _, all) => [ id, all.filter((row) => row.id === id).map(({ peer }) => peer) ]),
+    ...CPU_TIME.map(({ id, peer }) => [ id, peer === undefined ? [] : [ peer ] ]),
     ...PANELS.map(({ id, peers }) => [ id, peers ])
 ])

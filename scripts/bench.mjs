@@ -1,6 +1,7 @@
 // Measures ipc-mutex beside its peers and the floor, the least that any library must spend. See docs/internals/benchmarks.md.
 //   npm run bench                       the published rows but the standbys and the first lock; rewrites their tables and the picture
 //   npm run bench -- route              only the route's rows; rewrites their tables. --no-route: only the others
+//   npm run bench -- cpu                only the rows of CPU time on Redis; rewrites their table. Linux only
 //   npm run bench -- standbys           the published standbys; rewrites their table. With --all, also the unpublished ones
 //   npm run bench -- first              a process's first lock; rewrites its table
 //   npm run bench -- --against .        the same rows beside a copy of ipc-mutex; fails if one is too noisy to publish
@@ -21,12 +22,12 @@ import { compare } from "../benches/harness/compare.mjs"
 import { machine } from "../benches/harness/machine.mjs"
 import { writePages } from "../benches/harness/pages.mjs"
 import { hasFsExt, installPeers } from "../benches/harness/peers.mjs"
-import { PROFILE_HEAD, profileCells, requireCounters } from "../benches/harness/profile.mjs"
+import { PROFILE_HEAD, hasCounters, profileCells, requireCounters } from "../benches/harness/profile.mjs"
 import { batches, measure } from "../benches/harness/rounds.mjs"
 import { HEAD, cells, table } from "../benches/harness/table.mjs"
 
 const GROUPS = [
-    "route", "calls", "network", "records", "reservations", "spm", "names", "permits", "mpm", "lpm", "redis", "pgsql", "etcd", "consul", "rpm",
+    "route", "cpu", "calls", "network", "records", "reservations", "spm", "names", "permits", "mpm", "lpm", "redis", "pgsql", "etcd", "consul", "rpm",
     "standbys", "jobs", "schedules", "mongodb", "costs", "features", "callers", "lookups", "patterns", "package", "first"
 ]
 
@@ -44,7 +45,7 @@ const isFirstLockTable = positionals.join() === "first"
 const defaultRounds = quick ? 2 : 9
 const budget = { quick, profile, rounds: isStandbyTable ? 1 : Number(options.rounds ?? defaultRounds), milliseconds: quick ? 400 : 1000 }
 const clone = options.against === undefined ? undefined : resolve(options.against)
-const isPublished = positionals.every((name) => name === "route") && !options.all
+const isPublished = positionals.every((name) => name === "route" || name === "cpu") && !options.all
 const hasPeers = clone === undefined || options.peers
 
 if (!Number.isInteger(budget.rounds) || budget.rounds < 1)
@@ -78,6 +79,8 @@ async function chosenGroups () {
         throw new Error(`no group or scenario is called ${unknown}; choose from ${(named.length > 0 ? known : GROUPS).join(", ")}`)
     const isChosen = ({ id, name }) => {
         if (options["no-route"] && id.startsWith("route/"))
+            return false
+        if (id.startsWith("cpu/") && !named.includes("cpu") && !hasCounters())
             return false
         if (isStandbyTable)
             return STANDBY_IDS.includes(id)
@@ -143,7 +146,9 @@ console.log(`\nevery lock was exclusive; ${file}`)
 if (writesPages)
     publish(run)
 if (isPublished && clone === resolve(root)) {
-    const noisy = run.scenarios.filter(({ metrics: [ metric ], results }) => !(Math.abs(compare(metric, results).clone.ratio - 1) <= NOISE))
+    // The rows of CPU time show their own range.
+    const noisy = run.scenarios.filter(({ id }) => !id.startsWith("cpu/"))
+        .filter(({ metrics: [ metric ], results }) => !(Math.abs(compare(metric, results).clone.ratio - 1) <= NOISE))
     console.log(noisy.length === 0 ? `every row is within ${NOISE} of 1` : `too noisy to publish: ${noisy.map(({ id }) => id).join(", ")}`)
     process.exitCode = noisy.length === 0 ? 0 : 1
 }

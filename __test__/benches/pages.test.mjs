@@ -117,6 +117,17 @@ test("a run of the first lock writes its table, and nothing else", async (t) => 
     assert.deepEqual(others(), before)
 })
 
+test("a run of the CPU times writes their table, and nothing else", (t) => {
+    const { root, read } = copyOfPages(t)
+    const others = () => read().map((text) => text.replace(/-- cpu -->[^]*?end of figures/, "")), before = others()
+    writePages(root, { ...run, scenarios: scenarios.filter(({ id }) => id.startsWith("cpu/")) })
+    const [ , performance ] = read()
+    assert.match(performance, /Version 9\.0\.0, measured by `npm run bench -- cpu/)
+    assert.ok(performance.includes("| A lock under `volatile-lru`, the server alone | pipelined redis-semaphore | 20 ns | 80 ns | 4.0 | 3.7–5.0 |"))
+    assert.ok(performance.includes(" idle interruptible holds |  | 20/s |  |  |  |"))
+    assert.deepEqual(others(), before)
+})
+
 test("a run of some scenarios rewrites only their rows, and the pages name both runs", (t) => {
     const { root, read } = copyOfPages(t), lines = () => read().join("").split("\n"), before = lines()
     const only = (...ids) => ({ ...run, scenarios: scenarios.filter(({ id }) => ids.includes(id)) })

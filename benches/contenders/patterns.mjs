@@ -15,8 +15,8 @@ const ours = (call) => ({ url }) => {
     return { under: (name, fn) => call(locks, name, fn), close: () => locks.close() }
 }
 
-async function connect ({ host, port }) {
-    const redis = new (require("ioredis"))({ host, port })
+async function connect ({ host, port }, settings) {
+    const redis = new (require("ioredis"))({ host, port, ...settings })
     await once(redis, "ready")
     return redis
 }
@@ -81,8 +81,8 @@ export const cart = ours(async (locks, name, fn) => {
 })
 
 /** One mutex for each seat, in sorted order and without renewal. After a conflict, it frees what it has. */
-export async function cartOfMutexes (target) {
-    const { Mutex } = require("redis-semaphore"), redis = await connect(target)
+export async function cartOfMutexes (target, settings) {
+    const { Mutex } = require("redis-semaphore"), redis = await connect(target, settings)
     const options = { lockTimeout: CART_TIME, refreshInterval: 0, acquireAttemptsLimit: 1 }
     return {
         async under (name, fn) {
@@ -100,6 +100,8 @@ export async function cartOfMutexes (target) {
         close: () => redis.quit()
     }
 }
+
+export const pipelinedCart = (target) => cartOfMutexes(target, { enableAutoPipelining: true })
 
 /** One script takes all seats, and one frees them. On a Redis Cluster, the seats would have to share a slot. */
 export async function cartInLua (target) {

@@ -17,6 +17,20 @@ export function manager ({ url }) {
     }
 }
 
+/** A mutex of redis-semaphore that is not renewed. */
+export async function pipelinedMutex ({ host, port }) {
+    const { Mutex } = require("redis-semaphore"), redis = new (require("ioredis"))({ host, port, enableAutoPipelining: true })
+    return {
+        async under (name, fn) {
+            const mutex = new Mutex(redis, name, { lockTimeout: LENGTH, refreshInterval: 0 })
+            await mutex.acquire()
+            await fn()
+            await mutex.release()
+        },
+        close: () => redis.quit()
+    }
+}
+
 async function verrou (store, close) {
     const locks = new (await import("@verrou/core")).LockFactory(store.factory())
     return { under: (name, fn) => locks.createLock(name, LENGTH).run(fn), close }

@@ -1,11 +1,9 @@
 // What a contended record costs its database, in CPU time per call. `--against` compares two builds.
 import { startPgBouncer } from "../../__test__/support/servers.mjs"
 import { backlog } from "../harness/contended.mjs"
+import { SERVER_TIME, withCpuTime } from "../harness/cpu-time.mjs"
 import { RATE } from "../harness/metrics.mjs"
-import { added, counting, requireCounters } from "../harness/profile.mjs"
 import { onDemand } from "../harness/servers.mjs"
-
-const SERVER_TIME = { key: "serverTime", title: "server's CPU time per call", unit: "ns", better: "lower" }
 
 /** A session that closed between two slices would log in during the next one. */
 const tableAt = ({ user, host, database, pids }, port) => ({ url: `postgres+table://${user}@${host}:${port}/${database}?idle_timeout=0`, pids })
@@ -32,26 +30,6 @@ const WORK = {
     fifty: { title: "200 callers share 50 permits", file: "network", name: "semaphore", load: { processes: 4, callers: 50, permits: 50, work: 50 } }
 }
 
-/** @param {import("../harness/slices.mjs").Load} load */
-const withServerTime = (load) => ({
-    ...load,
-    async start (agents, contender, target) {
-        requireCounters("the group costs")
-        const player = await load.start(agents, contender, target), usages = []
-        return {
-            async slice () {
-                const counted = counting(target.pids, []), calls = await player.slice()
-                usages.push(counted(calls))
-                return calls
-            },
-            values () {
-                const { pairs, spent } = added(usages)
-                return { ...player.values(), serverTime: spent.server.nanoseconds / pairs }
-            }
-        }
-    }
-})
-
 export const group = {
     name: "costs",
     title: "What a contended record costs its server",
@@ -60,7 +38,7 @@ export const group = {
         name: `${where}${what}`, title: `${place}, ${title}`, rounds: 3,
         contenders: [ { role: "ours", label: "ipc-mutex", file, name } ],
         metrics: [ SERVER_TIME, RATE ],
-        load: withServerTime(backlog({ ...load, slice: 600 })),
+        load: withCpuTime(backlog({ ...load, slice: 600 })),
         reach: async (...given) => ({ ...await reach(...given), permits: load.permits })
     })))
 }

@@ -1,7 +1,7 @@
 // Writes the figures of a run into docs/performance.md, its picture and docs/internals/benchmarks.md. The README repeats a few.
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { FIRST_LOCK, PANELS, ROUTE, SECTIONS, STANDBYS } from "../published.mjs"
+import { CPU_TIME, FIRST_LOCK, PANELS, ROUTE, SECTIONS, STANDBYS } from "../published.mjs"
 import { compare, display, displayRatio, noiseOf } from "./compare.mjs"
 import { description, picture } from "./picture.mjs"
 
@@ -9,6 +9,7 @@ const BEGIN = "<!-- figures: written by npm run bench -->", END = "<!-- end of f
 const BEGIN_ROUTE = "<!-- figures: written by npm run bench -- route -->"
 const BEGIN_STANDBYS = "<!-- figures: written by npm run bench -- standbys -->"
 const BEGIN_FIRST_LOCK = "<!-- figures: written by npm run bench -- first -->"
+const BEGIN_CPU_TIME = "<!-- figures: written by npm run bench -- cpu -->"
 const PICTURE = "hand-over.svg"
 const FILES = { readme: "README.md", performance: "docs/performance.md", benchmarks: "docs/internals/benchmarks.md" }
 /** In a line, stands for the page's present line. The text before it is how that line must begin, and the text after it is appended. */
@@ -145,6 +146,16 @@ function firstLockFigures (scenarios) {
     return { marker: BEGIN_FIRST_LOCK, performance: paragraphs }
 }
 
+function cpuTimeCells (scenarios, { id, title, peer: label }) {
+    const [ ours, peer ] = figuresOf(scenarios, id, label === undefined ? [] : [ label ])
+    return peer === undefined ? [ title, "", ours.shown, "", "", "" ] : [ title, label, ours.shown, peer.shown, ...displayRatio(peer) ]
+}
+
+function cpuTimeFigures (scenarios) {
+    const paragraphs = [ origin(scenarios, CPU_TIME, "npm run bench -- cpu"), table(scenarios, CALL_HEAD, CPU_TIME, cpuTimeCells) ]
+    return { marker: BEGIN_CPU_TIME, performance: paragraphs }
+}
+
 /** `fresh`, with the line of `present` at the same position for each line that has `KEPT`. */
 function withKeptLines (fresh, present) {
     const old = present.split("\n"), lines = fresh.split("\n")
@@ -178,7 +189,7 @@ function withFigures (file, parts, key) {
  */
 export function writePages (root, ...runs) {
     const scenarios = [ ...new Map(runs.flatMap((run) => run.scenarios.map((scenario) => [ scenario.id, { ...scenario, run } ]))).values() ]
-    const ofGroup = { route: routeFigures, standbys: standbyFigures, first: firstLockFigures }
+    const ofGroup = { route: routeFigures, cpu: cpuTimeFigures, standbys: standbyFigures, first: firstLockFigures }
     const writerOf = ({ id }) => ofGroup[id.split("/")[0]] ?? (has(PANELS, id) ? pictureFigures : callFigures)
     const parts = [ ...new Set(scenarios.map(writerOf)) ].map((writer) => writer(scenarios.filter((scenario) => writerOf(scenario) === writer)))
     const files = [

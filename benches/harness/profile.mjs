@@ -13,9 +13,11 @@ import { descendants } from "../../__test__/support/processes.mjs"
 
 const SERVER = "server", MAIN = "main thread"
 
+export const hasCounters = () => process.platform === "linux" && existsSync("/proc/self/task") && existsSync("/proc/self/schedstat")
+
 /** Fails where the kernel does not count what is needed. */
 export function requireCounters (reader = "--profile") {
-    if (process.platform !== "linux" || !existsSync("/proc/self/task") || !existsSync("/proc/self/schedstat"))
+    if (!hasCounters())
         throw new Error(`${reader} reads /proc/<pid>/task/<tid>/schedstat, which only Linux has, and not every kernel of it`)
 }
 

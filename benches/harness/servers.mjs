@@ -26,6 +26,7 @@ const STARTS = {
     pgsqlRecords: () => startOwned([ ...DURABLE, "max_connections = 400" ]),
     mysql: () => stores.mysql.start(),
     redisTls: () => startAgedRedis({ tls: true }),
+    redisEvicting: () => startAgedRedis({ config: [ "maxmemory 256mb", "maxmemory-policy volatile-lru" ] }),
     redisCluster: () => startRedisCluster({ replicas: 0 }),
     pgsqlDurable: () => startPostgres({ config: DURABLE })
 }
