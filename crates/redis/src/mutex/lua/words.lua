@@ -50,6 +50,8 @@ local latest
 -- The server's clock, made to grow even if it is set back; the same for all locks of a script. False if HIGH is out of reach: under a narrow ACL,
 -- on Dragonfly, or behind a proxy that shards keys.
 local steady
+-- Whether the last token's COUNTER was new. Then the next lock's probably is too, and a new COUNTER needs only one command.
+local was_new
 
 -- The next token: larger than all before it, also than those of a counter that was lost, since the server's clock is ahead of them, and than
 -- those of a clock that was set back.
@@ -82,7 +84,12 @@ local function mint (fenced, declared, is_lean)
     if is_lean and steady then
         return steady
     end
+    if was_new and steady == micros and call('SET', COUNTER, micros, 'PX', MINUTE, 'NX') then
+        latest = micros
+        return micros
+    end
     local last = call('SET', COUNTER, micros, 'KEEPTTL', 'GET')
+    was_new = not last
     local token = above(last, steady or micros)
     latest = token == steady and token
     if token ~= micros then

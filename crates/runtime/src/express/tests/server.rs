@@ -89,8 +89,8 @@ impl World {
                 let owner = |value: &str| value.split(' ').nth(1).unwrap().to_owned();
                 match (keys, arguments) {
                     // The lane's own release: not while somebody waits.
-                    (3, [_]) if self.redis.is_awaited(&id) => ":0\r\n".to_owned(),
-                    (3, [value]) => format!(":{}\r\n", i32::from(self.free(&id, &owner(value)))),
+                    (2, [_]) if self.redis.is_awaited(&id) => ":0\r\n".to_owned(),
+                    (2, [value]) => format!(":{}\r\n", i32::from(self.free(&id, &owner(value)))),
                     // Its own acquire: not for who has something already.
                     (3, [owner, _fenced, _ttl, _info]) if self.redis.acquire_free(&id, owner) => bulk("-"),
                     (3, [_, _, _, _]) => ":0\r\n".to_owned(),

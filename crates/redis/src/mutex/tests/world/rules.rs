@@ -9,7 +9,7 @@ use std::rc::Rc;
 
 /// As in `lua/state.lua`.
 const PARKED: u64 = 1 << 39;
-/// The owner of the stand-in in `lua/ledger_locks.lua`.
+/// The owner of the stand-in in `lua/ledger_holds.lua`.
 const STAND_IN: &str = "evicted";
 
 impl World {
