@@ -11,12 +11,12 @@ const peer = (file, name) => ({ role: "peer", label: "pipelined redis-semaphore"
 
 const locks = { contenders: [ ours("calls", "manager"), peer("calls", "pipelined") ], metrics: [ SERVER_TIME, TOTAL_TIME ] }
 const reservations = { contenders: [ ours("reservations", "manager"), peer("reservations", "pipelinedMutex") ], metrics: [ TOTAL_TIME, SERVER_TIME ] }
-const carts = { contenders: [ ours("patterns", "cart"), peer("patterns", "pipelinedCart") ], metrics: [ TOTAL_TIME, SERVER_TIME ] }
+const carts = { contenders: [ ours("patterns", "cart"), peer("patterns", "pipelinedCart") ], metrics: [ TOTAL_TIME, SERVER_TIME ], warmUp: 1500 }
 const interruptible = ours("patterns", "interrupt")
 
-const busy = (name, title, kind, where = "redis") => ({
-    name, title: `${title}, 64 at once`, ...kind,
-    load: withCpuTime(calls({ callers: 64, slice: 40 })),
+const busy = (name, title, { contenders, metrics, warmUp }, where = "redis") => ({
+    name, title: `${title}, 64 at once`, contenders, metrics,
+    load: withCpuTime(calls({ callers: 64, slice: 40, warmUp })),
     reach: async (serverOf) => targetOf(await serverOf(where))
 })
 
