@@ -22,7 +22,7 @@ export const OF_STORES = [
     },
     {
         name: "postgres: a list of hosts accepts a fenced old primary", // ac54c129
-        changes: [ [ "crates/postgres/src/client/fencing.rs", "if !login.has_several_hosts", "if BROKEN || !login.has_several_hosts" ] ],
+        changes: [ [ "crates/postgres/src/client/fencing.rs", "|| login.has_several_hosts", "|| !BROKEN && login.has_several_hosts" ] ],
         tests: [ [ "__test__/pgsql/read-only.test.mjs", "a server is skipped whose configuration is read-only" ] ]
     },
     {
