@@ -78,8 +78,9 @@ export class World {
     #primary
 
     /** @param {{ longest: number, isCalm: boolean, timed: boolean, long: number }} options see torture.mjs; whether there are no faults */
-    constructor (target, seed, { longest, isCalm, timed, long, held, jumps, fails, divides, elects, fills, tls, beside }) {
+    constructor (target, seed, { longest, isCalm, timed, long, held, jumps, fails, divides, elects, fills, tls, beside, hostList }) {
         this.beside = beside
+        this.hostList = hostList
         this.jumps = jumps
         /** Whether the server has replicas of its own, and tells clients where to connect. */
         this.isTopology = TARGETS[target].isTopology ?? false
@@ -229,7 +230,7 @@ export class World {
         const all = [ front.address().port ].flat()
         // A client of Consul talks to one agent.
         const ports = this.target === "consul" ? [ all[number % all.length] ] : all
-        const where = await this.portsFor(number, ports)
+        const where = await this.portsFor(number, this.hostList ? [ ...ports, ...ports ] : ports)
         return IDS.map((id) => this.urlAt(front, id, { ttl: this.ttl, connect_timeout: 3 }, where.length > 1 ? { port: where } : where[0]))
     }
 
@@ -246,7 +247,7 @@ export class World {
         if (this.isTopology)
             announceProxies(reachable, proxies)
         this.#proxies[number] = proxies
-        return ports.map((port) => proxies[reachable.indexOf(port)].port)
+        return ports.map((port, at) => proxies[this.isTopology ? reachable.indexOf(port) : at].port)
     }
 
     someClient (random) {
