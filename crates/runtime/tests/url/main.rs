@@ -277,7 +277,7 @@ fn a_url_of_another_library_is_told_what_it_would_be_here() {
         ("rpm+valkey://h/x", "rpm+redis://"),
         ("pgsql://u:hunter2@h/x", "rpm+pgsql://"),
         ("rpm+PostgreSQL://h/x", "rpm+pgsql://"),
-        ("etcd://h/x", "rpm+etcd://"),
+        ("etcd3://h/x", "rpm+etcd://"),
     ] {
         let error = refusal(text);
         let shown = text.replace("hunter2", "***");
