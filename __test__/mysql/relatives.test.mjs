@@ -1,4 +1,4 @@
-// What TiDB and Vitess do otherwise, imitated by a relay before a real server.
+// What TiDB, Vitess, Aurora and proxies do otherwise, imitated by a relay before a real server.
 import assert from "node:assert/strict"
 import { after, test } from "node:test"
 import { LockManager } from "../../index.mjs"
@@ -46,20 +46,62 @@ test("no swap sets a constant insert id, which TiDB would report for a branch th
     assert.deepEqual(starts.filter((argument) => /^\d+\)/.test(argument)), [])
 })
 
-test("error 1105 is an outage if it reports a failover, and otherwise a refusal", async (t) => {
-    const proxy = await relay(t), locks = manager(t, server, {}, proxy.port)
-    const failure = (message) => Buffer.concat([ Buffer.of(0xff, 1105 & 255, 1105 >> 8), Buffer.from(`#HY000${message}`) ])
-    await cycle(locks)
-    let failures = 0
-    proxy.rewrite = () => ++failures && failure("target: app.-.primary: primary is not serving, there may be a reparent operation in progress")
-    const waiting = cycle(locks, "patient")
-    await Promise.race([ waiting, waitFor(() => failures > 2) ])
-    proxy.rewrite = undefined
-    assert.ok(await waiting)
+const errorPacket = (code, message) => Buffer.concat([ Buffer.of(0xff, code & 255, code >> 8), Buffer.from(`#HY000${message}`) ])
 
-    proxy.rewrite = () => failure("direct DDL is disabled")
-    await assert.rejects(locks.query(), { code: "ERR_SERVER" })
-    proxy.rewrite = undefined
+for (const [ code, message ] of [
+    [ 1105, "target: app.-.primary: primary is not serving, there may be a reparent operation in progress" ],
+    [ 1105, "The last transaction was aborted due to Zero Downtime Restart. Please retry." ],
+    [ 1041, "Transaction throttled" ],
+    [ 9501, "Timed-out waiting to acquire database connection" ],
+    [ 8022, "KV error safe to retry" ],
+    [ 8027, "Information schema is out of date" ],
+    [ 8028, "Information schema is changed" ],
+    [ 9002, "TiKV server timeout" ],
+    [ 9003, "TiKV server is busy" ],
+    [ 9004, "Resolve lock timeout" ],
+    [ 9005, "Region is unavailable" ],
+    [ 9007, "Write conflict" ]
+])
+    test(`a call waits through error ${code}, "${message}"`, async (t) => {
+        const proxy = await relay(t), locks = manager(t, server, {}, proxy.port)
+        await cycle(locks)
+        let failures = 0
+        proxy.rewrite = () => ++failures && errorPacket(code, message)
+        const waiting = cycle(locks, "patient")
+        await Promise.race([ waiting, waitFor(() => failures > 2) ])
+        proxy.rewrite = undefined
+        assert.ok(await waiting)
+    })
+
+for (const [ code, message ] of [
+    [ 1105, "direct DDL is disabled" ],
+    [ 8025, "entry too large" ],
+    [ 9005, "Session trying to reach HG 1 while locked on HG 0" ],
+    [ 9006, "ProxySQL Error: connection is locked to hostgroup 0 but trying to reach hostgroup 1" ]
+])
+    test(`a call rejects at error ${code}, "${message}"`, async (t) => {
+        const proxy = await relay(t), locks = manager(t, server, {}, proxy.port)
+        await cycle(locks)
+        proxy.rewrite = () => errorPacket(code, message)
+        await assert.rejects(locks.query(), { code: "ERR_SERVER" })
+        proxy.rewrite = undefined
+    })
+
+test("a sharded keyspace of Vitess is refused, unless the URL has grace=0; an unsharded one is not", async (t) => {
+    const proxy = await relay(t), { admin, database } = server, locks = (params) => manager(t, server, params, proxy.port)
+    // Each replacement has the length of its original.
+    proxy.screen((request) => {
+        for (const [ original, replacement ] of [ [ "@@version", "'-Vitess'" ], [ "SHOW VITESS_SHARDS", "SELECT * FROM shds" ] ])
+            if (request.includes(original))
+                request.write(replacement, request.indexOf(original))
+    })
+    assert.ok(await cycle(locks()), "the shards are hidden")
+    await admin.query(`CREATE TABLE shds AS SELECT 'other/-80' AS name UNION SELECT 'other/80-' UNION SELECT '${database}/-80'`)
+    atEnd(t, () => admin.query("DROP TABLE shds"))
+    assert.ok(await cycle(locks()), "only another keyspace is sharded")
+    await admin.query(`INSERT INTO shds VALUES ('${database}/80-')`)
+    await assert.rejects(cycle(locks()), { code: "ERR_SERVER", message: /several shards: name an unsharded keyspace$/ })
+    assert.ok(await cycle(locks({ grace: 0 })))
 })
 
 /** Each begins a fault in which `SELECT 1` still succeeds, and resolves with the function that ends it. */
