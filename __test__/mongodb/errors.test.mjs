@@ -38,11 +38,25 @@ test("the role readWrite suffices, over TLS", async (t) => {
     assert.ok(await cycle(manager(t, server)))
 })
 
+const RIGHTS = /need find, insert, update and createIndex on the collection ipc_mutex_records$/
+
+test("the rights that a refusal names suffice", async (t) => {
+    const privileges = [ { resource: { db: "narrow", collection: "ipc_mutex_records" }, actions: [ "find", "insert", "update", "createIndex" ] } ]
+    await admin.command({ createRole: "locks", privileges, roles: [] }, "narrow")
+    await admin.command({ createUser: "narrow", pwd: password, roles: [ "locks" ] }, "narrow")
+    const locks = manager(t, server, {}, { user: "narrow", database: "narrow" })
+    assert.deepEqual(await locks.withLock("a", async () => (await locks.query()).held.map(({ name }) => name)), [ "a" ])
+    assert.equal((await locks.once("job", { at: new Date(1000) }, () => {})).ran, true)
+    await (await locks.reserve("seat", 60_000)).release()
+    const hasClock = async () => (await admin.command({ count: "ipc_mutex_records", query: { _id: "clock" } }, "narrow")).n === 1
+    await waitFor(hasClock, { ...LONG, what: "the indexes" })
+})
+
 const MISTAKES = {
     "a wrong password": [ {}, { password: "hunter22" }, "ERR_AUTH", /password/ ],
     "a wrong authSource": [ { authSource: "admin" }, {}, "ERR_AUTH", /authSource/ ],
     "no login": [ {}, { user: undefined, password: undefined }, "ERR_AUTH", /requires a login/ ],
-    "another database": [ { authSource: "app" }, { database: "other" }, "ERR_AUTH", /readWrite/ ],
+    "another database": [ { authSource: "app" }, { database: "other" }, "ERR_AUTH", RIGHTS ],
     "a wrong CA": [ { tlsCAFile: tlsFiles.unknownCa }, {}, "ERR_TLS", /unknown CA/ ],
     "no CA": [ { tlsCAFile: undefined }, {}, "ERR_TLS", /unknown CA/ ],
     "a standalone server in place of a set": [ { replicaSet: "rs" }, {}, "ERR_SERVER", /standalone/ ]
@@ -59,7 +73,7 @@ test("the role read can look, and cannot lock", async (t) => {
     await manager(t, server).lock("shown")
     const reader = manager(t, server, AT_ONCE, { user: "reader" })
     assert.deepEqual((await reader.query()).held.map(({ name }) => name), [ "shown" ])
-    await refuses(reader, "ERR_AUTH", /readWrite/)
+    await refuses(reader, "ERR_AUTH", RIGHTS)
 })
 
 test("a client's certificate logs in once it has a user", async (t) => {
@@ -71,13 +85,16 @@ test("a client's certificate logs in once it has a user", async (t) => {
 })
 
 const UNSUPPORTED = {
-    "MongoDB 4.4": [ 9, /5\.0/ ],
-    "a server without MongoDB's operators": [ 13, /is not supported/ ]
+    "MongoDB 4.4": [ { maxWireVersion: 9, topologyVersion: { counter: 0 } }, /5\.0/ ],
+    "a server without MongoDB's operators": [ { maxWireVersion: 13, topologyVersion: { counter: 0 } }, /is not supported/ ],
+    "FerretDB": [ { maxWireVersion: 21 }, /only imitates MongoDB/ ],
+    "FerretDB with the name of a set": [ { maxWireVersion: 21, setName: "rs0" }, /only imitates MongoDB/ ],
+    "DocumentDB": [ { maxWireVersion: 21, msg: "isdbgrid" }, /only imitates MongoDB/ ]
 }
 
-for (const [ kind, [ maxWireVersion, cause ] ] of Object.entries(UNSUPPORTED))
+for (const [ kind, [ fields, cause ] ] of Object.entries(UNSUPPORTED))
     test(`${kind} is refused at once`, async (t) => {
-        const hello = { ok: 1, ismaster: true, isWritablePrimary: true, minWireVersion: 0, maxWireVersion, localTime: new Date() }
+        const hello = { ok: 1, ismaster: true, isWritablePrimary: true, minWireVersion: 0, localTime: new Date(), ...fields }
         const refusal = { ok: 0, code: 115, codeName: "CommandNotSupported", errmsg: "Feature not supported: $$NOW" }
         const mock = createServer((socket) => socket.on("error", () => {}).on("data", async (request) => {
             socket.write(await message(/ismaster|hello|ping/i.test(request.toString("latin1")) ? hello : refusal, request.readInt32LE(4)))

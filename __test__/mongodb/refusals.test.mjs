@@ -59,6 +59,10 @@ for (const [ what, reply ] of Object.entries({
     "the limit of requests": { code: 462, errorLabels: [ OVERLOAD, "RetryableError" ] },
     "the limit of operations": SHED,
     "an interruption for overload": { code: 473 },
+    "a router's timeout for a connection to its shard": { code: 407 },
+    "the critical section of a resharding": { code: 453 },
+    "a failure between the servers": { code: 91_331 },
+    "a change of the feature compatibility version": { code: 10_045_600 },
     "an unknown code with the label of overload": { code: 99_999, errorLabels: [ OVERLOAD ] },
     "an unknown code that may be repeated": { code: 99_999, errorLabels: [ "RetryableError" ] },
     "overload in the wait for a majority": { ok: 1, writeConcernError: { code: 99_999 }, errorLabels: [ OVERLOAD ] },
@@ -109,6 +113,7 @@ test("a member that has stepped down is left, whatever its labels say", async (t
 
 for (const [ what, code, errmsg, advice ] of [
     [ "a full quota", 8000, "you are over your space quota", /refused a command$/ ],
+    [ "a code that is not retriable", 452, "ReleaseMemoryShardError", /refused a command$/ ],
     [ "a server without a journal", 2, "cannot use 'j' option when a host does not have journaling enabled", /wiredTiger/ ],
     [ "a set without majority reads", 148, "Majority read concern is not enabled.", /wiredTiger/ ]
 ])

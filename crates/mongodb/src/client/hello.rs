@@ -32,6 +32,9 @@ impl Role {
 pub struct Hello {
     pub role: Role,
     pub is_too_old: bool,
+    /// Whether the reply lacks `topologyVersion`, which MongoDB sends from 4.4 on. FerretDB and DocumentDB claim a later version, but do not send it.
+    /// They keep their data in another database, whose failover can undo a write that they have confirmed for a majority.
+    pub is_imitation: bool,
     pub set: Option<String>,
     /// The `electionId`, which a primary reports. It grows with each election.
     pub election: Option<ObjectId>,
@@ -65,6 +68,7 @@ impl Hello {
         Self {
             role,
             is_too_old: fields::number(reply, "maxWireVersion") < Some(OLDEST_WIRE_VERSION),
+            is_imitation: role.is_writable() && fields::value(reply, "topologyVersion").is_none(),
             set: set.map(str::to_owned),
             election: reply.get_object_id("electionId").ok(),
             others: members

@@ -178,11 +178,14 @@ impl Topology {
     }
 }
 
-/// Passes a server's answer on, or refuses the server if it is too old or is not in the expected replica set `set`.
+/// Passes a server's answer on, or refuses the server if it is too old, is no MongoDB, or is not in the expected replica set `set`.
 /// A standalone server is also refused if there are several seeds: it shares no data with the other hosts, so their locks would not exclude each other.
 fn admit(connection: Connection, hello: Hello, set: Option<&str>, seed_count: usize) -> Answer {
     let what = match (hello.role, set) {
         _ if hello.is_too_old => "is too old: locks need MongoDB 5.0 or later".to_owned(),
+        _ if hello.is_imitation => {
+            "only imitates MongoDB, as FerretDB and DocumentDB do: keep the locks in another store".to_owned()
+        }
         (Role::Standalone, _) if set.is_some() || seed_count > 1 => {
             "is a standalone server, but a replica set is expected".to_owned()
         }
