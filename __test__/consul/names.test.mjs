@@ -51,6 +51,17 @@ test("a refused name does not fail the calls that share its transaction", async 
     assert.match(outcomes[3].reason.message, REFUSED.message)
 })
 
+test("version 1.21.5 refuses our own keys of jobs, and the error advises an upgrade", async (t) => {
+    const port = await startFront({ after: (end) => atEnd(t, end) }, server, () => {}, (_, url) => {
+        if (url.startsWith("/v1/kv/") && url.split("?")[0].includes("%25"))
+            return { status: 500, body: "invalid key name, keys should respect the format" }
+    })
+    const locks = new LockManager(server.url("", {}, port))
+    atEnd(t, () => locks.close())
+    assert.equal(await locks.withLock("report", () => "ran"), "ran")
+    await assert.rejects(locks.jobs(), { code: "ERR_SERVER", message: /only version 1\.21\.5 does: upgrade Consul$/ })
+})
+
 test("once Consul has accepted a name with a space, further unused ones are locked without a read", async (t) => {
     if (await server.admin.validatesKeys())
         return t.skip("this Consul refuses such names")

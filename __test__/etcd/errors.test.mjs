@@ -73,6 +73,10 @@ test("no user, a wrong password, a missing right, and the right ones", async (t)
     await admin.call("/v3/auth/user/grant", { user: "bob", role: "foo" })
     await works(server.url("foo", {}, { user: "bob", password: "bob-secret" }))
     await fails(server.url("bar", {}, { user: "bob", password: "bob-secret" }), "ERR_AUTH", server.port, [ "bob-secret" ])
+    const confined = new LockManager(server.url("", {}, { user: "bob", password: "bob-secret" }))
+    t.after(() => confined.close())
+    // The advice names no prefix, which would open the locks of other names.
+    await assert.rejects(confined.query(), { code: "ERR_AUTH", message: /keys: docs\/consul-etcd\.md .* lists the key prefixes for each call$/ })
 })
 
 test("a full database refuses new locks", async (t) => {

@@ -62,7 +62,7 @@ test("Redis: a job is told ACL rules for a missing permission, and not for a wro
     t.after(() => locks.close())
     await locks.open()
     await admin.command("ACL", "SETUSER", "app", "-eval", "-evalsha")
-    assert.match(await refusal(), /jobs need .*\+eval/)
+    assert.match(await refusal(), /jobs need [^~]*\+eval/)
     await admin.command("ACL", "SETUSER", "app", "resetpass", ">new", "+@all")
     await admin.command("CLIENT", "KILL", "USER", "app")
     await waitFor(async () => /password refused/.test(await refusal()))

@@ -185,12 +185,12 @@ impl Peer {
     }
 
     fn refused_name(&self, text: &str) -> Fault {
-        // Only version 1.21.5 demands a format.
-        let advice = match text.contains("format") {
-            true => "use only letters, digits, \"-\" and \"_\"",
-            false => "choose one without a space or \"..\"",
+        // Only version 1.21.5 demands a format. It also refuses the `%` in our keys of semaphores and records, so no other name would help.
+        let what = match text.contains("format") {
+            true => "refuses the key, as only version 1.21.5 does: upgrade Consul",
+            false => "refuses the lock's name: choose one without a space or \"..\"",
         };
-        let message = format!("Consul at {} refuses the lock's name: {advice}", self.name);
+        let message = format!("Consul at {} {what}", self.name);
         let mut fault = Fault::without_effect(Kind::Server, message).because(text);
         fault.error.condition = Some(Condition::NameRefused);
         fault

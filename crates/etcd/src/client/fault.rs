@@ -93,9 +93,9 @@ pub fn sort(error: &etcd_client::Error, peer: &str, credentials: &Credentials) -
             Fault::OldToken(error(Kind::Connect, message))
         }
         Code::PermissionDenied => {
-            let message = format!(
-                "etcd at {peer}: the user has no permission on the lock's keys: grant readwrite on the prefix IPC-Mutex-RPM-"
-            );
+            // No prefix is named: the general one would give a user that is confined to some names the locks of all others.
+            let advice = "docs/consul-etcd.md in the package ipc-mutex lists the key prefixes for each call";
+            let message = format!("etcd at {peer}: the user has no permission on the lock's keys: {advice}");
             Fault::Forbidden(error(Kind::Auth, message))
         }
         Code::Unauthenticated => refused(peer, text),
