@@ -204,10 +204,10 @@ describe("--once-every", () => {
         assert.deepEqual([ await inBerlin("1h"), await inBerlin("1d", "--time-zone", "UTC") ], [ "0 ", "0 " ])
     })
 
-    test("warns of a mark far in the future, with its date", async (t) => {
+    test("fails at a mark far in the future, with its date", async (t) => {
         const { url } = place(t)
         await withClockAt("2999-01-01", () => mark(t, url, "2999-01-01"))
-        assert.match(String(await outcome(t, ...ONCE, url)), /^0,ipc-mutex: .*future.*2999-01-01.*\n$/)
+        assert.match(String(await outcome(t, ...ONCE, url)), /^69,ipc-mutex: .*future.*2999-01-01.*\n$/)
     })
 
     test("refuses what it cannot obey", async (t) => {
