@@ -3,35 +3,13 @@
 const page = (text, link) => ({ text, link })
 
 export const sidebar = [
-    { text: "Learn", items: [
+    { text: "Read first", items: [
         page("Start", "/"),
         page("Guide", "/docs/guide"),
-        page("Fencing tokens", "/docs/fencing"),
-        page("Reservations", "/docs/reservations"),
-        page("Web servers", "/docs/web-servers"),
-        page("Schedules", "/docs/schedules"),
-        page("Cron expressions", "/docs/cron-expressions"),
-        page("Once per period", "/docs/once"),
-        page("Leader election", "/docs/leaders"),
-        page("More ways to lock", "/docs/locking"),
-        page("Unit tests", "/docs/unit-tests"),
-        page("NestJS", "/docs/nestjs"),
-        page("Recipes", "/docs/recipes"),
-        page("Examples", "/examples/"),
-        page("All pages and terms", "/docs/")
-    ] },
-    { text: "Operate", items: [
-        page("Install and deploy", "/docs/deploy"),
+        page("Jobs and leaders", "/docs/jobs"),
         page("Going to production", "/docs/operations"),
-        page("In an incident", "/docs/incident"),
-        page("Troubleshooting", "/docs/troubleshooting")
-    ] },
-    { text: "Look up", items: [
-        page("API", "/docs/api"),
-        page("URLs", "/docs/url"),
-        page("Command line", "/docs/command-line"),
-        page("Guarantees", "/docs/guarantees"),
-        page("Performance", "/docs/performance")
+        page("Troubleshooting", "/docs/troubleshooting"),
+        page("All pages and terms", "/docs/")
     ] },
     { text: "Where locks are kept", items: [
         page("Redis and Valkey", "/docs/redis"),
@@ -42,6 +20,37 @@ export const sidebar = [
         page("Consul and etcd", "/docs/consul-etcd"),
         page("Kubernetes", "/docs/kubernetes"),
         page("Without a server", "/docs/local")
+    ] },
+    { text: "Topics", items: [
+        page("Fencing tokens", "/docs/fencing"),
+        page("Reservations", "/docs/reservations"),
+        page("Interrupts", "/docs/interrupts"),
+        page("Compute once", "/docs/compute-once"),
+        page("Shared locks", "/docs/shared-locks"),
+        page("Nested calls", "/docs/nested-calls"),
+        page("Schedules", "/docs/schedules"),
+        page("Cron expressions", "/docs/cron-expressions"),
+        page("Once per period", "/docs/once"),
+        page("Leader election", "/docs/leaders"),
+        page("Unit tests", "/docs/unit-tests"),
+        page("Recipes", "/docs/recipes"),
+        page("Examples", "/examples/")
+    ] },
+    { text: "Operate", items: [
+        page("Install and deploy", "/docs/deploy"),
+        page("NestJS", "/docs/nestjs"),
+        page("Frameworks and hosts", "/docs/frameworks"),
+        page("Graceful shutdown", "/docs/shutdown"),
+        page("Monitoring", "/docs/monitoring")
+    ] },
+    { text: "Look up", items: [
+        page("API reference", "/docs/reference"),
+        page("Names, errors and warnings", "/docs/api"),
+        page("URLs", "/docs/url"),
+        page("Command line", "/docs/command-line"),
+        page("Guarantees", "/docs/guarantees"),
+        page("Performance", "/docs/performance"),
+        page("Compared with other packages", "/docs/comparison")
     ] },
     { text: "Switch", items: [
         page("Migration", "/docs/migration"),

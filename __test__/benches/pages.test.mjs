@@ -60,8 +60,8 @@ test("a run writes the tables, the headline and the picture, and leaves the othe
     const [ readme, performance, benchmarks, picture ] = read()
     assert.match(benchmarks, /\| Redis, one call at a time, with a token \| redis-semaphore, no token \| 20\/s \| 80\/s \| 0\.25 \| 0\.20–0\.27 \|\n/)
     assert.match(benchmarks, /`async \(\) => \{\}` \| pg_advisory_lock \| 20\/s /)
-    assert.match(readme, /\| Redis, 32 clients \| 20\/s \| pipelined redis-semaphore \| 80\/s \|\n/)
-    assert.match(readme, /\| Redis, contended, p99 of the wait \| 20 ns \| redis-semaphore \| 80 ns \|\n/)
+    assert.match(readme, /\| Redis, 32 clients \| pipelined redis-semaphore \| 4\.0× slower \|\n/)
+    assert.match(readme, /\| Redis, contended, p99 of the wait \| redis-semaphore \| 4\.0× faster \|\n/)
     assert.doesNotMatch(readme, /\| Redis, 64/)
     assert.match(readme, /\| PostgreSQL table, contended.* @verrou\/core \|[^]*\| PostgreSQL table, contended.* pg_advisory_lock \|/)
     assert.doesNotMatch(performance + benchmarks.split("## Method")[0], /^\| PostgreSQL(?! table| advisory locks)/m)
@@ -148,8 +148,17 @@ test("a run of some scenarios rewrites only their rows, and the pages name both 
 test("the README has the best and the worst row of the PostgreSQL table", (t) => {
     const [ readme, performance ] = copyOfPages(t).read()
     const rows = performance.match(/^\| PostgreSQL table.*/gm).map((text) => text.split(" | ")).sort((one, other) => one[5] - other[5])
-    for (const [ title, peer, ours, theirs ] of [ rows[0], rows.at(-1) ])
-        assert.ok(readme.includes(`| ${ours} | ${peer} | ${theirs} |`), `make a headline in benches/published.mjs of ${title} | ${peer}`)
+    for (const { 0: title, 1: peer, 7: words } of [ rows[0], rows.at(-1) ])
+        assert.ok(readme.includes(`${title.replace(", with a token", "")} | ${peer} | ${words} |`),
+            `make a headline in benches/published.mjs of ${title} | ${peer}`)
+})
+
+test("each ratio of the README is that of the page on performance", (t) => {
+    const [ readme, performance ] = copyOfPages(t).read()
+    const ratios = performance.split("\n").map((text) => text.replace(", with a token", "").split(" | ")).map((row) => `${row[0]} | ${row[1]} | ${row[7]} |`)
+    const rows = readme.match(/-- route -->[^]*?end of figures/)[0].match(/^\|.*/gm).slice(2)
+    assert.ok(rows.length > 0)
+    assert.deepEqual(rows.filter((row) => !ratios.includes(row)), [])
 })
 
 test("no page changes if a peer was not measured, or if a page has no place for the figures", (t) => {

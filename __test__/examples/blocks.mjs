@@ -29,6 +29,6 @@ export function whole (path, code) {
 
 /** The two statements that end a hold of an advisory lock. `end()` takes rows of `list`. */
 export function sessionStatements () {
-    const [ list, end ] = page("docs/incident.md").split("## End a hold on the server")[1].match(/(?<=```sql\n)[^`]+/g)
+    const [ list, end ] = page("docs/troubleshooting.md").split("## End a hold on the server")[1].match(/(?<=```sql\n)[^`]+/g)
     return { list, end: (rows) => end.replace("<sessions>", rows.map(([ session ]) => session).join(", ")) }
 }

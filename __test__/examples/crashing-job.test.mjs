@@ -1,4 +1,4 @@
-// What docs/incident.md advises for a job that crashes each instance.
+// What docs/troubleshooting.md advises for a job that crashes each instance.
 import assert from "node:assert/strict"
 import { join } from "node:path"
 import { test } from "node:test"
@@ -24,7 +24,7 @@ async function afterCrashes (t) {
 
 test("the command keeps the job from starting, and the fixed job catches up afterwards", onUnix, async (t) => {
     const { locks, run, start } = await afterCrashes(t)
-    const holder = await run(join(root, "bin/ipc-mutex.js"), page("docs/incident.md").match(/`ipc-mutex (exec [^`]* sleep \d+)`/)[1].split(" "))
+    const holder = await run(join(root, "bin/ipc-mutex.js"), page("docs/troubleshooting.md").match(/`ipc-mutex (exec [^`]* sleep \d+)`/)[1].split(" "))
     await waitFor(() => locks.isLocked("shop:bill"))
     const broken = await start("02:20")
     await broken.message("refused")
@@ -37,7 +37,7 @@ test("the command keeps the job from starting, and the fixed job catches up afte
 })
 
 test("the script skips the crashing run, and the next one runs", onUnix, async (t) => {
-    const { run, start } = await afterCrashes(t), { code } = blocks("docs/incident.md", [ "js" ]).find(({ file }) => file === "skip.mjs")
+    const { run, start } = await afterCrashes(t), { code } = blocks("docs/troubleshooting.md", [ "js" ]).find(({ file }) => file === "skip.mjs")
     const program = `Date.now = () => ${Date.parse("2020-01-01T02:15Z")}\n${code.replace("ipc-mutex", new URL("../../index.mjs", import.meta.url))}`
     const script = await run(`data:text/javascript,${encodeURIComponent(program)}`, [ "shop:bill" ])
     await script.success()

@@ -1,4 +1,4 @@
-// The commands of docs/incident.md by which an operator frees a lock do that: the holder is told, and a waiter gets the lock.
+// The commands of docs/troubleshooting.md by which an operator frees a lock do that: the holder is told, and a waiter gets the lock.
 import assert from "node:assert/strict"
 import { once } from "node:events"
 import { readFileSync } from "node:fs"
@@ -10,7 +10,7 @@ import { sessionStatements } from "./blocks.mjs"
 
 watchLeaks()
 
-const page = readFileSync(new URL("../../docs/incident.md", import.meta.url), "utf8").split("## End a hold on the server")[1]
+const page = readFileSync(new URL("../../docs/troubleshooting.md", import.meta.url), "utf8").split("## End a hold on the server")[1]
 
 /** The command of the table for a server, with what the reader fills in. */
 function command (server, values) {

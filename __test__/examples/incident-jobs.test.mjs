@@ -1,4 +1,4 @@
-// What docs/incident.md advises for a manual run, and for a restored backup.
+// What docs/troubleshooting.md advises for a manual run, and for a restored backup.
 import assert from "node:assert/strict"
 import { once } from "node:events"
 import { cpSync, statSync } from "node:fs"
@@ -29,7 +29,7 @@ test("the route for runNow() answers 202, and SIGTERM during its run stops all j
 
 test("after a restored backup, the script keeps a finished run from repeating, and the next one runs", onUnix, async (t) => {
     const clock = steerClock(t, "2020-01-01T00:00Z"), live = lockFolder(t), backup = lockFolder(t), ran = { recorded: [], forgotten: [] }
-    const { code } = blocks("docs/incident.md", [ "js" ]).find(({ file }) => file === "done.mjs")
+    const { code } = blocks("docs/troubleshooting.md", [ "js" ]).find(({ file }) => file === "done.mjs")
 
     /** Runs an instance at noon of a day, until no run is due. */
     async function serve (folder, day) {

@@ -113,12 +113,23 @@ test("the page on fencing shows the function and the statements of the recipe", 
 })
 
 test("the guide teaches by programs", () => {
-    assert.ok([ "docs/guide.md", "docs/locking.md", "docs/reservations.md" ].flatMap((path) => blocks(path, [ "js", "ts" ])).length >= 10)
+    const pages = [ "guide", "jobs", "shared-locks", "nested-calls", "reservations" ]
+    assert.ok(pages.flatMap((name) => blocks(`docs/${name}.md`, [ "js", "ts" ])).length >= 10)
 })
 
-test("in the manual, only the pages on migration and upgrading name an earlier release", () => {
-    const naming = MANUAL.filter((path) => /\b(1\.1\.2|1\.x|2\.12\.0|(alpha|beta)\.\d)\b/.test(page(path)))
-    assert.deepEqual(naming, [ "docs/migration.md", "docs/upgrading.md" ])
+test("only the pages on migration, upgrading and formats name an earlier release", () => {
+    const { version } = JSON.parse(page("package.json"))
+    const released = page("CHANGELOG.md").match(/(?<=^## \[?)\d+\.\d+\.\d+/gm).filter((each) => each !== version)
+    assert.ok(released.length > 0)
+    const numbers = [ "1.1.2", "1.x", "2.8.0", "2.12.0", ...released ].join("|").replaceAll(".", "\\.")
+    // Any page may name "version 1", for its contract.
+    const earlier = new RegExp(`(?<![\\d.])(${numbers})(?!\\.?\\d)|\\b(alpha|beta)\\.\\d|\\b[Vv]ersion [23]\\b(?!\\.)|only an earl(y|ier) release`)
+    const allowed = [ "docs/migration.md", "docs/upgrading.md", "docs/internals/formats.md" ]
+    // Generated figures name the release that was measured.
+    const linesOf = (path) => page(path).replace(/<!-- figures[^]*?end of figures -->/g, "").split("\n").map((line) => `${path}: ${line}`)
+    const lines = PAGES.filter((path) => !allowed.includes(path)).flatMap(linesOf)
+    assert.deepEqual(lines.filter((line) => earlier.test(line)), [])
+    assert.match(page("docs/migration.md"), earlier)
 })
 
 test("a manager accepts the URLs in plain blocks", () => {

@@ -1,4 +1,4 @@
-// What docs/incident.md advises for restoring a backup of PostgreSQL, with the real pg_dump and pg_restore.
+// What docs/troubleshooting.md advises for restoring a backup of PostgreSQL, with the real pg_dump and pg_restore.
 import assert from "node:assert/strict"
 import { execFile } from "node:child_process"
 import { dirname, join } from "node:path"

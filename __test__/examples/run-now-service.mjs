@@ -1,4 +1,4 @@
-// A service with the route of docs/incident.md, the manual's shutdown, and two jobs that work until they are stopped.
+// A service with the route of docs/troubleshooting.md, the manual's shutdown, and two jobs that work until they are stopped.
 import { once } from "node:events"
 import express from "express"
 import { LockManager } from "ipc-mutex"
@@ -13,7 +13,7 @@ for (const [ name, cron ] of [ [ "bill", "0 3 29 2 *" ], [ "other", "@every 1s" 
         console.log(name, "stopped")
     })
 
-new Function("app", "locks", blocks("docs/incident.md", [ "javascript" ]).find(({ code }) => code.includes("runNow")).code)(app, locks)
+new Function("app", "locks", blocks("docs/troubleshooting.md", [ "javascript" ]).find(({ code }) => code.includes("runNow")).code)(app, locks)
 app.post("/slow", (_request, response) => {
     process.once("SIGTERM", () => locks.withLock("slow", () => response.end()))
     process.send("slow began")

@@ -21,9 +21,9 @@ watchLeaks()
 
 const LONG = { timeout: 120_000 }, BODY = JSON.stringify({ amount: 1 })
 const PROGRAMS = { Express: "main.mjs", Fastify: "fastify.mjs" }
-const [ , MAX_PENDING, TIMEOUT ] = /maxPending: (\d+)[^]*?timeout: ([\d_]+)/.exec(page("docs/web-servers.md")), SURPLUS = 20
+const [ , MAX_PENDING, TIMEOUT ] = /maxPending: (\d+)[^]*?timeout: ([\d_]+)/.exec(page("docs/operations.md")), SURPLUS = 20
 
-/** The URL of `file` in a copy of the example that has the `maxPending` and the `timeout` of docs/web-servers.md. */
+/** The URL of `file` in a copy of the example that has the `maxPending` and the `timeout` of docs/operations.md. */
 function withPageSettings (t, file, editBank = (code) => code) {
     const folder = lockFolder(t)
     cpSync(join(root, "examples/shutdown"), folder, { recursive: true })

@@ -1,4 +1,4 @@
-// The Express service of docs/web-servers.md, run whole: under requests, through SIGTERM and through a kill.
+// The Express service of docs/operations.md, run whole: under requests, through SIGTERM and through a kill.
 import assert from "node:assert/strict"
 import { once } from "node:events"
 import { readFileSync, symlinkSync, mkdirSync, writeFileSync } from "node:fs"
@@ -21,7 +21,7 @@ import { standardUrl } from "./urls.mjs"
 watchLeaks()
 
 const root = fileURLToPath(new URL("../../", import.meta.url)), LONG = { timeout: 120_000 }
-const PAGE = readFileSync(join(root, "docs/web-servers.md"), "utf8")
+const PAGE = readFileSync(join(root, "docs/operations.md"), "utf8")
 const [ , PROGRAM ] = /^```js file=server\.mjs\n([^]*?)^```$/m.exec(PAGE)
 const server = await redis(after)
 
@@ -159,10 +159,10 @@ test("a program whose timeouts are too long for the default deadline sets anothe
         assert.ok(code.includes(`SHUTDOWN_TIMEOUT ||= "35000"`), path)
 })
 
-/** A Fastify with the page's error handler and route, whose lock times out at once. */
+/** A Fastify with the error handler and the route of docs/frameworks.md, whose lock times out at once. */
 async function fastifyWith (t, pay) {
     const [ handler, route ] = [ "export function answerBusy", "setErrorHandler" ]
-        .map((part) => blocks("docs/web-servers.md", [ "js", "javascript" ]).find(({ code }) => code.includes(part)).code)
+        .map((part) => blocks("docs/frameworks.md", [ "js", "javascript" ]).find(({ code }) => code.includes(part)).code)
     const { answerBusy, begun } = await import(`data:text/javascript,${encodeURIComponent(handler)}`), { default: Fastify } = await import("fastify")
     const app = Fastify(), locks = new LockManager("spm:"), given = { app, locks, answerBusy, begun, pay }
     t.after(() => Promise.all([ app.close(), locks.close() ]))

@@ -17,7 +17,7 @@ import { startChild, waitFor } from "../support/children.mjs"
 import { takePort } from "../support/ports.mjs"
 
 const page = readFileSync(join(root, "docs/deploy.md"), "utf8").split(/^## /m).find((section) => section.startsWith("Bundlers"))
-const nextjs = readFileSync(join(root, "docs/deploy.md"), "utf8").split(/^### /m).find((section) => section.startsWith("Next.js"))
+const nextjs = readFileSync(join(root, "docs/frameworks.md"), "utf8").split(/^## /m).find((section) => section.startsWith("Next.js"))
 const files = [ ...nextjs.matchAll(/^```js file=(\S+)\n([^]*?)^```$/gm) ]
 const example = join(root, "examples/bundlers")
 /** The commands of each paragraph after the first. */

@@ -65,9 +65,10 @@ describe("the repository", () => {
         return sources
     }
 
-    test("installed by its git URL, builds the addon once and locks", () => {
-        const { path, run } = projectWithRust("with-rust")
-        const installed = run("npm", [ "install", `git+${pathToFileURL(clone)}` ])
+    test("installed by the README's command, builds the addon once and locks", () => {
+        const { path, run } = projectWithRust("my-app")
+        const [ command ] = readFileSync(join(root, "README.md"), "utf8").match(/^npm install .*git\+file.*/m)
+        const installed = run("sh", [ "-c", command ], clone)
         assert.equal(installed.status, 0, installed.stderr)
         assert.equal(readFileSync(join(path, "calls"), "utf8").match(/^build .*--profile quick/gm).length, 1)
         const addon = join(path, "node_modules/ipc-mutex", binaryName(platformId()))

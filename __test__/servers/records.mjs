@@ -116,8 +116,8 @@ export function testFleet (server, { url, deleteUncommitted }) {
     })
 }
 
-/** The statement of docs/incident.md that begins so, for the lock `id`. */
+/** The statement of docs/troubleshooting.md that begins so, for the lock `id`. */
 export function documentedDelete (start, id) {
-    const page = readFileSync(new URL("../../docs/incident.md", import.meta.url), "utf8").split("## End a hold on the server")[1]
+    const page = readFileSync(new URL("../../docs/troubleshooting.md", import.meta.url), "utf8").split("## End a hold on the server")[1]
     return page.split("`").find((code) => code.startsWith(start)).replace("<id>", id)
 }

@@ -19,7 +19,7 @@ const TEXT = "---", FIGURE = "--:"
 const PAIR_HEAD = { "case": TEXT, "compared with": TEXT, "ipc-mutex": FIGURE, "peer": FIGURE }
 const CALL_HEAD = { ...PAIR_HEAD, ratio: FIGURE, range: FIGURE }
 const ROUTE_HEAD = { ...PAIR_HEAD, "no lock": FIGURE, "ratio": FIGURE, "noise": FIGURE, "ipc-mutex is": TEXT, "connections": FIGURE }
-const README_HEAD = { "case": TEXT, "ipc-mutex": FIGURE, "peer": TEXT, "peer's figure": FIGURE }
+const README_HEAD = { "case": TEXT, "compared with": TEXT, "ipc-mutex is": TEXT }
 
 const has = (scenarios, id) => scenarios.some((scenario) => scenario.id === id)
 
@@ -61,8 +61,8 @@ function callCells (scenarios, { id, title, peer: label, token = true, metric: k
 }
 
 function readmeCells (scenarios, { id, title, peer: label, metric: key }) {
-    const [ ours, peer ] = figuresOf(scenarios, id, [ label ], { key })
-    return [ title, ours.shown, label, peer.shown ]
+    const [ , peer ] = figuresOf(scenarios, id, [ label ], { key })
+    return [ title, label, verdict(peer.ratio, noiseOf(...measured(scenarios, id, key))) ]
 }
 
 /** A ratio in words. A difference within the noise is none. It counts from the worse side, so a loss and a win get the same test. */

@@ -17,7 +17,7 @@ const boostDocument = (id) => /\/docs\/(?!internals\/)/.test(id) ? 1 : 0.3
 
 export default defineConfig({
     title: "ipc-mutex",
-    description: "Locks for Node.js: one process, a cluster, one machine, or a fleet",
+    description: "Distributed locks, semaphores, cron jobs and leader election for Node.js",
     head: [ [ "link", { rel: "icon", href: `data:image/svg+xml,${encodeURIComponent(PADLOCK)}` } ] ],
     base,
     srcDir: "pages",
@@ -37,7 +37,7 @@ export default defineConfig({
         outline: [ 2, 3 ],
         nav: [
             page("Guide", "/docs/guide"),
-            page("API", "/docs/api"),
+            page("API", "/docs/reference"),
             page("Going to production", "/docs/operations"),
             page(version, "/CHANGELOG")
         ],
