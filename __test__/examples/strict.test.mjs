@@ -12,7 +12,7 @@ const TYPED_PACKAGES = [ "@nestjs", "@opentelemetry", "@types", "croner", "fasti
 /** The manual tells its reader to copy these files. */
 const LINKED_EXAMPLES = [
     "opentelemetry/main.mjs", "node-cron/coordinator.mjs", "node-cron/main.mjs", "recipes/stream.mjs",
-    "recipes/accounts.mjs", "recipes/fenced.mjs", "recipes/rebuild.mjs", "tenants/schedules.mjs"
+    "recipes/accounts.mjs", "recipes/fenced.mjs", "shards/shards.mjs", "sync/syncs.mjs", "tenants/schedules.mjs"
 ]
 
 /** These two packages bring no typings. */
