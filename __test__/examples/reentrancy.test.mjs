@@ -1,4 +1,4 @@
-// The guide's program on re-entrancy needs its cure. readme.test.mjs runs the program as it stands.
+// The manual's program on re-entrancy needs its cure. readme.test.mjs runs the program as it stands.
 import assert from "node:assert/strict"
 import { readFileSync } from "node:fs"
 import { test } from "node:test"
@@ -8,7 +8,7 @@ import { announced } from "./prints.mjs"
 
 watchLeaks()
 
-const guide = readFileSync(new URL("../../docs/locking.md", import.meta.url), "utf8")
+const guide = readFileSync(new URL("../../docs/nested-calls.md", import.meta.url), "utf8")
 const [ , PROGRAM ] = /^## Re-entrancy\n[^]*?^```js\n([^]*?)^```$/m.exec(guide)
 
 test("without AsyncResource.bind(), a task from a shared queue runs beside the holder, and an update is lost", async (t) => {
