@@ -1,4 +1,5 @@
-// docs/api.md lists exactly the members, options, events, errors and warnings that the typings and the code have.
+// docs/reference.md has exactly the members and options of the typings and of real objects, and docs/api.md the errors and warnings of the code.
+// reference.test.mjs compares the whole text of the reference with the typings.
 import assert from "node:assert/strict"
 import { EventEmitter } from "node:events"
 import { readFileSync, readdirSync } from "node:fs"
@@ -14,29 +15,35 @@ const read = (path) => readFileSync(join(root, path), "utf8")
 const sorted = (names) => [ ...new Set(names) ].sort()
 const captures = (text, pattern) => [ ...text.matchAll(pattern) ].map(([ , captured ]) => captured)
 
-/** The text below a heading of level 2, with its subsections. */
-const section = (heading) => read("docs/api.md").replaceAll("\r", "").split(/^## /m).find((text) => text.startsWith(`${heading}\n`))
+/** The text below a heading of a page, up to the next heading of that level or a higher one. */
+function section (heading, path = "docs/reference.md") {
+    const text = read(path).replaceAll("\r", ""), start = new RegExp(`^(#+) ${RegExp.escape(heading)}\n`, "m").exec(text)
+    assert.ok(start, `${path} has no heading "${heading}"`)
+    return text.slice(start.index + start[0].length).split(new RegExp(`^#{1,${start[1].length}} `, "m"))[0]
+}
 
-/** The identifiers in the first cells of the tables below a heading. */
-const listed = (heading) => sorted(captures(section(heading), /^\| (`.*?) \|/gm).flatMap((cell) => captures(cell, /`(\w+)[^`]*`/g)))
+/** The codes in the first cells of the tables below a heading of docs/api.md. */
+const listed = (heading) => sorted(captures(section(heading, "docs/api.md"), /^\| `(\w+)` \|/gm))
 
-/** The methods below the heading of a type, each with its options and its text. */
+/** The properties that the text below a heading lists before its first subsection. */
+const properties = (heading) => captures(section(heading).split(/^### /m)[0], /^- \*\*`(\w+)\??`\*\*/gm)
+
+const optionsIn = (text) => sorted(captures(/^Options: .*/m.exec(text)?.[0] ?? "", /`(\w+)`/g))
+
+/** The section that has the methods and examples of a type. */
+const home = (type) => section(type === "TestServer" ? "Testing" : type)
+
+/** The methods of a type, each with its options and its text. A plain function, such as createServer(), is no method. */
 function methods (type) {
-    return section(type).split(/^### /m).slice(1).flatMap((text) => {
-        const [ , isConstructor, method ] = /^(?:(new) \w+|\w+\.(\w+)|\w+)\(\)\n/.exec(text)
-        const options = captures(/^\[Options\].*/m.exec(text)?.[0] ?? "", /`(\w+)`/g)
-        // A plain function, such as createServer(), is no member.
-        return isConstructor || method ? [ { name: method ?? "constructor", options: sorted(options), text } ] : []
+    return home(type).split(/^### /m).slice(1).flatMap((text) => {
+        const [ , isConstructor, method ] = /^(?:(new) \w+|\w+\.(\w+))\(\)\n/.exec(text) ?? []
+        return isConstructor || method ? [ { name: method ?? "constructor", options: optionsIn(text), text } ] : []
     })
 }
 
-/** The methods that have a row in the table of a type, each with the options of its second cell. */
-const rows = (type) => [ ...section(type).matchAll(/^\| `(\w+)\(.*?\)` \|(.*?)\|/gm) ]
-    .map(([ , name, cell ]) => ({ name, options: sorted(captures(cell, /`(\w+)`/g)) }))
-
 /** The properties and methods that the page gives a type, each with its options. */
 const documented = (type) =>
-    Object.fromEntries([ ...listed(type).map((name) => [ name, [] ]), ...[ ...rows(type), ...methods(type) ].map(({ name, options }) => [ name, options ]) ])
+    Object.fromEntries([ ...properties(type).map((name) => [ name, [] ]), ...methods(type).map(({ name, options }) => [ name, options ]) ])
 
 /** The sections for entries that export only functions, each with its typings. */
 const ENTRIES = { Shutdown: "lib/adapters/shutdown/index.d.ts", Prometheus: "lib/adapters/prometheus/index.d.ts" }
@@ -61,9 +68,6 @@ function declared (type) {
         const earlier = Object.hasOwn(members, name) ? members[name] : []
         members[name] = sorted([ ...earlier, ...options ? propertiesOf(checker.getTypeAtLocation(options)) : [] ])
     }
-    // It takes the manager's type of options, but only PostgreSQL has a table.
-    if (members.fromRedis !== undefined)
-        members.fromRedis = members.fromRedis.filter((option) => option !== "table")
     return members
 }
 
@@ -80,39 +84,50 @@ const TYPES = [ "LockManager", "Mutex", "Semaphore", "Lock", "LockSet", "Term", 
 for (const type of TYPES)
     test(`${type}: the page has the members and options of the typings`, () => assert.deepEqual(documented(type), declared(type)))
 
-test("each method has a signature, and an example of its type calls it", () => {
+test("each method has a signature and a text, and an example of its type calls it", () => {
     const call = (type, name) => name === "constructor" ? `new ${type}(` : `.${name}(`
     for (const type of TYPES) {
-        for (const { name, text } of methods(type))
-            assert.ok(text.split("```typescript\n")[1]?.split("```")[0].includes(call(type, name)), `${type}: the signature of ${name}`)
-        const examples = captures(section(type), /^```js\n([^]*?)^```$/gm).join("")
-        for (const { name } of [ ...rows(type), ...methods(type) ])
+        const examples = captures(home(type), /^```js\n([^]*?)^```$/gm).join("")
+        for (const { name, text } of methods(type)) {
+            const [ , signature, prose ] = /^```typescript\n([^`]*)```\n\n(.*)/m.exec(text) ?? []
+            assert.ok(signature?.replace("<T>(", "(").includes(call(type, name)), `${type}: the signature of ${name}`)
+            assert.match(prose, /^(?!Options: |```)./, `${type}: the text of ${name}`)
             assert.ok(examples.includes(call(type, name)), `${type}: an example of ${name}`)
+        }
     }
 })
 
 for (const [ heading, path ] of Object.entries(ENTRIES))
     test(`${heading}: the page has the functions, parameters and options of the typings`, () => {
         const functions = program.getSourceFile(join(root, path)).statements.filter(typescript.isFunctionDeclaration)
-        const signatures = captures(section(heading), /^```typescript\n(.*)/gm).map((line) => line.match(/^\w+|(?<=\(|, )\w+/g))
-        assert.deepEqual(signatures, functions.map((each) => [ each, ...each.parameters ].map(({ name }) => name.text)))
-        const options = functions.flatMap((each) => parameter(each, "options") ?? [])
-        assert.deepEqual(listed(heading), sorted(options.flatMap((each) => propertiesOf(checker.getTypeAtLocation(each)))))
+        assert.deepEqual(captures(section(heading), /^### (\w+)\(\)$/gm), functions.map(({ name }) => name.text))
+        for (const each of functions) {
+            const text = section(`${each.name.text}()`), options = parameter(each, "options")
+            assert.deepEqual(/^```typescript\n(.*)/m.exec(text)[1].match(/^\w+|(?<=\(|, )\w+/g), [ each, ...each.parameters ].map(({ name }) => name.text))
+            assert.deepEqual(optionsIn(text), sorted(options ? propertiesOf(checker.getNonNullableType(checker.getTypeAtLocation(options))) : []))
+        }
     })
 
-test("fromRedis() refuses the option that the page leaves out", async () => {
+test("fromRedis() refuses the option table, as the page says", async () => {
+    assert.match(section("LockManager.fromRedis()"), /^- Throws .*`table`/m)
     const { default: Redis } = await import("ioredis")
     assert.throws(() => LockManager.fromRedis(new Redis({ lazyConnect: true }), { table: true }), /table/)
 })
 
-test("the page explains every option", () => {
-    assert.deepEqual(listed("Options"), sorted(TYPES.flatMap((type) => Object.values(declared(type)).flat())))
+test("each option links to the type that explains it", () => {
+    const page = read("docs/reference.md"), headings = captures(page, /^### (\w+)\r?$/gm)
+    const links = captures(page, /^Options: (.*)/gm).flatMap((line) => [ ...line.matchAll(/\[`(\w+)`\]\(#(\w+)\)/g) ])
+    assert.ok(links.length > 100)
+    for (const [ , option, anchor ] of links) {
+        const text = section(headings.find((heading) => heading.toLowerCase() === anchor))
+        assert.match(text, new RegExp(`^- \\*\\*\`${option}\\??\`\\*\\* \\(.*\\): \\S`, "m"), `${option} in #${anchor}`)
+    }
 })
 
 test("the page has the events, and the properties of a query's entries", () => {
-    const properties = (type) => sorted(propertiesOf(checker.getTypeAtLocation(declaration(type))))
-    assert.deepEqual(listed("Events"), properties("Events"))
-    assert.deepEqual(listed("LockInfo"), properties("NamedLockInfo"))
+    const inTypings = (type) => sorted(propertiesOf(checker.getTypeAtLocation(declaration(type))))
+    assert.deepEqual(sorted(properties("Events")), inTypings("Events"))
+    assert.deepEqual(sorted([ "LockInfo", "NamedLockInfo" ].flatMap(properties)), inTypings("NamedLockInfo"))
 })
 
 test("real objects have the members of the page, and no other methods", async (t) => {

@@ -22,9 +22,9 @@ export function blocks (path, languages) {
         .map(({ 1: language, 2: file, 3: code, index }) => ({ language, file, code, line: text.slice(0, index).split("\n").length }))
 }
 
-/** An example of the API page that imports nothing continues the page's first block, and may declare its names again. */
+/** An example of the reference that imports nothing continues the page's first block, and may declare its names again. */
 export function whole (path, code) {
-    return path === "docs/api.md" && !/^import /m.test(code) ? `${blocks(path, [ "js" ])[0].code}{\n${code}}` : code
+    return path === "docs/reference.md" && !/^import /m.test(code) ? `${blocks(path, [ "js" ])[0].code}{\n${code}}` : code
 }
 
 /** The two statements that end a hold of an advisory lock. `end()` takes rows of `list`. */
