@@ -17,7 +17,7 @@ export async function workersOf (t, server, example) {
     url.pathname = `workers_${++fleets}`
     await server.admin.query(`CREATE DATABASE ${url.pathname.slice(1)} TEMPLATE template0 OWNER "${decodeURIComponent(url.username)}"`)
     const env = { IPC_MUTEX_URL: url.href, DATABASE_URL: url.href.replace("+advisory", "").split("?")[0], PORT: "0", SHUTDOWN_TIMEOUT: "600000" }
-    const pool = new pg.Pool({ connectionString: env.DATABASE_URL })
+    const pool = new pg.Pool({ connectionString: env.DATABASE_URL }).on("error", () => {}) // end() does not await its sockets
     atEnd(t, () => pool.end())
     await pool.query(page(`examples/${example}/schema.sql`))
 
