@@ -1,10 +1,26 @@
 // The token recipe in two processes, with each step failing and slow. recipes.test.mjs runs it behind Express, through SIGTERM.
 import assert from "node:assert/strict"
 import { test } from "node:test"
+import { LockManager } from "../../index.mjs"
 import { waitFor } from "../support/children.mjs"
+import { blocks } from "./blocks.mjs"
 import { startFleet } from "./recipe-fleet.mjs"
 
 const HOUR = 3_600_000, TIMED_OUT = "timed out waiting for a new token"
+
+test("the short form in the manual refreshes once for two managers, also after a failed refresh", async (t) => {
+    const { code } = blocks("docs/recipes.md", [ "javascript" ]).find((block) => block.code.includes("function accessToken"))
+    const { accessToken } = await import(`data:text/javascript,export ${encodeURIComponent(code.replace("20_000", "600_000"))}`)
+    const managers = [ 0, 1 ].map(() => new LockManager("spm:", { maxPending: 5 }))
+    t.after(() => Promise.all(managers.map((locks) => locks.close())))
+    let stored = { serial: 0, expiresAt: 0 }
+    const saved = { read: async () => stored, write: async (token) => { stored = token } }
+    const refresh = t.mock.fn(async ({ serial }) => ({ serial: serial + 1, expiresAt: Date.now() + HOUR }))
+
+    await assert.rejects(accessToken(managers[0], "token", saved, () => Promise.reject(new Error("outage"))), /outage/)
+    const tokens = await Promise.all(managers.flatMap((locks) => Array.from({ length: 20 }, () => accessToken(locks, "token", saved, refresh))))
+    assert.deepEqual([ tokens.map(({ serial }) => serial), refresh.mock.callCount() ], [ Array(40).fill(1), 1 ])
+})
 
 test("the token recipe", async (t) => {
     const fleet = await startFleet(t, 2), [ one, other ] = fleet
