@@ -6,7 +6,7 @@ updates:
       cooldown: { default-days: 7 }
       groups: { crates: { patterns: [ "*" ] } }
     - package-ecosystem: npm
-      directories: [ "/", "/site", "/scripts/reference" ]
+      directories: [ "/", "/site", "/typedoc" ]
       schedule: { interval: weekly }
       cooldown: { default-days: 7 }
       groups: { dev: { patterns: [ "*" ] } }

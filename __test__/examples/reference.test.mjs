@@ -1,4 +1,4 @@
-// docs/reference.md is what scripts/reference/ makes of the typings. The tool is installed outside the repository.
+// docs/reference.md is what typedoc/ makes of the typings. The tool is installed outside the repository.
 import assert from "node:assert/strict"
 import { cpSync, readFileSync } from "node:fs"
 import { basename, join } from "node:path"
@@ -10,7 +10,7 @@ import { page, root } from "./blocks.mjs"
 
 test("the reference is up to date", async (t) => {
     const tool = lockFolder(t)
-    cpSync(join(root, "scripts/reference"), tool, { recursive: true, filter: (path) => basename(path) !== "node_modules" })
+    cpSync(join(root, "typedoc"), tool, { recursive: true, filter: (path) => basename(path) !== "node_modules" })
     npm([ "ci", "--no-audit", "--no-fund", "--ignore-scripts", "--prefer-offline" ], tool)
 
     const generator = await startChild(t, join(tool, "generate.mjs"), [ tool ], { cwd: root })

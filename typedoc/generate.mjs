@@ -25,7 +25,7 @@ function nameMainExports ({ project }) {
 const app = await Application.bootstrapWithPlugins({
     plugin: [ markdown ],
     entryPoints: [ "index.d.ts", ...ENTRIES.map(({ typings }) => typings) ],
-    tsconfig: "scripts/reference/tsconfig.json",
+    tsconfig: "typedoc/tsconfig.json",
     out: process.argv[2] ?? "docs",
     // The folder has the other pages.
     cleanOutputDir: false,
