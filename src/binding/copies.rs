@@ -8,7 +8,7 @@ use napi_derive::napi;
 /// Copies with the same number share the addon that was loaded first, whatever their versions. So a release that changes the interface
 /// raises the number, and JavaScript never checks for a function. `checkProtocol` in `lib/addon/` expects the number.
 /// `scripts/protocol.mjs` records the functions and codes of this number.
-const PROTOCOL: i32 = 6;
+const PROTOCOL: i32 = 7;
 
 /// See `PROTOCOL` in `src/binding/copies.rs`.
 #[napi]
