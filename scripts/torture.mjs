@@ -6,7 +6,8 @@
 // faults whose name contains the text, none if there is no such fault. A violation prints what was believed, the seed that plays the schedule
 // again, and the folder with the histories; the exit code is then 1. With `--held`, each client holds so many more locks all the time.
 // With `--beside <folder>`, half of the clients use the build of another release in that folder.
-// `--tls` is for the target redis. With `--host-list`, for the target table, each URL lists two addresses of the server, so its clients watch for a fence.
+// `--tls` and `--volatile` are for the target redis. With the latter, the policy is volatile-lru, so a server that is out of memory evicts the locks.
+// With `--host-list`, for the target table, each URL lists two addresses of the server, so its clients watch for a fence.
 // With `--packets`, clients and server run in network namespaces, and the faults drop real packets. That needs root, and is for redis, pgsql, table,
 // mysql, etcd and consul.
 //   npm run torture -- --limits [<target> ...]
@@ -26,7 +27,7 @@ const { values, positionals } = parseArgs({
         seed: { type: "string" }, minutes: { type: "string", default: "1" }, fault: { type: "string" }, long: { type: "string" }, quiet: { type: "boolean" },
         limits: { type: "boolean" }, lies: { type: "boolean" },
         held: { type: "string", default: "0" }, tls: { type: "boolean" },
-        beside: { type: "string" }, packets: { type: "boolean" }, "host-list": { type: "boolean" }
+        beside: { type: "string" }, packets: { type: "boolean" }, "host-list": { type: "boolean" }, volatile: { type: "boolean" }
     }
 })
 
@@ -35,7 +36,7 @@ const LONGEST_WITH_PACKETS = 30
 
 /** What `--packets` cannot do of that which the other arguments ask for, or undefined. */
 function unsupportedWithPackets () {
-    const other = [ "limits", "lies", "tls", "host-list" ].find((option) => values[option])
+    const other = [ "limits", "lies", "tls", "host-list", "volatile" ].find((option) => values[option])
     if (other !== undefined)
         return `cannot be combined with --${other}`
     if (Number(values.minutes) > LONGEST_WITH_PACKETS)
@@ -61,7 +62,8 @@ if (values.packets) {
         process.exit(2)
     }
 }
-const possible = values.lies ? liars : values.tls ? [ "redis" ] : values["host-list"] ? [ "table" ] : values.packets ? packetTargets : targets
+const possible = values.lies ? liars : values.tls || values.volatile ? [ "redis" ]
+    : values["host-list"] ? [ "table" ] : values.packets ? packetTargets : targets
 const chosen = positionals.length > 0 ? positionals : possible
 const unknown = chosen.find((each) => !possible.includes(each))
 if (unknown !== undefined) {
@@ -85,13 +87,14 @@ if (values.lies) {
 }
 let failed = 0
 for (const target of chosen) {
-    const flags = [ "tls", "packets", "host-list" ].filter((flag) => values[flag]).map((flag) => `--${flag}`)
+    const flags = [ "tls", "packets", "host-list", "volatile" ].filter((flag) => values[flag]).map((flag) => `--${flag}`)
     const run = [ target, ...flags, values.beside && `--beside ${values.beside}` ].filter(Boolean).join(" ")
     console.log(`\n${run}: seed ${seed}, ${values.minutes} min`)
     const say = values.quiet ? undefined : (line) => console.log(`    ${new Date().toISOString().slice(11, 23)} ${line}`)
     const { violations, counts, recovery, faults, folder } = await torture({
         target, seed, minutes: Number(values.minutes), only: values.fault, long: values.long && Number(values.long), held: Number(values.held),
-        tls: values.tls, packets: values.packets, hostList: values["host-list"], beside: values.beside && resolve(values.beside), say
+        tls: values.tls, packets: values.packets, hostList: values["host-list"], volatile: values.volatile,
+        beside: values.beside && resolve(values.beside), say
     })
     console.log(`  ${JSON.stringify(counts)}`)
     for (const [ name, count ] of faults) {

@@ -32,11 +32,12 @@ const SUDDEN = new Set([ "sessions are terminated", "a lease is revoked", "the l
  * @param {string} [settings.beside] the absolute path of another release's build, which half of the clients use
  * @param {boolean} [settings.packets] whether the clients run on hosts that lose real packets. Each fault of those then comes at least once
  * @param {boolean} [settings.hostList] whether each URL lists two addresses of the server
+ * @param {boolean} [settings.volatile] whether Redis has a memory limit and the policy `volatile-lru`
  * @param {(line: string) => void} [settings.say]
  * @returns {Promise<{ violations: string[], counts: object, recovery: Map<string, number[]>, faults: Map<string, number>, folder: string }>}
  */
 export async function torture ({
-    target, seed, minutes, only = "", timed = true, longest = Infinity, long = 0.05, held = 0, tls, beside, packets, hostList, say = () => {}
+    target, seed, minutes, only = "", timed = true, longest = Infinity, long = 0.05, held = 0, tls, beside, packets, hostList, volatile, say = () => {}
 }) {
     const draw = randomness(seed)
     const random = () => draw(1_000_000) / 1_000_000
@@ -46,7 +47,8 @@ export async function torture ({
     const Kind = packets ? (await import("./packet-world.mjs")).PacketWorld : World
     const world = new Kind(target, seed, { longest, isCalm: faults.length === 0, timed, long, tls, jumps: faults.some(([ name ]) => name.includes("clock")),
         fails: faults.some(([ name ]) => name.includes("replica")), divides: faults.some(([ name ]) => name.includes("cut off")),
-        held, beside, hostList, elects: faults.some(([ name ]) => /leader|follower/.test(name)), fills: faults.some(([ name ]) => name.includes("disk")) })
+        held, beside, hostList, volatile,
+        elects: faults.some(([ name ]) => /leader|follower/.test(name)), fills: faults.some(([ name ]) => name.includes("disk")) })
     const injected = new Map()
     const schedule = []
     let kept = false

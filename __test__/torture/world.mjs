@@ -4,6 +4,7 @@ import { execFileSync } from "node:child_process"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
+import { VOLATILE } from "../redis/evicting.mjs"
 import { startChild, waitFor } from "../support/children.mjs"
 import { History, now } from "../support/history.mjs"
 import { descendants } from "../support/processes.mjs"
@@ -20,7 +21,11 @@ import {
 
 /** How each server is started, and the time to live that its locks have (seconds). */
 const TARGETS = {
-    redis: { start: (options) => startRedis({ persistent: true, config: [ "appendfsync always" ], ...options }), ttl: 2 },
+    redis: {
+        start: ({ volatile, ...options } = {}) =>
+            startRedis({ persistent: true, config: [ "appendfsync always", ...volatile ? VOLATILE.config : [] ], ...options }),
+        ttl: 2
+    },
     sentinel: { start: () => startRedisSentinel(), ttl: 3, isTopology: true },
     cluster: { start: () => startRedisCluster(), ttl: 3, isTopology: true },
     pgsql: { start: (options) => startPostgres({ replicated: true, database: "postgres", marks: true, ...options }), ttl: 3 },
@@ -78,14 +83,14 @@ export class World {
     #primary
 
     /** @param {{ longest: number, isCalm: boolean, timed: boolean, long: number }} options see torture.mjs; whether there are no faults */
-    constructor (target, seed, { longest, isCalm, timed, long, held, jumps, fails, divides, elects, fills, tls, beside, hostList }) {
+    constructor (target, seed, { longest, isCalm, timed, long, held, jumps, fails, divides, elects, fills, tls, beside, hostList, volatile }) {
         this.beside = beside
         this.hostList = hostList
         this.jumps = jumps
         /** Whether the server has replicas of its own, and tells clients where to connect. */
         this.isTopology = TARGETS[target].isTopology ?? false
         this.fails = fails && !this.isTopology
-        this.options = { tls, isDivisible: divides, disk: fills && DISK, ...elects && { nodes: 3 } }
+        this.options = { tls, volatile, isDivisible: divides, disk: fills && DISK, ...elects && { nodes: 3 } }
         this.held = held
         this.long = long
         this.longest = longest
@@ -113,7 +118,7 @@ export class World {
             this.pooler = await startPgBouncer({ user, database, port: (this.#primary ?? this.server).port }, { config, host })
         }
         if (this.fails) {
-            this.replica = await start()
+            this.replica = await start({ volatile: this.options.volatile })
             await this.replica.follow(this.server)
         }
         this.#register = await startChild(undefined, new URL("./register.mjs", import.meta.url), [ join(this.folder, "register"), this.#accesses ],
