@@ -27,7 +27,7 @@ for (const [ name, front, server ] of [ [ "pgsql", direct, direct ], [ "pgbounce
         await obey("ERR_SERVER")
         await run()
         await server.admin.query(`REVOKE ALL ON "Jobs" FROM "${server.user}"`)
-        await assert.rejects(locks.lastPeriod("a b"), { code: "ERR_AUTH" })
+        await assert.rejects(locks.lastPeriod("a b"), { code: "ERR_AUTH", message: /GRANT SELECT ON / })
         await obey("ERR_AUTH")
         await run()
         assert.deepEqual([ await locks.lastPeriod("a b"), await locks.lastPeriod("other") ], [ new Date(1_234_000), null ])

@@ -38,7 +38,7 @@ test("the role readWrite suffices, over TLS", async (t) => {
     assert.ok(await cycle(manager(t, server)))
 })
 
-const RIGHTS = /need find, insert, update and createIndex on the collection ipc_mutex_records$/
+const RIGHTS = /on the collection ipc_mutex_records: queries need find, and locks also insert, update and createIndex$/
 
 test("the rights that a refusal names suffice", async (t) => {
     const privileges = [ { resource: { db: "narrow", collection: "ipc_mutex_records" }, actions: [ "find", "insert", "update", "createIndex" ] } ]

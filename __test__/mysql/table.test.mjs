@@ -60,6 +60,19 @@ test("the statements in the errors are all that a user needs", async (t) => {
     await cycle(manager(t, server, { table: "my-locks.records" }, { user: "modest", database: undefined }))
 })
 
+test("a monitor is advised only the right to read, and a release the right to write", async (t) => {
+    await manager(t, server, { table: "watched" }).lock("a")
+    await admin.query("CREATE USER monitor")
+    await admin.query("GRANT SHOW VIEW ON app.* TO monitor")
+    const url = server.url("", { table: "watched", connect_timeout: 60 }, { user: "monitor" })
+    const command = (word) => run(t, "ipc-mutex", [ word, url, "--name", "a" ]), READ = /GRANT SELECT ON .* TO `monitor`/
+    const { stderr } = await command("status")
+    assert.match(stderr, READ)
+    await admin.query(READ.exec(stderr)[0])
+    assert.match((await command("status")).stdout, /exclusive/)
+    assert.match((await command("release")).stderr, /GRANT SELECT, INSERT, UPDATE, DELETE ON/)
+})
+
 test("only the client that creates the table warns", async (t) => {
     // A process shows one such warning for each address.
     const relays = [ await relay(t), await relay(t) ], warnings = warningsOf(t, "IPC_MUTEX_TABLE_CREATED")

@@ -132,6 +132,19 @@ test("queries create nothing, and find the table that a lock creates later", asy
     assert.deepEqual([ isLocked, await monitor.isLocked("a") ], [ true, true ])
 })
 
+test("a monitor is advised only the right to read, and a release the right to write", async (t) => {
+    const db = await database(t), command = (word) => run(t, "ipc-mutex", [ word, db.url("monitor"), "--name", "a" ])
+    await db.at().lock("a")
+    await server.admin.query("CREATE ROLE monitor LOGIN")
+    const READ = /GRANT USAGE ON .*; GRANT SELECT ON .* TO "monitor"/, monitor = db.at({}, db.url("monitor"))
+    await assert.rejects(monitor.isLocked("a"), { code: "ERR_AUTH", message: READ })
+    const { stderr } = await command("status")
+    assert.match(stderr, READ)
+    await db.sql(READ.exec(stderr)[0])
+    assert.equal(await monitor.isLocked("a"), true)
+    assert.match((await command("release")).stderr, /GRANT SELECT, INSERT, UPDATE, DELETE ON/)
+})
+
 test("a role that may only read can query, also beside the entry of a dead process", async (t) => {
     const db = await database(t), worker = db.at(), at = new Date(1000)
     await worker.once("report", { at }, () => {})

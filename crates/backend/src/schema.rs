@@ -2,6 +2,28 @@
 
 use crate::options::Credentials;
 
+/// What a user does with a table of locks. A refusal advises no wider `GRANT`, because a monitor that may write could take or end any lock.
+#[derive(Clone, Copy)]
+pub enum Rights {
+    Read,
+    Write,
+}
+
+impl Rights {
+    /// What to advise after a statement that needs `self` was denied. A client that takes locks will write, even if this statement only reads.
+    pub fn advised(self, only_looks: bool) -> Self {
+        if only_looks { self } else { Self::Write }
+    }
+
+    /// The privileges of a `GRANT`.
+    pub fn privileges(self) -> &'static str {
+        match self {
+            Self::Read => "SELECT",
+            Self::Write => "SELECT, INSERT, UPDATE, DELETE",
+        }
+    }
+}
+
 /// The statements that create a table and grant its use. They have no closing semicolon.
 pub struct Schema {
     /// What to know before running the statements, line by line.

@@ -6,7 +6,7 @@ use super::client::script::Script;
 use super::options::Options;
 use ipc_mutex_backend::Context;
 use ipc_mutex_backend::options::Credentials;
-use ipc_mutex_backend::schema::{Schema, grantee};
+use ipc_mutex_backend::schema::{Rights, Schema, grantee};
 use ipc_mutex_backend::url::Server;
 use ipc_mutex_core::error::{Condition, Error, Kind, Result};
 use ipc_mutex_records::store::Channel;
@@ -19,14 +19,14 @@ const COLUMNS: &str = "(digest BINARY(32) PRIMARY KEY, space VARBINARY(16) NOT N
 /// It does not name the URL's database, because that name differs between environments, such as staging and production.
 pub fn migration(server: &Server) -> Schema {
     let table = format!("`{}`", Options::of(&server.options).table.replace('.', "`.`"));
-    schema(&table, &server.credentials)
+    schema(&table, &server.credentials, Rights::Write)
 }
 
-fn schema(table: &str, credentials: &Credentials) -> Schema {
+fn schema(table: &str, credentials: &Credentials, rights: Rights) -> Schema {
     Schema {
         notes: &["If the account has a host other than %, add that host to the GRANT."],
         definitions: vec![format!("CREATE TABLE IF NOT EXISTS {table} {COLUMNS}")],
-        grants: vec![format!("GRANT SELECT, INSERT, UPDATE, DELETE ON {table}")],
+        grants: vec![format!("GRANT {} ON {table}", rights.privileges())],
         grantee: grantee(credentials, "`"),
     }
 }
@@ -34,7 +34,7 @@ fn schema(table: &str, credentials: &Credentials) -> Schema {
 pub struct Creation {
     /// The table's name in SQL: quoted, and qualified by its database.
     table: String,
-    schema: Schema,
+    credentials: Credentials,
     only_looks: bool,
     context: Context,
 }
@@ -43,7 +43,7 @@ impl Creation {
     pub fn new(table: &str, server: &Server, context: Context) -> Self {
         Self {
             table: table.to_owned(),
-            schema: schema(table, &server.credentials),
+            credentials: server.credentials.clone(),
             only_looks: server.options.only_looks,
             context,
         }
@@ -68,14 +68,15 @@ impl Creation {
             }
             Err(failure) if failure.code == Some(fault::TABLE_EXISTS) => Ok(()),
             Err(Failure { error, .. }) if error.kind == Kind::Connect => Err(error),
-            Err(Failure { error, .. }) => Err(self.advise(client, error, "cannot create")),
+            Err(Failure { error, .. }) => Err(self.advise(client, error, "cannot create", Rights::Write)),
         }
     }
 
     /// Replaces the message of `error` by one that gives the SQL for creating the table and granting its use.
     /// `what` is the verb of that message, such as "cannot create". It stands between the server's name and "the table of locks".
-    pub fn advise(&self, client: &Client, error: Error, what: &str) -> Error {
-        let (server, sql) = (client.name(), self.schema.in_one_line());
+    pub fn advise(&self, client: &Client, error: Error, what: &str, needs: Rights) -> Error {
+        let schema = schema(&self.table, &self.credentials, needs.advised(self.only_looks));
+        let (server, sql) = (client.name(), schema.in_one_line());
         let message = format!("{server} {what} the table of locks; run: {sql}");
         Error { message, ..error }.with_condition(Condition::TableMissing)
     }

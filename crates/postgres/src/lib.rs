@@ -12,6 +12,7 @@ use self::client::login::Login;
 use self::mutex::key::order_key;
 use self::mutex::{direct, label, pooled};
 use self::options::{HoldLimit, LockKey, Options};
+use ipc_mutex_backend::schema::Rights;
 use ipc_mutex_backend::url::Server;
 use ipc_mutex_backend::{Backend, Capabilities, Context, Descriptor};
 use ipc_mutex_core::error::Result;
@@ -29,7 +30,7 @@ fn capabilities(server: &Server) -> Capabilities {
         order_key: Some(|server, id| order_key(id, Options::of(&server.options).lock_key)),
         has_two_keys: options.lock_key == LockKey::Both,
         max_holds: options.hold_limit().map(HoldLimit::count),
-        schema: Some(|server| mark::schema(&server.options, &server.credentials)),
+        schema: Some(|server| mark::schema(&server.options, &server.credentials, Rights::Write)),
         other_urls: Some(scheme::other_urls::of_advisory),
         ..Capabilities::default()
     }

@@ -22,7 +22,7 @@ use async_trait::async_trait;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use ipc_mutex_backend::options::{Credentials, RemoteOptions};
-use ipc_mutex_backend::schema::Schema;
+use ipc_mutex_backend::schema::{Rights, Schema};
 use ipc_mutex_backend::task::batcher::{Batcher, Exchange, Part};
 use ipc_mutex_backend::{MarkStorage, Receipt};
 use ipc_mutex_core::error::{Condition, Error, Kind, Result};
@@ -56,11 +56,15 @@ const SERVER_TIMES: &str = "EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_ti
      EXTRACT(epoch FROM pg_catalog.pg_stat_get_bgwriter_stat_reset_time())";
 
 /// The SQL for an operator.
-pub fn schema(options: &RemoteOptions, credentials: &Credentials) -> Schema {
+pub fn schema(options: &RemoteOptions, credentials: &Credentials, rights: Rights) -> Schema {
     let name = &Options::of(options).marks;
     let columns = "id text PRIMARY KEY, period bigint NOT NULL";
     let definition = format!("CREATE TABLE IF NOT EXISTS {} ({columns})", quoted(name));
-    with_grants(name, vec![definition], "SELECT, INSERT, UPDATE", credentials)
+    let privileges = match rights {
+        Rights::Read => "SELECT",
+        Rights::Write => "SELECT, INSERT, UPDATE",
+    };
+    with_grants(name, vec![definition], privileges, credentials)
 }
 
 /// Where the statements about marks run.
@@ -143,7 +147,7 @@ impl<D: Database> MarkStorage for Marks<D> {
         let table = &self.raises.exchange;
         let (name, id, digest) = (table.name(), text(&id), text(&digest(&id)));
         let sql = format!("UPDATE {name} SET period = 0 WHERE id IN ({id}, {digest})");
-        table.execute(&sql).await.map(drop)
+        table.execute(&sql, Rights::Write).await.map(drop)
     }
 
     async fn list_marks(&self) -> Result<Vec<Listed>> {
@@ -232,7 +236,7 @@ impl<D: Database> Table<D> {
              FROM \"wanted marks\" wanted"
         );
         let rows = match receipts.is_empty() {
-            true => self.execute(&sql).await?,
+            true => self.execute(&sql, Rights::Write).await?,
             false => self.execute_with_receipts(&sql, receipts).await?,
         };
         let previous = rows
@@ -250,7 +254,7 @@ impl<D: Database> Table<D> {
             "SELECT COALESCE(pg_catalog.json_agg(pg_catalog.json_build_array(id, period) ORDER BY id), '[]') \
              FROM (SELECT id COLLATE \"default\" AS id, period::bigint FROM {table} WHERE id > {after} AND period > 0 ORDER BY 1 LIMIT {BATCH}) page"
         );
-        let rows = timeout(login.options.connect_timeout, self.execute(&sql)).await;
+        let rows = timeout(login.options.connect_timeout, self.execute(&sql, Rights::Read)).await;
         let rows = rows.map_err(|_| fault::timed_out(login))??;
         let page = column(&rows, 0).and_then(|page| serde_json::from_str(page).ok());
         page.ok_or_else(|| fault::not_postgresql(&login.endpoints.current().to_string()))
@@ -264,16 +268,16 @@ impl<D: Database> Table<D> {
             }
         };
         let rows = self.0.commit_numbered(&sql, Rc::new(begun)).await;
-        self.judged(rows)
+        self.judged(rows, Rights::Write)
     }
 
-    async fn execute(&self, sql: &str) -> Result<Rows> {
-        self.judged(self.0.commit(&self.with_settings(sql)).await)
+    async fn execute(&self, sql: &str, needs: Rights) -> Result<Rows> {
+        self.judged(self.0.commit(&self.with_settings(sql)).await, needs)
     }
 
     /// The answer to a message from [`Self::with_settings`], without the rows of its check.
-    fn judged(&self, outcome: Result<Rows>) -> Result<Rows> {
-        let mut rows = outcome.map_err(|error| self.with_advice(error))?;
+    fn judged(&self, outcome: Result<Rows>, needs: Rights) -> Result<Rows> {
+        let mut rows = outcome.map_err(|error| self.with_advice(error, needs))?;
         access::check_visible(&rows, &self.name(), || self.0.login().endpoints.current().to_string())?;
         rows.retain(|row| !access::is_plan(row));
         Ok(rows)
@@ -295,8 +299,8 @@ impl<D: Database> Table<D> {
         quoted(&Options::of(&self.0.login().options).marks)
     }
 
-    fn with_advice(&self, error: Error) -> Error {
-        let schema = schema(&self.0.login().options, &self.0.login().credentials);
+    fn with_advice(&self, error: Error, needs: Rights) -> Error {
+        let schema = schema(&self.0.login().options, &self.0.login().credentials, needs);
         let (kind, message, condition) = if fault::has_state(&error, &SqlState::UNDEFINED_TABLE) {
             // The table may exist after all: the server skips the schemas of a search path that the role may not use.
             let place = match Options::of(&self.0.login().options).search_path {
@@ -367,7 +371,7 @@ impl<D: Database> Exchange for Checks<D> {
              FROM pg_catalog.json_array_elements_text({ids}::json) WITH ORDINALITY wanted(id, place) \
              CROSS JOIN LATERAL (SELECT xmin, xmax FROM {table} stored WHERE stored.id = wanted.id AND stored.period > 0 LIMIT 1) mark"
         );
-        let rows = match self.0.execute(&sql).await {
+        let rows = match self.0.execute(&sql, Rights::Write).await {
             Ok(rows) => rows,
             Err(error) if error.kind == Kind::Connect => {
                 return parts.into_iter().for_each(|part| part.answer(Err(error.clone())));
