@@ -113,7 +113,7 @@ test("a call that a fence rejects has written nothing, and the manager works onc
     const locks = at(t, [ old ], TABLE, DEMAND)
     await locks.reserve("before", 600_000)
     await fence(t)
-    await assert.rejects(locks.reserve("fenced", 600_000, { timeout: 1000 }))
+    await assert.rejects(locks.reserve("fenced", 600_000, { timeout: 1000 }), { code: /^ERR_(CONNECT|TIMEOUT)$/ })
     assert.deepEqual(await old.admin.query("SELECT key FROM ipc_mutex.records WHERE id LIKE '%fenced%'"), [])
     await setDefault("off")
     assert.equal(await locks.withLock("after", () => "ran"), "ran")
