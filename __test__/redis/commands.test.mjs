@@ -3,6 +3,7 @@ import assert from "node:assert/strict"
 import { test } from "node:test"
 import { watchLeaks } from "../support/leaks.mjs"
 import { redis } from "../support/servers.mjs"
+import { waitFor } from "../support/waiting.mjs"
 import { lockAll, named, onLane, releaseAll, settledManager } from "./bursts.mjs"
 import { LEDGER, VOLATILE, members } from "./evicting.mjs"
 import { PATIENT, processOf } from "./topology.mjs"
@@ -12,7 +13,8 @@ watchLeaks()
 const WARM = named(64, "warm"), DAY = 86_400_000
 
 const mainKey = (name) => `${name}/lock.IPC-Mutex-rpm`
-const counterKey = (name) => `{${mainKey(name)}}:token`
+const keyOf = (name, part) => `{${mainKey(name)}}:${part}`
+const counterKey = (name) => keyOf(name, "token")
 
 async function settledAt (t, options) {
     const server = await redis(t, options)
@@ -47,6 +49,22 @@ test("with the ledger, they cost one more", async (t) => {
     const setup = await settledAt(t, VOLATILE)
     assertAtMost(await countsOf(setup), { set: 2, get: 1, zscore: 1 })
     assert.deepEqual(await members(setup.server), [])
+})
+
+test("holders that have waited in the lane leave no turns behind, which would delay a later hand-over", async (t) => {
+    const { server, admin, locks } = await settledAt(t), other = processOf(t, server)
+    let round = 0
+    const names = await onLane(locks, WARM, async () => {
+        const names = named(8, `awaited${round++}`), first = await lockAll(other, names), waiting = lockAll(locks, names)
+        await waitFor(async () => await admin.command("EXISTS", ...names.map((name) => keyOf(name, "queue"))) === 8, { what: "the waiters", every: 1 })
+        await releaseAll(first)
+        const held = await waiting
+        // A further request for a lock moves its hold to the runtime, whose releases may share a script.
+        assert.deepEqual(await Promise.all(names.map((name) => locks.tryLock(name))), names.map(() => null))
+        await releaseAll(held)
+        return names
+    })
+    assert.equal(await admin.command("EXISTS", ...names.map((name) => keyOf(name, "turns"))), 0)
 })
 
 test("among new names, each counter has its token and expires, and one that is ahead or lasts a day still counts", async (t) => {

@@ -118,7 +118,7 @@ pub enum Command {
         call: Call,
         /// Locks to look at besides those that the server or the process knows of.
         ids: Vec<Arc<str>>,
-        /// See [`ipc_mutex_backend::Backend::list_within`].
+        /// See [`ipc_mutex_backend::Backend::list`].
         prefixes: Vec<String>,
     },
     /// An operation on marks or records. `marks::perform` has the answer to each; all may hear `Failed` instead.
