@@ -20,11 +20,13 @@ for (const [ policy, options ] of Object.entries({ "": {}, ", with the ledger": 
         await Promise.all(readers(locks, 300))
         writer.lock("catalog").catch(() => {})
         await waitFor(async () => (await asker.query()).pending.length === 1, { what: "the waiter" })
-        await server.admin.command("CONFIG", "RESETSTAT")
-        assert.deepEqual(await answers(asker), [ true, null ])
-        const counts = await server.admin.commandCounts()
-        assert.equal(counts.hget, 2)
-        assert.equal(counts.zscore, undefined)
+        // The waiter asks again when it leaves the express lane, and the server counts those commands too.
+        await waitFor(async () => {
+            await server.admin.command("CONFIG", "RESETSTAT")
+            assert.deepEqual(await answers(asker), [ true, null ])
+            const { hget, zscore } = await server.admin.commandCounts()
+            return hget === 2 && zscore === undefined
+        }, { what: "two calls that read one entry each, and no waiter" })
         assert.equal((await asker.query()).held.length, 300)
     })
 
