@@ -35,6 +35,10 @@ for (const command of [ "get", "set", "del" ]) {
     }
 }
 
+// A small burst then exceeds the limit.
+const fromRedis = LockManager.fromRedis.bind(LockManager)
+LockManager.fromRedis = (client, options) => fromRedis(client, { ...options, maxPending: 5 })
+
 const { withLock } = LockManager.prototype
 LockManager.prototype.withLock = async function (name, options, fn) {
     console.log(`asks for ${name}`)

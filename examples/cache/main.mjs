@@ -11,7 +11,7 @@ import { onShutdown, serverCloser } from "ipc-mutex/shutdown"
 import { createServer } from "node:http"
 import { setTimeout as sleep } from "node:timers/promises"
 
-const cache = new Redis(process.argv[2] ?? "redis://localhost"), locks = LockManager.fromRedis(cache, { maxPending: 5 })
+const cache = new Redis(process.argv[2] ?? "redis://localhost"), locks = LockManager.fromRedis(cache, { maxPending: 100 })
 const app = express()
 
 // Stands in for your database.
