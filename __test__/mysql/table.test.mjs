@@ -61,10 +61,10 @@ test("the statements in the errors are all that a user needs", async (t) => {
 })
 
 test("a monitor is advised only the right to read, and a release the right to write", async (t) => {
-    await manager(t, server, { table: "watched" }).lock("a")
+    await manager(t, server, { table: "advised" }).lock("a")
     await admin.query("CREATE USER monitor")
     await admin.query("GRANT SHOW VIEW ON app.* TO monitor")
-    const url = server.url("", { table: "watched", connect_timeout: 60 }, { user: "monitor" })
+    const url = server.url("", { table: "advised", connect_timeout: 60 }, { user: "monitor" })
     const command = (word) => run(t, "ipc-mutex", [ word, url, "--name", "a" ]), READ = /GRANT SELECT ON .* TO `monitor`/
     const { stderr } = await command("status")
     assert.match(stderr, READ)

@@ -219,9 +219,9 @@ describe("the main package alone", () => {
         assert.deepEqual([ ...top ].filter((name) => !allowed.includes(name)), [])
         for (const name of [ "LICENSE", "README.md", "index.js", "index.mjs", "index.d.ts", "index.d.mts", "lib" ])
             assert.ok(top.has(name), `${name} is missing`)
-        // Code and manual take about 2.3 MB. The bounds catch a stray binary, bundle or folder.
-        assert.deepEqual(files.filter(({ size }) => size > 100_000), [])
-        assert.ok(unpackedSize < 2_350_000, `${unpackedSize} bytes`)
+        // Code and manual take about 2.4 MB, and the typings 110 kB. The bounds catch a stray binary, bundle or folder.
+        assert.deepEqual(files.filter(({ size }) => size > 150_000), [])
+        assert.ok(unpackedSize < 2_600_000, `${unpackedSize} bytes`)
     })
 
     it("has a manifest in which npm corrects nothing when it publishes, for it removes commands that it calls invalid", () => {
